@@ -79,6 +79,11 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
         .collect()
 }
 
+/// A table's cell for a value that may be missing.
+pub fn cell(value: &Option<impl ToString>) -> String {
+    value.as_ref().map_or("-".to_owned(), ToString::to_string)
+}
+
 /// Makes users' text safe to print as part of one line. Control characters could erase or forge lines on a terminal, and bidirectional
 /// ones could reorder them. Backslashes are left alone, so escaping twice changes nothing.
 pub fn escape(text: &str) -> String {

@@ -4,7 +4,7 @@
 //! `Intent::Reconcile`, which needs no new log level. That text is stored, and must not change.
 
 use eventstore::Intent;
-use serde_json::{Value, json};
+use protocol::Backup;
 use uuid::Uuid;
 
 const BEFORE_REVISION: &str = "Restore as of revision ";
@@ -43,7 +43,10 @@ impl BackupSource {
         })
     }
 
-    pub fn to_json(&self) -> Value {
-        json!({"url": self.url, "cluster": self.cluster})
+    pub fn backup(&self) -> Backup {
+        Backup {
+            url: self.url.clone(),
+            cluster: self.cluster,
+        }
     }
 }

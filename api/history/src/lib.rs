@@ -17,3 +17,4 @@ mod test_entry;
 mod why;
 
 pub use routes::HistoryRoutes;
+pub use status::own_build;

@@ -11,7 +11,11 @@ use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use futures::future::BoxFuture;
+use serde_json::Value;
+use std::sync::LazyLock;
 use types::error::StatusError;
+
+static OPENAPI: LazyLock<Value> = LazyLock::new(protocol::openapi::document);
 
 /// Serves `/reckon/v1/…`, apart from the paths that other routes claim.
 pub struct HistoryRoutes {
@@ -47,6 +51,7 @@ async fn serve(
         return download::serve(call, what).await;
     }
     match path {
+        "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
         "status" => return status::serve(call, archiving),
         "verify" => return verify::serve(call).await,
         "revision" => return history::revision(call).await,

@@ -4,7 +4,7 @@ use crate::archive;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
-use serde_json::json;
+use protocol::{ArchiveStatus, Build, Peer, Status};
 use types::error::StatusError;
 
 /// An archive that is behind by so much is late, though nothing has failed.
@@ -16,42 +16,74 @@ pub(crate) fn serve(
     archiving: &archive::SharedStatus,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
-    let mut status = serde_json::to_value(replica.status())
-        .map_err(|error| StatusError::internal(&error.to_string()))?;
-    status["clock"] = json!(replica.now().milli());
-    let view = replica.view();
-    status["horizon"] = json!(view.retention.horizon());
-    let horizons = view.retention.resources();
-    status["horizons"] = horizons
-        .map(|(resource, at)| (resource.to_string(), json!(at)))
-        .collect();
-    status["level"] = json!(view.level);
-    status["cluster"] = json!(view.cluster);
-    let encryption = State::of(&view);
-    status["secrets"] = json!({"state": encryption.name()});
-    if let State::On(active) = encryption {
-        status["secrets"]["provider"] = json!(active.provider);
-        status["secrets"]["key"] = json!(active.wrapped.key_id);
-    }
+    let (own, view) = (replica.status(), replica.view());
+    let archive = archive::status(replica, archiving).map(|archive| ArchiveStatus {
+        url: archive.url,
+        revision: archive.revision,
+        lag_s: archive.lag_s,
+        files: archive.files,
+        bytes: archive.bytes,
+        failures: archive.failures,
+        error: archive.error,
+    });
+    let mut warnings = own.warnings;
     let fault = call.registry().secrets().fault(&view);
-    if let (Some(fault), Some(warnings)) = (fault, status["warnings"].as_array_mut()) {
-        warnings.push(json!(format!("{} is not ready: {fault}", replica.name())));
-    }
-    if let Some(archive) = archive::status(replica, archiving) {
-        let why = match &archive.error {
-            Some(error) => Some(error.as_str()),
-            None if archive.lag_s >= LATE_S => Some("an upload has not finished"),
-            None => None,
-        };
-        if let (Some(why), Some(warnings)) = (why, status["warnings"].as_array_mut()) {
-            let late = match archive.revision {
-                Some(_) if archive.lag_s == 0 => "the archive is unusable".to_owned(),
-                Some(_) => format!("history has not been archived for {} s", archive.lag_s),
-                None => "the last archived revision is unknown".to_owned(),
-            };
-            warnings.push(json!(format!("{late}: {why}")));
-        }
-        status["archive"] = json!(archive);
-    }
+    warnings.extend(fault.map(|fault| format!("{} is not ready: {fault}", own.name)));
+    warnings.extend(archive.as_ref().and_then(archive_warning));
+    let members = own.members.into_iter().map(|member| Peer {
+        id: member.id,
+        name: member.name,
+        address: member.address,
+        voter: member.voter,
+        answers: member.answers,
+    });
+    let horizons = view.retention.resources();
+    let status = Status {
+        name: own.name,
+        id: own.id,
+        leader: own.leader,
+        term: own.term,
+        role: own.role,
+        revision: own.revision,
+        applied: own.applied,
+        digest: own.digest,
+        clock: replica.now().milli(),
+        fault: own.fault,
+        fenced: own.fenced,
+        warnings,
+        members: members.collect(),
+        horizon: view.retention.horizon(),
+        horizons: horizons
+            .map(|(resource, at)| (resource.to_string(), at))
+            .collect(),
+        level: view.level,
+        cluster: Some(view.cluster),
+        secrets: Some(State::of(&view).summary()),
+        archive,
+        build: own_build(),
+    };
     Ok(Reply::json(200, &status))
+}
+
+/// The version and commit of this program.
+pub fn own_build() -> Build {
+    let build = types::build::current();
+    Build {
+        version: Some(build.version.to_owned()),
+        commit: Some(build.commit.to_owned()),
+    }
+}
+
+fn archive_warning(archive: &ArchiveStatus) -> Option<String> {
+    let why = match &archive.error {
+        Some(error) => error,
+        None if archive.lag_s >= LATE_S => "an upload has not finished",
+        None => return None,
+    };
+    let late = match archive.revision {
+        Some(_) if archive.lag_s == 0 => "the archive is unusable".to_owned(),
+        Some(_) => format!("history has not been archived for {} s", archive.lag_s),
+        None => "the last archived revision is unknown".to_owned(),
+    };
+    Some(format!("{late}: {why}"))
 }

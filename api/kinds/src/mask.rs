@@ -4,6 +4,7 @@
 
 use crate::catalog::Catalog;
 use crate::kind::Kind;
+use protocol::{FieldChange, Key};
 use serde_json::Value;
 use types::json::below;
 
@@ -20,28 +21,20 @@ pub fn object(kind: &Kind, object: &mut Value) {
     at_path(kind, "", object);
 }
 
-/// Masks the lines of a field diff: `{"path", "from", "to"}`.
-pub fn diff(kind: &Kind, lines: &mut [Value]) {
+/// Masks the lines of a field diff.
+pub fn diff(kind: &Kind, lines: &mut [FieldChange]) {
     for line in lines {
-        let path = line["path"].as_str().unwrap_or_default().to_owned();
-        for side in ["from", "to"] {
-            if let Some(value) = line.get_mut(side) {
-                at_path(kind, &path, value);
-            }
-        }
+        at_path(kind, &line.path, &mut line.from);
+        at_path(kind, &line.path, &mut line.to);
     }
 }
 
-/// For clients: masks an array of `{"key": {"resource"}, "diff"}`, as the history, why and restore routes return it.
-pub fn items(items: &mut Value) {
-    let catalog = Catalog::builtin();
-    for item in items.as_array_mut().into_iter().flatten() {
-        let resource = item["key"]["resource"].as_str().unwrap_or_default();
-        if let Some(kind) = catalog.by_resource(resource)
-            && let Some(Value::Array(lines)) = item.get_mut("diff")
-        {
-            diff(kind, lines);
-        }
+/// For clients: masks the diff of a change, as the history, why and restore routes return it.
+pub fn change(key: Option<&Key>, lines: Option<&mut Vec<FieldChange>>) {
+    if let (Some(key), Some(lines)) = (key, lines)
+        && let Some(kind) = Catalog::builtin().by_resource(&key.resource)
+    {
+        diff(kind, lines);
     }
 }
 
@@ -151,9 +144,19 @@ mod tests {
             ("database", json!("x"), json!("x")),
         ] {
             for (resource, expected) in [("secrets", &expected), ("configmaps", &value)] {
-                let list = |to: &Value| json!([{"key": {"resource": resource}, "diff": [{"path": path, "from": null, "to": to}]}]);
+                let list = |value: &Value| {
+                    vec![FieldChange {
+                        path: path.to_owned(),
+                        from: value.clone(),
+                        to: value.clone(),
+                    }]
+                };
+                let key = Key {
+                    resource: resource.to_owned(),
+                    ..Key::default()
+                };
                 let mut masked = list(&value);
-                items(&mut masked);
+                change(Some(&key), Some(&mut masked));
                 assert_eq!(masked, list(expected), "{resource} {path}");
             }
         }

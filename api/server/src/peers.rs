@@ -1,6 +1,7 @@
 //! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
-//! log version, digests, disk usage, backup pins and the archive's position.
+//! log and program versions, digests, disk usage, backup pins and the archive's position.
 
+use crate::members::builds::{self, METHOD_BUILD};
 use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
@@ -44,6 +45,7 @@ impl Peers {
             METHOD_DISK_USAGE,
             METHOD_PIN,
             METHOD_ARCHIVED,
+            METHOD_BUILD,
         ];
         for method in methods {
             replica.node().handle(method, peers.clone());
@@ -65,6 +67,7 @@ impl Handler for Peers {
                 hub.replica().forwarded(&from.name, method, body).await
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
+            METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
             METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),

@@ -13,9 +13,10 @@ const LAYERS: &[(&str, &str)] = &[
     ("eventstore-disk", "eventstore seams"),
     ("encoding", ""),
     ("types", "encoding"),
+    ("protocol", "eventstore"),
     ("schema", "encoding types"),
     ("cel", "encoding schema types"),
-    ("kinds", "cel encoding eventstore schema types"),
+    ("kinds", "cel encoding eventstore protocol schema types"),
     ("reconcilers", "encoding eventstore types"),
     ("agent-protocol", ""),
     ("tasks", ""),
@@ -31,15 +32,15 @@ const LAYERS: &[(&str, &str)] = &[
     ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol cel encoding eventstore eventstore-disk kinds outbound replica schema seams types",
+        "admission agent-protocol cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams types",
     ),
     (
         "history",
-        "admission apiserver encoding eventstore eventstore-disk kinds outbound raft raft-storage reconcilers replica schema seams types",
+        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica schema seams types",
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel encoding eventstore kinds outbound raft-grpc reconcilers replica seams tasks types",
+        "admission agent-protocol apiserver cel encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks types",
     ),
     (
         "nodes",
@@ -47,7 +48,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes outbound raft raft-grpc raft-storage reconcilers replica seams security tasks types",
+        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security tasks types",
     ),
     (
         "simulations",
@@ -55,10 +56,10 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("benchmarks", ""),
     ("web", ""),
-    ("client", "eventstore kinds outbound types web"),
+    ("client", "eventstore kinds outbound protocol types web"),
     (
         "reckon",
-        "agent apiserver client eventstore eventstore-disk history nodes replica seams security server simulations tasks types web",
+        "agent apiserver client eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 

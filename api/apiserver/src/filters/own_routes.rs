@@ -4,10 +4,10 @@
 
 use crate::request::Query;
 use crate::request::request_info::RequestInfo;
+use protocol::routes::PREFIX;
 use types::access::Access;
 
 pub const GROUP: &str = "reckon.dev";
-pub const PREFIX: &str = "/reckon/v1/";
 
 /// The history of the objects that the caller may read.
 pub const HISTORY: &str = "history";
@@ -60,6 +60,7 @@ pub const ROUTES: &[Route] = &[
     route("GET", "chain", Cluster("get", ALL_HISTORY)),
     route("GET", "resource", Discovery),
     route("GET", "revision", Discovery),
+    route("GET", "openapi.json", Discovery),
     route("POST", "apply", Namespaced("create", "applies")),
     route("POST", "restore", Namespaced("create", RESTORES)),
     // Uploaded objects have never passed this cluster's admission, and a restore does not mutate them.

@@ -29,6 +29,7 @@ use protobuf_list::ProtobufList;
 use replica::AUDIT_ID;
 use schema::protobuf::{self, Encoder};
 use seams::blocking;
+use serde::Serialize;
 use serde_json::Value;
 use std::io::Write;
 use std::sync::Arc;
@@ -130,8 +131,12 @@ impl Reply {
         }
     }
 
-    pub fn json(code: u16, value: &Value) -> Self {
-        Self::new(code, Encoding::Json.content_type(), value.to_string())
+    pub fn json(code: u16, value: &impl Serialize) -> Self {
+        Self::new(
+            code,
+            Encoding::Json.content_type(),
+            protocol::to_json(value),
+        )
     }
 
     pub fn stream(content_type: &str, body: Body) -> Self {

@@ -2,6 +2,7 @@
 
 use super::wrapping::{Provider, WrappedKey};
 use eventstore::{Change, Digest, Key, View};
+use protocol::{EncryptionState, EncryptionSummary};
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 
@@ -44,11 +45,16 @@ impl State {
         }
     }
 
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Off => "off",
-            Self::Starting => "starting",
-            Self::On(_) => "on",
+    pub fn summary(&self) -> EncryptionSummary {
+        let (state, active) = match self {
+            Self::Off => (EncryptionState::Off, None),
+            Self::Starting => (EncryptionState::Starting, None),
+            Self::On(active) => (EncryptionState::On, Some(active)),
+        };
+        EncryptionSummary {
+            state,
+            provider: active.map(|active| active.provider.into()),
+            key: active.map(|active| active.wrapped.key_id.clone()),
         }
     }
 

@@ -33,6 +33,15 @@ pub enum Provider {
     Kms,
 }
 
+impl From<Provider> for protocol::KeyProvider {
+    fn from(provider: Provider) -> Self {
+        match provider {
+            Provider::KeyFile => Self::KeyFile,
+            Provider::Kms => Self::Kms,
+        }
+    }
+}
+
 impl fmt::Display for Provider {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {

@@ -13,12 +13,13 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
-use http::{Method, StatusCode};
+use http::StatusCode;
+use protocol::{JoinedServer, JoiningServer};
 use rcgen::{CertificateParams, KeyPair};
 use security::authority;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::json;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::files;
@@ -28,6 +29,7 @@ use client::rest::{Client, RequestError};
 
 pub use token::{Kind, Token, TokenArgs};
 
+const JOIN_PATH: &str = "/reckon/v1/join";
 /// How long to retry servers that are unreachable or have no leader.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY: Duration = Duration::from_secs(1);
@@ -247,38 +249,53 @@ impl From<anyhow::Error> for JoinError {
 
 async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership, JoinError> {
     let own = files(join_request.data_dir);
-    let (authority, user, body) = match join_request.credential {
+    let mut body = protocol::JoinRequest::default();
+    let (authority, user) = match join_request.credential {
         JoinCredential::Token(token) | JoinCredential::ServerToken { token, .. } => {
             let authority = pin::fetch_authority(server, token).await?;
-            let mut body = json!({ "token": token.text, "certificateRequest": request(&own.key)? });
+            body.token = Some(token.text.clone());
+            body.certificate_request = Some(request(&own.key)?);
             if let JoinCredential::ServerToken { name, address, .. } = join_request.credential {
-                body["server"] = json!({ "name": name, "address": address });
+                body.server = Some(JoiningServer {
+                    name: name.to_owned(),
+                    address: address.to_owned(),
+                });
             }
-            (authority, User::default(), body)
+            (authority, User::default())
         }
         JoinCredential::Key => {
-            let body = json!({ "certificateRequest": request(&own.key)? });
-            (read(&own.ca)?, User::default(), body)
+            body.certificate_request = Some(request(&own.key)?);
+            (read(&own.ca)?, User::default())
         }
         JoinCredential::Certificate(files) => {
             let user = kubeconfig::certificate_user(read(&files.cert)?, read(&files.key)?);
-            (read(&files.ca)?, user, json!({}))
+            (read(&files.ca)?, user)
         }
     };
-    let answer = post(server, &authority, user, &body).await?;
+    let answer: JoinedServer = post(server, &authority, user, &body).await?;
     // The cluster's name is taken as it is told: the authority vouches for who tells it, and need not be the one that it was made of any more.
-    let mut membership: Membership = serde_json::from_value(answer.clone())
-        .with_context(|| format!("invalid response from {server}"))?;
+    let mut membership = Membership {
+        id: answer.id,
+        name: answer.name,
+        address: answer.address,
+        cluster: answer.cluster,
+        has_authority_key: false,
+        flags: answer.flags,
+    };
     if matches!(join_request.credential, JoinCredential::Certificate(_)) {
         return Ok(membership);
     }
-    store_certificates(&own, server, &answer, &authority)?;
-    if let Some(keys) = answer["secretsKey"].as_str()
+    let certificate = answer
+        .certificate
+        .with_context(|| format!("the response from {server} contains no certificate"))?;
+    // The answer's authority replaces the known one, because it may have been renewed.
+    store_certificates(&own, &answer.authority.unwrap_or(authority), &certificate)?;
+    if let Some(Some(keys)) = &answer.secrets_key
         && join_request.stores_secrets_key
     {
         crate::secret_keys::install(keys, &join_request.data_dir.join("pki"))?;
     }
-    if let Some(key) = answer["authorityKey"].as_str() {
+    if let Some(key) = &answer.authority_key {
         write(&own.ca.with_extension("key"), key.as_bytes(), 0o600)?;
         membership.has_authority_key = true;
     }
@@ -286,38 +303,48 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
 }
 
 /// One join request.
-async fn post(server: &str, authority: &str, user: User, body: &Value) -> Result<Value, JoinError> {
+async fn post<T: DeserializeOwned>(
+    server: &str,
+    authority: &str,
+    user: User,
+    body: &protocol::JoinRequest,
+) -> Result<T, JoinError> {
     let client = client(server, authority, user)?;
-    match client.ask(Method::POST, "/reckon/v1/join", body).await {
-        Ok(answer) => Ok(answer),
+    let failure = match client.post(JOIN_PATH, body).await {
+        Ok(answer) => return Ok(answer),
+        Err(failure) => failure,
+    };
+    let is_reusable = body.server.is_some() || body.node.is_some();
+    let is_too_old =
+        is_reusable && is_bad_request(&failure) && lacks_reusable_tokens(&client).await;
+    match failure {
         // During an upgrade, another server may be new enough.
-        Err(RequestError::Rejected { message, .. }) if message.contains("unknown field") => {
-            Err(JoinError::Retryable(anyhow::anyhow!(
-                "{server} runs a release without reusable tokens: upgrade it, or join through another server"
-            )))
-        }
-        Err(RequestError::Rejected {
+        _ if is_too_old => Err(JoinError::Retryable(anyhow::anyhow!(
+            "{server} runs a release without reusable tokens: upgrade it, or join through another server"
+        ))),
+        RequestError::Rejected {
             code: StatusCode::FORBIDDEN | StatusCode::BAD_REQUEST,
             message,
             ..
-        }) => Err(JoinError::Fatal(anyhow::anyhow!(
+        } => Err(JoinError::Fatal(anyhow::anyhow!(
             "{server} rejected the join request: {message}"
         ))),
-        Err(failure) => Err(JoinError::Retryable(failure.into())),
+        failure => Err(JoinError::Retryable(failure.into())),
     }
 }
 
-/// The answer's authority replaces `known_authority`, because it may have been renewed.
-fn store_certificates(
-    own: &Files,
-    server: &str,
-    answer: &Value,
-    known_authority: &str,
-) -> Result<()> {
-    let authority = answer["authority"].as_str().unwrap_or(known_authority);
-    let certificate = answer["certificate"]
-        .as_str()
-        .with_context(|| format!("the response from {server} contains no certificate"))?;
+/// A server of 0.1 refuses the field `node` with 400 even if it is null. Later ones answer 403, because the token is missing.
+async fn lacks_reusable_tokens(client: &Client) -> bool {
+    let probe = json!({"node": null});
+    let answer = client.post::<IgnoredAny>(JOIN_PATH, &probe).await;
+    answer.is_err_and(|failure| is_bad_request(&failure))
+}
+
+fn is_bad_request(failure: &RequestError) -> bool {
+    matches!(failure, RequestError::Rejected { code, .. } if *code == StatusCode::BAD_REQUEST)
+}
+
+fn store_certificates(own: &Files, authority: &str, certificate: &str) -> Result<()> {
     write(&own.ca, authority.as_bytes(), 0o644)?;
     write(&own.cert, certificate.as_bytes(), 0o644)
 }

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use serde_json::json;
+use protocol::RestoreRequest;
 
 use client::commands::live_restore;
 use client::commands::resource::Target;
@@ -94,14 +94,23 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     }
     let client = args.connection.client()?;
     let clock = args.backup.from.is_none().then_some(&client);
-    let mut asked = json!({ "at": args.moment(clock).await?, "dryRun": args.dry_run });
+    let mut asked = RestoreRequest {
+        at: args.moment(clock).await?.unwrap_or_default(),
+        dry_run: args.dry_run,
+        ..RestoreRequest::default()
+    };
     match &args.object {
         Some(object) => {
             let object = input::object::join(object, args.name.as_deref())?;
             let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
-            target.name_in(&mut asked);
+            asked.resource = Some(target.resource());
+            asked.name = Some(target.name);
+            asked.namespace = Some(target.namespace).filter(|name| !name.is_empty());
         }
-        None => asked["namespace"] = json!(args.whole_namespace(client.namespace.as_deref())?),
+        None => {
+            let namespace = args.whole_namespace(client.namespace.as_deref())?;
+            asked.namespace = namespace.map(str::to_owned);
+        }
     }
     if let Some(url) = &args.backup.from {
         // The loaded history contains Secrets, so an interruption must remove it too.

@@ -9,7 +9,9 @@ use anyhow::{Result, bail};
 use http::Method;
 use http_body_util::BodyExt;
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Value, json};
+use protocol::{Verification, VerifyLine};
+use serde::Serialize;
+use serde_json::json;
 
 use client::connection::Connection;
 use client::output;
@@ -37,6 +39,28 @@ pub struct Args {
     connection: Connection,
 }
 
+/// One server's part of the output.
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Report {
+    Checked {
+        #[serde(flatten)]
+        found: Verification,
+        server: String,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        checkpoint: Option<Box<checkpoint::Report>>,
+    },
+    Failed {
+        server: String,
+        ok: bool,
+        error: String,
+    },
+    Unreachable {
+        server: String,
+        error: String,
+    },
+}
+
 pub async fn run(args: Args) -> Result<ExitCode> {
     let trusted = args.checkpoint.read(&args.connection)?;
     if let (Some(trusted), Some(url)) = (&trusted, &args.checkpoint.from) {
@@ -50,29 +74,30 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let server = &member.server;
         results.push(match verify_with(server, trusted.as_ref()).await {
             Ok(found) => found,
-            Err(failure @ RequestError::Unreachable { .. }) => {
-                json!({ "server": server.name, "error": failure.to_string() })
-            }
-            Err(failure) => {
-                json!({ "server": server.name, "ok": false, "error": failure.to_string() })
-            }
+            Err(failure @ RequestError::Unreachable { .. }) => Report::Unreachable {
+                server: server.name.clone(),
+                error: failure.to_string(),
+            },
+            Err(failure) => Report::Failed {
+                server: server.name.clone(),
+                ok: false,
+                error: failure.to_string(),
+            },
         });
     }
-    let reached: Vec<&Value> = results
-        .iter()
-        .filter(|result| !result["ok"].is_null())
-        .collect();
-    if reached.is_empty() {
-        bail!(
-            "no server could be reached: {}",
-            results[0]["error"].as_str().unwrap_or_default()
-        );
+    let (mut ok, mut unreachable) = (true, Vec::new());
+    for result in &results {
+        match result {
+            Report::Checked { found, .. } => ok &= found.ok,
+            Report::Failed { .. } => ok = false,
+            Report::Unreachable { server, .. } => unreachable.push(server.as_str()),
+        }
     }
-    let ok = reached.iter().all(|result| result["ok"] == true);
-    let unreachable = results.iter().filter(|result| result["ok"].is_null());
-    let unreachable: Vec<&str> = unreachable
-        .filter_map(|result| result["server"].as_str())
-        .collect();
+    if let Some(Report::Unreachable { error, .. }) = results.first()
+        && unreachable.len() == results.len()
+    {
+        bail!("no server could be reached: {error}");
+    }
     output::print(
         args.connection.output,
         &json!({ "ok": ok, "servers": results, "unreachable": unreachable }),
@@ -95,17 +120,22 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 async fn verify_with(
     server: &Server,
     trusted: Option<&checkpoint::Trusted>,
-) -> Result<Value, RequestError> {
-    let mut result = verify(server).await?;
-    if let Some(trusted) = trusted.filter(|_| result["ok"] == true) {
-        result["checkpoint"] = trusted.against_server(server).await?;
-        result["ok"] = result["checkpoint"]["ok"].clone();
+) -> Result<Report, RequestError> {
+    let (mut found, mut checkpoint) = (verify(server).await?, None);
+    if let Some(trusted) = trusted.filter(|_| found.ok) {
+        let report = trusted.against_server(server).await?;
+        found.ok = report.ok;
+        checkpoint = Some(Box::new(report));
     }
-    Ok(result)
+    Ok(Report::Checked {
+        found,
+        server: server.name.clone(),
+        checkpoint,
+    })
 }
 
-/// The server's last line, which tells how it ended, with the server's name.
-async fn verify(server: &Server) -> Result<Value, RequestError> {
+/// The server's last line, which tells how it ended.
+async fn verify(server: &Server) -> Result<Verification, RequestError> {
     let bar = ProgressBar::hidden();
     if std::io::stderr().is_terminal() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
@@ -120,16 +150,19 @@ async fn verify(server: &Server) -> Result<Value, RequestError> {
         .await?
         .into_body();
     let mut buffer = Vec::new();
-    let mut last = Value::Null;
+    let mut last = None;
     while let Some(frame) = body.frame().await {
         let frame = frame.map_err(|error| server.invalid_response(error))?;
         buffer.extend_from_slice(frame.data_ref().map(|data| &data[..]).unwrap_or_default());
         while let Some(end) = buffer.iter().position(|byte| *byte == b'\n') {
             let line: Vec<u8> = buffer.drain(..=end).collect();
-            last = serde_json::from_slice(&line).map_err(|error| server.invalid_response(error))?;
-            if let (Some(done), Some(of)) = (last["revision"].as_u64(), last["of"].as_u64()) {
-                bar.set_length(of);
-                bar.set_position(done);
+            match serde_json::from_slice(&line).map_err(|error| server.invalid_response(error))? {
+                VerifyLine::Done(found) => last = Some(found),
+                VerifyLine::Progress { revision, of } => {
+                    bar.set_length(of);
+                    bar.set_position(revision);
+                }
+                VerifyLine::Other {} => {}
             }
         }
         if buffer.len() > MAX_LINE_BYTES {
@@ -137,33 +170,32 @@ async fn verify(server: &Server) -> Result<Value, RequestError> {
         }
     }
     bar.finish_and_clear();
-    if last["ok"].is_null() {
-        return Err(server.invalid_response("the stream ended before the verification finished"));
-    }
-    last["server"] = json!(server.name);
-    Ok(last)
+    last.ok_or_else(|| server.invalid_response("the stream ended before the verification finished"))
 }
 
-fn text(result: &Value) -> String {
-    let server = result["server"].as_str().unwrap_or("-");
-    if result["checkpoint"].is_object() {
-        return checkpoint::text(server, &result["checkpoint"]);
-    }
-    if result["ok"] == true {
+fn text(report: &Report) -> String {
+    let (server, found) = match report {
+        Report::Checked {
+            server,
+            checkpoint: Some(report),
+            ..
+        } => return checkpoint::text(server, report),
+        Report::Checked { server, found, .. } => (server, found),
+        Report::Failed { server, error, .. } | Report::Unreachable { server, error } => {
+            return format!("{server}: {}\n", output::escape(error));
+        }
+    };
+    if found.ok {
         return format!(
             "{server}: all digests verified: {} events, {} object versions, up to revision {}, digest {}\n",
-            result["events"],
-            result["versions"],
-            result["revision"],
-            result["digest"].as_str().unwrap_or("-")
+            output::cell(&found.events),
+            output::cell(&found.versions),
+            output::cell(&found.revision),
+            output::cell(&found.digest)
         );
     }
-    let what = result["error"]
-        .as_str()
-        .or(result["what"].as_str())
-        .unwrap_or("digest mismatch");
-    let what = output::escape(what);
-    match result["revision"].as_u64() {
+    let what = output::escape(found.what.as_deref().unwrap_or("digest mismatch"));
+    match found.revision {
         Some(revision) => format!("{server}: verification failed at revision {revision}: {what}\n"),
         None => format!("{server}: {what}\n"),
     }

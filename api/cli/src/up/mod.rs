@@ -24,8 +24,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use http::{Method, StatusCode};
-use serde_json::json;
+use http::StatusCode;
+use protocol::{MemberRequest, NewMember};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::time::{Instant, timeout_at};
 
@@ -236,9 +236,13 @@ fn record_removal(
 /// A server more than the cluster began with: it joins with the certificate that we make for it.
 async fn invite(client: &Client, number: u32, recorded: &ClusterLayout) -> Result<()> {
     let name = specs::server_name(number);
-    let body =
-        json!({ "name": name, "address": specs::address(number, recorded), "promote": true });
-    match client.ask(Method::POST, "/reckon/v1/members", &body).await {
+    let body = MemberRequest {
+        name: name.clone(),
+        address: specs::address(number, recorded),
+        promote: true,
+        ttl_seconds: None,
+    };
+    match client.post::<NewMember>("/reckon/v1/members", &body).await {
         // A start before this one may have come so far.
         Ok(_)
         | Err(RequestError::Rejected {

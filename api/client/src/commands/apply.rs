@@ -6,9 +6,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use http::Method;
-use serde_json::{Value, json};
-use types::json::{items, text};
+use protocol::{ApplyRequest, ApplyResult, Manifest, Received};
 
 use super::resource::escape;
 use crate::connection::Connection;
@@ -65,19 +63,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         args.force_conflicts,
         if args.dry_run { "&dryRun=All" } else { "" },
     );
-    let report = match client
-        .ask(Method::POST, &path, &json!({"files": files}))
-        .await
-    {
+    let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {
         Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),
         Err(RequestError::Rejected { code, .. }) if code == 404 => {
             bail!("this server does not support atomic apply; upgrade it")
         }
         answer => answer?,
     };
-    for object in items(&report["objects"]) {
-        for warning in items(&object["warnings"]) {
-            let line = format!("Warning: {}: {}", text(&object["source"]), text(warning));
+    for object in &report.objects {
+        for warning in &object.warnings {
+            let line = format!("Warning: {}: {warning}", object.source);
             output::eprint_line(&output::escape(&line));
         }
     }
@@ -85,7 +80,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn read(path: &Path, recursive: bool, files: &mut Vec<Value>) -> Result<()> {
+fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> Result<()> {
     let failed = || format!("failed to read {}", path.display());
     if !path.is_dir() {
         let mut text = String::new();
@@ -97,7 +92,10 @@ fn read(path: &Path, recursive: bool, files: &mut Vec<Value>) -> Result<()> {
             ),
             false => text = fs::read_to_string(path).with_context(failed)?,
         }
-        files.push(json!({"name": path.to_string_lossy(), "text": text}));
+        files.push(Manifest {
+            name: path.to_string_lossy().into_owned(),
+            text,
+        });
         return Ok(());
     }
     let entries = fs::read_dir(path).and_then(Iterator::collect::<Result<Vec<_>, _>>);
@@ -118,21 +116,17 @@ fn read(path: &Path, recursive: bool, files: &mut Vec<Value>) -> Result<()> {
     Ok(())
 }
 
-fn describe(report: &Value) -> String {
+fn describe(report: &ApplyResult) -> String {
     let mut lines = String::new();
-    for object in items(&report["objects"]) {
-        let kind = format!(
-            "{}.{}",
-            text(&object["kind"]).to_lowercase(),
-            text(&object["group"])
-        );
-        let (name, result) = (text(&object["name"]), text(&object["result"]));
+    for object in &report.objects {
+        let kind = format!("{}.{}", object.kind.to_lowercase(), object.group);
+        let (name, result) = (&object.name, &object.result);
         lines += &output::escape(&format!("{}/{name} {result}", kind.trim_end_matches('.')));
         lines.push('\n');
     }
-    match report["revision"].as_u64() {
+    match report.revision {
         Some(revision) => format!("{lines}Applied as one event, revision {revision}.\n"),
-        None if report["dryRun"] == true => lines + "Dry run: nothing was written.\n",
+        None if report.dry_run => lines + "Dry run: nothing was written.\n",
         None => lines + "Nothing changed.\n",
     }
 }

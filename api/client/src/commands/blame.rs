@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde_json::Value;
+use protocol::{Blame, Received};
 
-use super::event_text::{actor, time, value};
+use super::event_text::{actor, value};
 use super::resource::{Target, escape};
 use crate::connection::Connection;
 use crate::{input, output};
@@ -52,9 +52,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         escape(&at),
         args.show_secrets
     );
-    let answer = client.get(&path).await?;
+    let answer: Received<Blame> = client.read(&path).await?;
     output::print(args.connection.output, &answer, || text(&answer))?;
-    if answer["complete"] == false {
+    if !answer.complete {
         output::eprint_line(
             "Fields without a revision were set before the retained history, or too many versions ago to search.",
         );
@@ -62,23 +62,19 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(answer: &Value) -> String {
-    let list = |name: &str| answer[name].as_array().into_iter().flatten();
-    let events: BTreeMap<_, _> = list("events")
-        .map(|event| (event["revision"].as_u64(), event))
-        .collect();
-    let rows = list("fields").map(|field| {
-        let mut row = match events.get(&field["revision"].as_u64()) {
+fn text(answer: &Blame) -> String {
+    let events = BTreeMap::from_iter(answer.events.iter().map(|event| (event.revision, event)));
+    let rows = answer.fields.iter().map(|field| {
+        let mut row = match field.revision.and_then(|revision| events.get(&revision)) {
             Some(event) => vec![
-                event["revision"].to_string(),
-                time(event),
-                actor(&event["actor"]),
+                event.revision.to_string(),
+                event.time.clone(),
+                actor(&event.actor),
             ],
             None => vec!["-".to_owned(); 3],
         };
         // One column for both, so that one long path does not push every value off the screen.
-        let path = field["path"].as_str().unwrap_or_default();
-        row.push(format!("{path}: {}", value(&field["value"])));
+        row.push(format!("{}: {}", field.path, value(&field.value)));
         row
     });
     output::table(&["REVISION", "TIME", "ACTOR", "FIELD"], rows.collect())

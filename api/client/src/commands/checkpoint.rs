@@ -3,6 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use protocol::Received;
+use serde::de::IgnoredAny;
 
 use crate::connection::Connection;
 use crate::output::{self, Format};
@@ -21,7 +23,9 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let checkpoint = client.find("/reckon/v1/checkpoint").await?;
+    // It is only passed on, so that this command can also save one of a later format.
+    let checkpoint: Option<Received<IgnoredAny>> =
+        client.read_optional("/reckon/v1/checkpoint").await?;
     let checkpoint = checkpoint.context("this server cannot sign checkpoints; upgrade it")?;
     let format = args.connection.output.unwrap_or(Format::Json);
     output::print(Some(format), &checkpoint, String::new)?;

@@ -4,9 +4,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result};
 use eventstore::Time;
-use serde_json::Value;
+use protocol::{Cut, Effect, Effects, Received};
 
-use super::event_text::{actor, intent, key, time};
+use super::event_text::{actor, intent, key};
 use crate::connection::Connection;
 use crate::output::{self, escape};
 
@@ -43,52 +43,58 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let namespace = super::resource::escape(namespace.map_or("", String::as_str));
     let path =
         format!("/reckon/v1/effects?revision={revision}&limit={limit}&namespace={namespace}");
-    let answer = client.find(&path).await?;
+    let answer: Option<Received<Effects>> = client.read_optional(&path).await?;
     let answer = answer.context("this server cannot list effects; upgrade it")?;
     output::print(args.connection.output, &answer, || text(&answer))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(answer: &Value) -> String {
-    let items = answer["items"].as_array().map_or(&[][..], Vec::as_slice);
-    let Some((root, effects)) = items.split_first() else {
+fn text(answer: &Effects) -> String {
+    let Some((root, effects)) = answer.items.split_first() else {
         return String::new();
     };
-    let mut text = format!("{} at {}: {}\n", root["revision"], time(root), action(root));
-    let ms = |item| Time::parse(&time(item)).map_or(0, Time::ms);
+    let mut text = format!(
+        "{} at {}: {}\n",
+        root.event.revision,
+        root.event.time,
+        action(root)
+    );
+    let ms = |item: &Effect| Time::parse(&item.event.time).map_or(0, Time::ms);
     for (item, branch) in effects.iter().zip(branches(effects)) {
         let after = (ms(item) - ms(root)) as f64 / 1000.0;
         text += &format!(
             "{branch}{} +{after:.3}s {}\n",
-            item["revision"],
+            item.event.revision,
             action(item)
         );
     }
-    let (count, searched) = (effects.len(), &answer["searchedTo"]);
-    text + &match answer["cut"].as_str() {
+    let (count, searched) = (effects.len(), answer.searched_to);
+    text + &match answer.cut {
         None if count == 0 => "\nIt has caused no change.\n".to_owned(),
         None => String::new(),
-        Some("limit") => format!(
+        Some(Cut::Limit) => format!(
             "\nCut after {count} effects: there are more after revision {searched}. Raise --limit, or start from one of these.\n"
         ),
         Some(_) => format!(
             "\nCut at revision {searched} of {}: later history was not searched. Start from one of these effects to go on.\n",
-            answer["revision"]
+            answer.revision
         ),
     }
 }
 
 /// The tree's lines before each effect. They are built from the end, where it is known which depths have a later sibling.
-fn branches(effects: &[Value]) -> Vec<String> {
+fn branches(effects: &[Effect]) -> Vec<String> {
     let mut has_later = Vec::new();
     let mut branches = Vec::from_iter(effects.iter().rev().map(|item| {
-        let depth = item["depth"].as_u64().unwrap_or(1).max(1) as usize;
+        let depth = item.depth.max(1);
         let shown = depth.min(MAX_INDENTED_DEPTH + 1);
         has_later.resize(shown, false);
         let trunk = has_later[..shown - 1].iter();
         let trunk = String::from_iter(trunk.map(|later| if *later { "│  " } else { "   " }));
         match std::mem::replace(&mut has_later[shown - 1], true) {
-            _ if depth > MAX_INDENTED_DEPTH => format!("{trunk}{} → ", item["parent"]),
+            _ if depth > MAX_INDENTED_DEPTH => {
+                format!("{trunk}{} → ", item.parent.unwrap_or_default())
+            }
             true => trunk + "├─ ",
             false => trunk + "└─ ",
         }
@@ -98,29 +104,29 @@ fn branches(effects: &[Value]) -> Vec<String> {
 }
 
 /// `reconciler default-scheduler: Bind to a (updated pods/shop/web-1, and 1 more)`
-fn action(item: &Value) -> String {
-    let changes = item["changes"].as_array().into_iter().flatten();
+fn action(item: &Effect) -> String {
+    let changes = item.changes.iter();
     // The Events that accompany a change repeat its intent.
     let (events, mut named): (Vec<_>, Vec<_>) =
-        changes.partition(|change| change["key"]["resource"] == "events");
-    let mut count = item["changeCount"].as_u64().unwrap_or(0) as usize;
+        changes.partition(|change| change.key.resource == "events");
+    let mut count = item.change_count;
     match named.is_empty() {
         true => named = events,
         false => count = count.saturating_sub(events.len()),
     }
-    let plain = |value: &Value| escape(value.as_str().unwrap_or_default());
     let named = named.into_iter().take(SHOWN_OBJECTS);
-    let mut parts =
-        Vec::from_iter(named.map(|one| format!("{} {}", plain(&one["change"]), key(&one["key"]))));
+    let mut parts = Vec::from_iter(
+        named.map(|one| format!("{} {}", escape(one.change.as_str()), key(&one.key))),
+    );
     match count.saturating_sub(parts.len()) {
-        0 if parts.is_empty() => parts.push(plain(&item["happened"])),
+        0 if parts.is_empty() => parts.push(escape(&item.event.happened)),
         0 => {}
         more => parts.push(format!("and {more} more")),
     }
     format!(
         "{}: {} ({})",
-        actor(&item["actor"]),
-        intent(item),
+        actor(&item.event.actor),
+        intent(&item.event),
         parts.join(", ")
     )
 }
@@ -128,7 +134,8 @@ fn action(item: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use crate::commands::message;
+    use serde_json::{Value, json};
 
     fn item(revision: u64, depth: u64) -> Value {
         let change =
@@ -148,7 +155,7 @@ mod tests {
 └─ 3 +2.000s eve: x\x1b (created pods/a)
    └─ 5 +4.000s eve: x\x1b (created pods/a)
 ";
-        assert_eq!(text(&json!({"items": items})), expected);
+        assert_eq!(text(&message(json!({"items": items}))), expected);
         for (cut, notice) in [
             (
                 "limit",
@@ -156,14 +163,15 @@ mod tests {
             ),
             ("search", "\nCut at revision 7 of 9: later history"),
         ] {
-            let text = text(&json!({"items": items, "cut": cut, "searchedTo": 7, "revision": 9}));
+            let answer = json!({"items": items, "cut": cut, "searchedTo": 7, "revision": 9});
+            let text = text(&message(answer));
             assert!(text.starts_with(&format!("{expected}{notice}")), "{text}");
         }
     }
 
     #[test]
     fn a_long_chain_is_not_indented_without_end() {
-        let chain = Vec::from_iter((1..50).map(|depth| item(depth + 1, depth)));
+        let chain = Vec::from_iter((1..50).map(|depth| message(item(depth + 1, depth))));
         let indent = "   ".repeat(MAX_INDENTED_DEPTH);
         assert_eq!(branches(&chain).pop(), Some(format!("{indent}49 → ")));
     }

@@ -1,5 +1,6 @@
 //! The parts of an event as one line of text each, for the commands that print history. Users' text is escaped.
 
+use protocol::{Actor, ActorKind, ChangeType, FieldChange, Key, LogEvent, Mutation, MutatorKind};
 use serde_json::Value;
 
 use crate::output::escape;
@@ -9,38 +10,38 @@ const SHOWN_CHANGES: usize = 3;
 /// Characters shown of one value.
 const SHOWN_VALUE: usize = 40;
 
-/// With milliseconds, so that the time names this event when it is pasted into `--at`.
-pub fn time(item: &Value) -> String {
-    item["time"].as_str().unwrap_or("-").to_owned()
-}
-
 /// `admin by kubectl`, `admin as bob by kubectl` (admin impersonated bob), `reconciler deployment`, `agent agent-1`.
-pub fn actor(actor: &Value) -> String {
-    let text = |field: &str| actor[field].as_str().unwrap_or_default();
-    let name = match text("impersonator") {
-        "" => text("name").to_owned(),
-        impersonator => format!("{impersonator} as {}", text("name")),
+pub fn actor(actor: &Actor) -> String {
+    let name = match actor.impersonator() {
+        None | Some("") => actor.name.clone(),
+        Some(impersonator) => format!("{impersonator} as {}", actor.name),
     };
     // `kubectl/v1.32.4 (linux/amd64)`: the program comes first.
-    let program = text("client").split(['/', ' ']).next().unwrap_or_default();
-    escape(&match (text("kind"), program) {
-        ("user", "") => name,
-        ("user", program) => format!("{name} by {program}"),
+    let client = actor.client.as_deref().unwrap_or_default();
+    let program = client.split(['/', ' ']).next().unwrap_or_default();
+    escape(&match (&actor.kind, program) {
+        (ActorKind::User, "") => name,
+        (ActorKind::User, program) => format!("{name} by {program}"),
         (kind, _) => format!("{kind} {name}"),
     })
 }
 
-pub fn intent(item: &Value) -> String {
-    let text = item["intentText"].as_str().or(item["intent"].as_str());
-    escape(text.unwrap_or("-"))
+pub fn intent(event: &LogEvent) -> String {
+    escape(match event.intent_text.as_str() {
+        "" => &event.intent,
+        text => text,
+    })
+}
+
+/// The changed object, or the event's effect if it changed none.
+pub fn subject(event: &LogEvent, object: Option<&Key>) -> String {
+    object.map_or_else(|| escape(&event.happened), key)
 }
 
 /// `created`, `deleted`, or the fields that changed.
-pub fn changes(item: &Value) -> String {
-    let change = item["change"].as_str().unwrap_or("updated");
-    let diff = item["diff"].as_array().map_or(&[][..], Vec::as_slice);
-    if change != "updated" || diff.is_empty() {
-        return change.to_owned();
+pub fn changes(change: &ChangeType, diff: &[FieldChange]) -> String {
+    if *change != ChangeType::Updated || diff.is_empty() {
+        return change.to_string();
     }
     let mut shown: Vec<String> = diff.iter().take(SHOWN_CHANGES).map(field).collect();
     if diff.len() > SHOWN_CHANGES {
@@ -50,37 +51,29 @@ pub fn changes(item: &Value) -> String {
 }
 
 /// One text for each webhook or policy that changed the object: `mutated by webhook a.example.com (configuration a): spec.volumes`.
-pub fn mutations(item: &Value) -> Vec<String> {
-    let mutations = item["mutations"].as_array().map_or(&[][..], Vec::as_slice);
-    let line = |mutation: &Value| {
-        let text = |field: &str| mutation[field].as_str().unwrap_or_default();
-        let source = if text("kind") == "policy" {
-            "binding"
-        } else {
-            "configuration"
+pub fn mutations(mutations: &[Mutation]) -> Vec<String> {
+    let line = |mutation: &Mutation| {
+        let Mutation { kind, name, .. } = mutation;
+        let (label, source) = match kind {
+            MutatorKind::Policy => ("binding", &mutation.binding),
+            _ => ("configuration", &mutation.configuration),
         };
-        let paths = mutation["paths"].as_array().into_iter().flatten();
-        let mut paths = Vec::from_iter(paths.filter_map(Value::as_str)).join(", ");
-        if let Some(count) = mutation["omittedPaths"].as_u64() {
+        let source = source.as_deref().unwrap_or_default();
+        let mut paths = mutation.paths.join(", ");
+        if let Some(count) = mutation.omitted_paths {
             paths += &format!(" and {count} more");
         }
-        let (kind, name) = (text("kind"), text("name"));
         escape(&format!(
-            "mutated by {kind} {name} ({source} {}): {paths}",
-            text(source)
+            "mutated by {kind} {name} ({label} {source}): {paths}"
         ))
     };
     mutations.iter().map(line).collect()
 }
 
 /// `spec.replicas: 3 → 10`
-pub fn field(change: &Value) -> String {
-    format!(
-        "{}: {} → {}",
-        escape(change["path"].as_str().unwrap_or("?")),
-        value(&change["from"]),
-        value(&change["to"])
-    )
+pub fn field(change: &FieldChange) -> String {
+    let (from, to) = (value(&change.from), value(&change.to));
+    format!("{}: {from} → {to}", escape(&change.path))
 }
 
 /// A field's value, shortened if it is long.
@@ -96,16 +89,17 @@ pub fn value(value: &Value) -> String {
     }
 }
 
-/// `pods/default/web-1`. Empty for an event that is about no object.
-pub fn key(key: &Value) -> String {
-    let parts = ["resource", "namespace", "name"].map(|part| key[part].as_str());
-    let parts = parts.into_iter().flatten().filter(|part| !part.is_empty());
+/// `pods/default/web-1`.
+pub fn key(key: &Key) -> String {
+    let parts = [&*key.resource, &key.namespace, &key.name];
+    let parts = parts.into_iter().filter(|part| !part.is_empty());
     escape(&parts.collect::<Vec<_>>().join("/"))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::message;
     use serde_json::json;
 
     #[test]
@@ -122,7 +116,7 @@ mod tests {
             ),
             (json!({"kind": "agent", "name": "node-1"}), "agent node-1"),
         ] {
-            assert_eq!(actor(&given), expected);
+            assert_eq!(actor(&message(given)), expected);
         }
     }
 
@@ -136,7 +130,7 @@ mod tests {
             r"mutated by policy p (binding b): a, b\n and 2 more",
             "mutated by webhook w.example.com (configuration w): c",
         ];
-        assert_eq!(mutations(&item), expected);
+        assert_eq!(mutations(&message::<Vec<_>>(&item["mutations"])), expected);
     }
 
     #[test]
@@ -157,8 +151,8 @@ mod tests {
                 "f: (none) → x; ".repeat(3) + "and 2 more",
             ),
         ] {
-            let item = json!({"change": "updated", "diff": diff});
-            assert_eq!(changes(&item), expected);
+            let diff: Vec<_> = message(diff);
+            assert_eq!(changes(&ChangeType::Updated, &diff), expected);
         }
     }
 }

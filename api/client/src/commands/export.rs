@@ -63,12 +63,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     search.set("unfold", &(!args.fold).to_string());
     search.set("objects", "true");
     let lines = JsonLines(BufWriter::new(io::stdout()));
-    let writer: Box<dyn Writer> = match args.format {
-        Format::Jsonl => Box::new(lines),
-        Format::Audit => Box::new(AuditLog(lines)),
-        Format::Parquet => Box::new(Parquet::new(lines.0)?),
+    let from_the_start = args.search.since.is_none();
+    let written = match args.format {
+        Format::Jsonl => export(&search, lines, from_the_start).await?,
+        Format::Audit => export(&search, AuditLog(lines), from_the_start).await?,
+        Format::Parquet => export(&search, Parquet::new(lines.0)?, from_the_start).await?,
     };
-    match export(&search, writer, args.search.since.is_none()).await? {
+    match written {
         // The reader has all it wants, as with `| head`.
         Err(error) if error.kind() == ErrorKind::BrokenPipe => {}
         written => written.context("failed to write the export")?,
@@ -79,7 +80,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 /// The outer error is the server's, and the inner one the writer's.
 async fn export(
     search: &Search<'_>,
-    mut writer: Box<dyn Writer>,
+    mut writer: impl Writer,
     from_the_start: bool,
 ) -> Result<io::Result<()>> {
     let mut page = search.page("oldest", MAX_PAGE, None).await?;
@@ -90,7 +91,11 @@ async fn export(
         ));
     }
     loop {
-        if let Err(error) = page.items.iter().try_for_each(|item| writer.write(item)) {
+        if let Err(error) = page
+            .items
+            .into_iter()
+            .try_for_each(|item| writer.write(item))
+        {
             return Ok(Err(error));
         }
         let Some(token) = page.token else {

@@ -7,10 +7,11 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use kinds::mask;
-use serde_json::{Value, json};
+use protocol::{Change, ChangePage, Folded, Received, RequestOutcome};
+use serde_json::json;
 
 use super::resource::{Target, escape};
-use super::search::{self, Folded, MAX_PAGE, Search, Unsupported};
+use super::search::{self, MAX_PAGE, Search, Unsupported};
 use crate::connection::Connection;
 use crate::output::{self, Format};
 use crate::rest::Client;
@@ -61,7 +62,7 @@ pub struct Args {
 /// The newest changes of a search, oldest first.
 #[derive(Default)]
 struct Listing {
-    items: Vec<Value>,
+    items: Vec<Received<Change>>,
     folded: Folded,
     /// The `--before` that lists older changes, if there may be some.
     older: Option<u64>,
@@ -76,7 +77,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let namespace = args.search.namespace.as_ref().or(client.namespace.as_ref());
         let namespace = escape(namespace.map_or("", String::as_str));
         let path = format!("/reckon/v1/history?id={}&namespace={namespace}", escape(id));
-        let outcome = client.get(&path).await?;
+        let outcome: Received<RequestOutcome> = client.read(&path).await?;
         output::print(format, &outcome, || outcome_text(&outcome))?;
         return Ok(ExitCode::SUCCESS);
     }
@@ -105,7 +106,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         note_older(&args, &listing, limit);
         let mut folded = listing.folded;
         print_followed(format, &mut table, &listing.items, &mut folded)?;
-        let mut show = |page: search::Page| {
+        let mut show = |page: ChangePage<Received<Change>>| {
             folded.add(page.folded);
             print_followed(format, &mut table, &page.items, &mut folded)
         };
@@ -145,9 +146,10 @@ async fn object_history(
         None => {
             let (mut items, older) = object::list(client, target, limit, args.before).await?;
             if format.is_none() && !args.search.show_secrets {
-                let mut masked = Value::Array(items);
-                mask::items(&mut masked);
-                items = serde_json::from_value(masked)?;
+                for item in &mut items {
+                    let Change { key, diff, .. } = &mut **item;
+                    mask::change(key.as_ref(), diff.as_mut());
+                }
             }
             Listing {
                 items,
@@ -179,7 +181,8 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
     let mut token = None;
     loop {
         let size = MAX_PAGE.min(limit - listing.items.len());
-        let page = search.page("newest", size, token.as_deref()).await?;
+        let page: ChangePage<Received<Change>> =
+            search.page("newest", size, token.as_deref()).await?;
         listing.items.extend(page.items);
         listing.folded.add(page.folded);
         listing.revision = listing.revision.max(page.revision);
@@ -192,7 +195,7 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
     listing.items.reverse();
     // The oldest event is listed again, because it may have more changes.
     let oldest = listing.items.first().filter(|_| token.is_some());
-    listing.older = oldest.and_then(|item| Some(item["revision"].as_u64()? + 1));
+    listing.older = oldest.map(|item| item.event.revision + 1);
     Ok(listing)
 }
 
@@ -215,7 +218,7 @@ fn note_older(args: &Args, listing: &Listing, limit: usize) {
 fn print_followed(
     format: Option<Format>,
     table: &mut Table,
-    items: &[Value],
+    items: &[Received<Change>],
     folded: &mut Folded,
 ) -> Result<()> {
     if items.is_empty() {
@@ -223,7 +226,7 @@ fn print_followed(
     }
     let text = match format {
         None => table.rows(items) + &table.folded(std::mem::take(folded)),
-        Some(Format::Json) => items.iter().map(|item| item.to_string() + "\n").collect(),
+        Some(Format::Json) => items.iter().map(protocol::to_line).collect(),
         Some(Format::Yaml) => {
             let document = |item| Ok(format!("---\n{}", output::yaml(item)?));
             items.iter().map(document).collect::<Result<String>>()?
@@ -234,24 +237,21 @@ fn print_followed(
 }
 
 /// What became of one request.
-fn outcome_text(outcome: &Value) -> String {
-    let revisions = outcome["revisions"]
-        .as_array()
-        .map_or(&[][..], Vec::as_slice);
-    let all: Vec<String> = revisions.iter().map(Value::to_string).collect();
+fn outcome_text(outcome: &RequestOutcome) -> String {
+    let all = Vec::from_iter(outcome.revisions.iter().map(u64::to_string));
     // A restore may have taken several events.
-    match (outcome["why"].as_str(), &all[..]) {
+    match (&outcome.why, &all[..]) {
         (Some(why), []) => format!("rejected: {why}\n"),
         (Some(why), some) => format!(
             "partly accepted as revision {}, then rejected: {why}\n",
             some.join(", ")
         ),
-        (None, [] | [_]) => format!("accepted as revision {}\n", outcome["revision"]),
+        (None, [] | [_]) => format!("accepted as revision {}\n", output::cell(&outcome.revision)),
         (None, many) => format!("accepted as revisions {}\n", many.join(", ")),
     }
 }
 
 /// One object's changes as a table.
-pub fn text(items: &[Value]) -> String {
+pub fn text(items: &[Received<Change>]) -> String {
     Table::for_stdout(Scope::Object).rows(items)
 }

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use http::Method;
-use serde_json::{Value, json};
+use protocol::{HoldList, HoldRequest, NewHold, Received, ReleasedHold};
 
 use super::resource::escape;
 use crate::connection::Connection;
@@ -46,12 +46,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let format = args.connection.output;
     match args.name {
         None => {
-            let answer = client.get(PATH).await?;
+            let answer: Received<HoldList> = client.read(PATH).await?;
             output::print(format, &answer, || listed(&answer))?;
         }
         Some(name) if args.release => {
             let path = format!("{PATH}/{}", escape(&name));
-            let answer = client.ask(Method::DELETE, &path, &Value::Null).await?;
+            let answer: Received<ReleasedHold> = client.ask(Method::DELETE, &path).await?;
             output::print(format, &answer, || {
                 format!("hold {} released\n", output::escape(&name))
             })?;
@@ -71,34 +71,30 @@ async fn hold(
         Some(at) => Some(input::time::for_writing(at, Some(client)).await?),
         None => None,
     };
-    let asked = json!({ "name": name, "at": at });
-    let answer = client.ask(Method::POST, PATH, &asked).await?;
+    let asked = HoldRequest {
+        name: name.to_owned(),
+        at,
+    };
+    let answer: Received<NewHold> = client.post(PATH, &asked).await?;
     output::print(format, &answer, || held(name, &answer))
 }
 
 /// What a hold keeps, and of what there was less to keep.
-fn held(name: &str, answer: &Value) -> String {
+fn held(name: &str, answer: &NewHold) -> String {
     let mut text = format!(
         "hold {} keeps history from revision {}",
         output::escape(name),
-        answer["revision"]
+        answer.revision
     );
-    for (resource, horizon) in answer["horizons"].as_object().into_iter().flatten() {
+    for (resource, horizon) in &answer.horizons {
         text.push_str(&format!("; for {resource} only from revision {horizon}"));
     }
     text + "\n"
 }
 
-fn listed(answer: &Value) -> String {
-    let rows: Vec<Vec<String>> = answer["items"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|hold| {
-            let name = hold["name"].as_str().unwrap_or_default();
-            vec![name.to_owned(), hold["revision"].to_string()]
-        })
-        .collect();
+fn listed(answer: &HoldList) -> String {
+    let holds = answer.items.iter();
+    let rows = Vec::from_iter(holds.map(|hold| vec![hold.name.clone(), hold.revision.to_string()]));
     if rows.is_empty() {
         return "No holds found.\n".to_owned();
     }
@@ -108,6 +104,7 @@ fn listed(answer: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn a_hold_in_words() {
@@ -120,7 +117,7 @@ mod tests {
             ),
         ] {
             let answer = json!({"revision": 120, "horizons": horizons});
-            assert_eq!(held("audit", &answer), expected);
+            assert_eq!(held("audit", &crate::commands::message(answer)), expected);
         }
     }
 }

@@ -3,10 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use http::Method;
+use protocol::{CertificateRequest, NewCertificate};
 use rcgen::{CertificateParams, KeyPair};
-use serde::Deserialize;
-use serde_json::json;
 
 use super::member::server_message;
 use crate::address;
@@ -43,20 +41,6 @@ pub struct Args {
     connection: Connection,
 }
 
-#[derive(Deserialize)]
-struct Issued {
-    certificate: String,
-    authority: String,
-    expires: String,
-    servers: Vec<Voter>,
-}
-
-#[derive(Deserialize)]
-struct Voter {
-    name: String,
-    url: String,
-}
-
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let key = KeyPair::generate().context("failed to generate a private key")?;
@@ -64,10 +48,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .serialize_request(&key)
         .and_then(|request| request.pem())
         .context("failed to create a certificate signing request")?;
-    let body = json!({ "user": args.user, "groups": args.group, "ttlSeconds": args.ttl, "certificateRequest": request });
-    let issued = client.ask(Method::POST, "/reckon/v1/certificates", &body);
-    let issued: Issued = serde_json::from_value(issued.await.map_err(server_message)?)
-        .context("invalid response from the server")?;
+    let body = CertificateRequest {
+        user: args.user.clone(),
+        groups: args.group.clone(),
+        ttl_seconds: args.ttl,
+        certificate_request: request,
+    };
+    let issued = client.post("/reckon/v1/certificates", &body).await;
+    let issued: NewCertificate = issued.map_err(server_message)?;
 
     let mut servers: Vec<(String, String)> = Vec::new();
     for (index, url) in args.server.into_iter().enumerate() {

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use kinds::mask;
-use serde_json::Value;
+use protocol::RestoreRequest;
 
 use crate::exit_code::INTERRUPTED;
 use crate::output::{self, Format};
@@ -32,18 +32,15 @@ pub struct Flags {
 /// `request` is the body for `POST /reckon/v1/restore`.
 pub async fn run(
     client: &Client,
-    mut request: Value,
+    mut request: RestoreRequest,
     flags: &Flags,
     format: Option<Format>,
 ) -> Result<ExitCode> {
     if let Some(hint) = namespace_hint(&request) {
         output::eprint_line(&hint);
     }
-    // Servers of earlier releases refuse the field.
-    if flags.delete_volume_data {
-        request["deleteVolumeData"] = true.into();
-    }
-    let must_ask = !flags.yes && request["dryRun"] != true && confirm::is_interactive();
+    request.delete_volume_data = flags.delete_volume_data;
+    let must_ask = !flags.yes && !request.dry_run && confirm::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);
     if must_ask {
         let (is_confirmed, code) = tokio::select! {
@@ -65,7 +62,9 @@ pub async fn run(
         return Ok(ExitCode::from(INTERRUPTED));
     };
     if format.is_none() && !flags.show_secrets {
-        mask::items(&mut answer["items"]);
+        for item in answer.items.iter_mut().flatten() {
+            mask::change(Some(&item.key), Some(&mut item.diff));
+        }
     }
     output::print(format, &answer, || text::render(&answer))?;
     let Some(failure) = text::failure(&answer) else {
@@ -76,16 +75,11 @@ pub async fn run(
 }
 
 /// `restore ns/shop` is easily taken for `restore -n shop`.
-fn namespace_hint(request: &Value) -> Option<String> {
-    let name = output::escape(request["name"].as_str()?);
-    (request["resource"] == "namespaces").then(|| {
+fn namespace_hint(request: &RestoreRequest) -> Option<String> {
+    let name = output::escape(request.name.as_ref()?);
+    (request.resource.as_deref() == Some("namespaces")).then(|| {
         format!(
             "Note: this restores only the Namespace object. To restore the objects in it too, use 'reckon restore -n {name}'."
         )
     })
-}
-
-/// The elements of a list in the route's response.
-fn list(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }

@@ -23,3 +23,9 @@ pub mod token;
 pub mod token_key;
 pub mod version;
 pub mod why;
+
+/// A message of the API, written as JSON.
+#[cfg(test)]
+fn message<T: serde::de::DeserializeOwned>(json: impl serde::Serialize) -> T {
+    serde_json::from_str(&protocol::to_json(&json)).unwrap()
+}

@@ -4,6 +4,7 @@
 //! first.
 
 use anyhow::{Context, Result, bail};
+use protocol::Resource;
 use serde_json::Value;
 
 use crate::rest::Client;
@@ -33,16 +34,11 @@ impl Target {
         let namespace = namespace
             .or(client.namespace.as_deref())
             .unwrap_or("default");
-        let target = |group, version, plural: &str, found: &Value| Self {
+        let target = |group, version, plural: &str, is_namespaced: bool| Self {
             group,
             version,
             plural: plural.to_string(),
-            namespace: if found["namespaced"] == true {
-                namespace
-            } else {
-                ""
-            }
-            .to_string(),
+            namespace: if is_namespaced { namespace } else { "" }.to_string(),
             name: name.to_string(),
         };
         for (group, version, path) in groups(client).await? {
@@ -55,7 +51,12 @@ impl Target {
                 .map(Vec::as_slice)
                 .unwrap_or_default();
             if let Some(found) = resources.iter().find(|resource| is_called(resource, kind)) {
-                return Ok(target(group, version, text(found, "name"), found));
+                return Ok(target(
+                    group,
+                    version,
+                    text(found, "name"),
+                    found["namespaced"] == true,
+                ));
             }
         }
         // A deleted definition's resource is not in discovery, nor is one that its group's preferred version lacks.
@@ -64,9 +65,13 @@ impl Target {
             escape(qualified),
             escape(namespace)
         );
-        if let Some(found) = &client.find(&path).await? {
-            let [group, version] = ["group", "version"].map(|field| text(found, field).to_string());
-            return Ok(target(group, version, text(found, "plural"), found));
+        if let Some(found) = client.read_optional::<Resource>(&path).await? {
+            return Ok(target(
+                found.group,
+                found.version,
+                &found.plural,
+                found.namespaced,
+            ));
         }
         bail!(
             "the server does not have a resource type '{}'; run 'kubectl api-resources' to list them",
@@ -96,15 +101,6 @@ impl Target {
                 "{base}/namespaces/{namespace}/{}/{}",
                 self.plural, self.name
             ),
-        }
-    }
-
-    /// As the bodies of Reckon's own requests name it.
-    pub fn name_in(&self, body: &mut Value) {
-        body["resource"] = self.resource().into();
-        body["name"] = self.name.as_str().into();
-        if !self.namespace.is_empty() {
-            body["namespace"] = self.namespace.as_str().into();
         }
     }
 

@@ -4,9 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Subcommand;
-use http::Method;
-use serde_json::{Value, json};
-use types::json::{items, text};
+use protocol::{NewRevocation, Received, Revocation, RevocationList, RevocationRequest};
 
 use super::member::server_message;
 use crate::connection::Connection;
@@ -60,24 +58,27 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             connection,
         } => {
             let reason = reason.unwrap_or_default();
-            let body = json!({ "target": target, "reason": reason, "force": force });
+            let body = RevocationRequest {
+                target,
+                reason,
+                force,
+            };
             let client = connection.client()?;
-            let revoked = client.ask(Method::POST, PATH, &body).await;
-            let revoked = revoked.map_err(server_message)?;
+            let revoked = client.post(PATH, &body).await;
+            let revoked: Received<NewRevocation> = revoked.map_err(server_message)?;
             output::print(connection.output, &revoked, || {
-                format!("{} revoked\n", text(&revoked["target"]))
+                format!("{} revoked\n", revoked.revocation.target)
             })?;
-            for warning in items(&revoked["warnings"]) {
-                output::eprint_line(&format!("warning: {}", text(warning)));
+            for warning in &revoked.warnings {
+                output::eprint_line(&format!("warning: {warning}"));
             }
         }
         Command::Revocations { connection } => {
-            let listed = connection.client()?.get(PATH).await;
-            let listed = listed.map_err(server_message)?;
+            let listed = connection.client()?.read(PATH).await;
+            let listed: Received<RevocationList> = listed.map_err(server_message)?;
             output::print(connection.output, &listed, || {
-                let columns = ["target", "revoked", "by", "reason"];
-                let row = |it: &Value| columns.map(|field| text(&it[field]).to_owned()).into();
-                let rows = items(&listed["revocations"]).iter().map(row).collect();
+                let row = |it: Revocation| vec![it.target, it.revoked, it.by, it.reason];
+                let rows = listed.revocations.iter().cloned().map(row).collect();
                 output::table(&["TARGET", "REVOKED", "BY", "REASON"], rows)
             })?;
         }

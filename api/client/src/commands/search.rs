@@ -2,14 +2,13 @@
 
 mod follow;
 
-use anyhow::{Context, Result, bail};
-use http::StatusCode;
-use serde::Deserialize;
-use serde_json::Value;
+use anyhow::{Result, bail};
+use protocol::ChangePage;
+use serde::de::DeserializeOwned;
 
 use super::resource::{Target, escape};
 use crate::input;
-use crate::rest::{Client, RequestError};
+use crate::rest::Client;
 
 /// The most items that a server returns in one page.
 pub const MAX_PAGE: usize = 1_000;
@@ -61,26 +60,6 @@ pub struct Search<'a> {
     /// The query parameters that give the range, and all the others.
     range: String,
     filters: String,
-}
-
-#[derive(Default, Deserialize)]
-pub struct Page {
-    /// Moved out of the response, because deserializing would copy every object.
-    #[serde(skip)]
-    pub items: Vec<Value>,
-    pub folded: Folded,
-    #[serde(rename = "continue")]
-    pub token: Option<String>,
-    pub revision: u64,
-    pub horizon: u64,
-}
-
-/// Counts of controllers' changes that matched and are not listed.
-#[derive(Clone, Copy, Default, PartialEq, Deserialize, serde::Serialize)]
-#[serde(rename_all = "camelCase")]
-pub struct Folded {
-    pub status_updates: u64,
-    pub other: u64,
 }
 
 /// The server is of a release that cannot search history.
@@ -164,36 +143,18 @@ impl Search<'_> {
     }
 
     /// Reads the first page, or the one that `token` names. `order` is `newest` or `oldest`.
-    pub async fn page(&self, order: &str, limit: usize, token: Option<&str>) -> Result<Page> {
+    pub async fn page<T: DeserializeOwned>(
+        &self,
+        order: &str,
+        limit: usize,
+        token: Option<&str>,
+    ) -> Result<ChangePage<T>> {
         let path = format!(
             "/reckon/v1/changes?order={order}&limit={limit}&continue={}{}{}",
             escape(token.unwrap_or_default()),
             self.filters,
             self.range
         );
-        match self.client.get(&path).await {
-            Err(RequestError::Rejected {
-                code: StatusCode::NOT_FOUND,
-                ..
-            }) => Err(Unsupported.into()),
-            response => Page::from_json(response?),
-        }
-    }
-}
-
-impl Page {
-    fn from_json(mut json: Value) -> Result<Self> {
-        let Some(Value::Array(items)) = json.get_mut("items").map(Value::take) else {
-            bail!("invalid page of history: it has no items");
-        };
-        let page = serde_json::from_value(json).context("invalid page of history")?;
-        Ok(Self { items, ..page })
-    }
-}
-
-impl Folded {
-    pub fn add(&mut self, more: Self) {
-        self.status_updates += more.status_updates;
-        self.other += more.other;
+        Ok(self.client.read_optional(&path).await?.ok_or(Unsupported)?)
     }
 }

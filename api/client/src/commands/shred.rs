@@ -4,8 +4,7 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use http::Method;
-use serde_json::{Value, json};
-use types::json::{items, text};
+use protocol::{Received, Shredded};
 
 use super::resource::{Target, escape};
 use crate::connection::Connection;
@@ -41,31 +40,29 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let object = input::object::join(&args.object, args.name.as_deref())?;
-    let mut named = json!({});
     let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
-    target.name_in(&mut named);
-    if named["resource"] != "secrets" {
+    if target.resource() != "secrets" {
         bail!("only Secrets are encrypted, and so only they can be shredded");
     }
     let path = format!(
         "/reckon/v1/shred?namespace={}&name={}&force={}",
-        escape(text(&named["namespace"])),
-        escape(text(&named["name"])),
+        escape(&target.namespace),
+        escape(&target.name),
         args.force
     );
-    let answer = client.ask(Method::POST, &path, &json!({})).await?;
+    let answer: Received<Shredded> = client.ask(Method::POST, &path).await?;
     let unreached = unreached(&answer);
     output::print(args.connection.output, &answer, || {
-        let current = match answer["exists"] == true {
+        let current = match answer.exists {
             true => " Its current version stays readable.",
             false => "",
         };
         format!(
             "Shredded {} versions of the Secret {}/{} at revision {}.{current}\n{}A backup keeps the old keys until it is written to again.\n",
-            answer["shreddedVersions"],
-            text(&answer["namespace"]),
-            text(&answer["name"]),
-            answer["revision"],
+            answer.shredded_versions,
+            answer.namespace,
+            answer.name,
+            answer.revision,
             unreached.concat(),
         )
     })?;
@@ -76,20 +73,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// A line for each thing on the servers that is still readable.
-fn unreached(answer: &Value) -> Vec<String> {
-    let members = items(&answer["members"]).iter();
-    let members = members
-        .filter(|member| member["erased"] != true)
-        .map(|member| {
-            format!(
-                "{} still has the keys, and erases them when it catches up: {}\n",
-                text(&member["name"]),
-                text(&member["error"])
-            )
-        });
-    let count = answer["unencryptedVersions"]
-        .as_u64()
-        .filter(|count| *count > 0);
+fn unreached(answer: &Shredded) -> Vec<String> {
+    let members = answer.members.iter();
+    let members = members.filter(|member| !member.erased).map(|member| {
+        format!(
+            "{} still has the keys, and erases them when it catches up: {}\n",
+            member.name,
+            member.error.clone().flatten().unwrap_or_default()
+        )
+    });
+    let count = Some(answer.unencrypted_versions).filter(|count| *count > 0);
     let unencrypted = count.map(|count| {
         format!("{count} versions from before encryption was enabled stay readable until retention removes them.\n")
     });

@@ -3,11 +3,17 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use protocol::{Peer, Received, Status};
+use serde::{Serialize, Serializer};
+use serde_json::json;
 
 use crate::connection::Connection;
 use crate::output::{self, table};
 use crate::rest::{RequestError, members};
+
+const COLUMNS: [&str; 8] = [
+    "NAME", "ROLE", "TERM", "REVISION", "APPLIED", "DIGEST", "VERSION", "COMMIT",
+];
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -17,27 +23,82 @@ Examples:
   reckon status --kubeconfig /srv/reckon/admin.kubeconfig
 
 Queries every member, including those that the kubeconfig does not list. The exit code is non-zero if no server responds. Servers at \
-the same revision must have the same digest.")]
+the same revision must have the same digest. The version and commit of a server before 0.3 are unknown.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
 }
 
+/// The command's output.
+#[derive(Serialize)]
+struct Summary {
+    leader: Option<String>,
+    term: Option<u64>,
+    majority: bool,
+    /// The members that answer this command or are out of its reach, and do not answer the leader.
+    silent: Vec<String>,
+    members: Vec<Report>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Report {
+    Answered(#[serde(serialize_with = "without_members")] Box<Received<Status>>),
+    Failed(Failure),
+}
+
+/// A server that gave no status.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+struct Failure {
+    name: String,
+    url: String,
+    error: String,
+    rejected: bool,
+    in_kubeconfig: bool,
+}
+
+impl Report {
+    fn name(&self) -> &str {
+        match self {
+            Self::Answered(status) => &status.name,
+            Self::Failed(failure) => &failure.name,
+        }
+    }
+
+    fn status(&self) -> Option<&Status> {
+        match self {
+            Self::Answered(status) => Some(status),
+            Self::Failed(_) => None,
+        }
+    }
+}
+
+/// The summary lists the members itself. An unknown version or commit is null.
+fn without_members<S: Serializer>(status: &Received<Status>, to: S) -> Result<S::Ok, S::Error> {
+    let mut json = json!(status);
+    if let Some(fields) = json.as_object_mut() {
+        fields.shift_remove("members");
+        fields.insert("version".into(), json!(status.build.version));
+        fields.insert("commit".into(), json!(status.build.commit));
+    }
+    json.serialize(to)
+}
+
 pub async fn run(args: Args) -> Result<ExitCode> {
     let discovered = members::discover(&args.connection.client()?).await?;
     let answered = discovered.iter().any(|member| member.status.is_ok());
-    let mut members: Vec<Value> = discovered
-        .into_iter()
-        .map(|member| {
-            member.status.unwrap_or_else(|failure| {
-                let (name, url) = (&member.server.name, member.server.url());
-                let rejected = matches!(failure, RequestError::Rejected { .. });
-                json!({ "name": name, "url": url, "error": failure.to_string(), "rejected": rejected, "inKubeconfig": member.in_kubeconfig })
-            })
-        })
-        .collect();
-    // And not the kubeconfig's current context first.
-    members.sort_by(|one, other| one["name"].as_str().cmp(&other["name"].as_str()));
+    let mut members = Vec::from_iter(discovered.into_iter().map(|member| match member.status {
+        Ok(status) => Report::Answered(Box::new(status)),
+        Err(failure) => Report::Failed(Failure {
+            url: member.server.url().to_owned(),
+            name: member.server.name,
+            error: failure.to_string(),
+            rejected: matches!(failure, RequestError::Rejected { .. }),
+            in_kubeconfig: member.in_kubeconfig,
+        }),
+    }));
+    members.sort_by(|one, other| one.name().cmp(other.name()));
     let status = summary(members);
     output::print(args.connection.output, &status, || text(&status))?;
     Ok(if answered {
@@ -47,175 +108,165 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     })
 }
 
-/// The leader is whom the members of the latest term name.
-fn summary(mut members: Vec<Value>) -> Value {
-    let latest = members
-        .iter()
-        .filter(|member| !member["leader"].is_null())
-        .max_by_key(|member| member["term"].as_u64());
-    let term = members
-        .iter()
-        .filter_map(|member| member["term"].as_u64())
-        .max();
-    let leader = latest
-        .filter(|member| member["term"].as_u64() == term)
-        .map(|member| member["leader"].clone());
-    let known = known(&members, leader.as_ref(), term);
-    let majority = majority(&members, known);
-    let silent = silent(&members, known);
-    // Who is a member is what this command asks all of them for.
-    for fields in members.iter_mut().filter_map(Value::as_object_mut) {
-        fields.shift_remove("members");
+/// The servers of the latest term name the leader and the members. The kubeconfig may name former members, and lack new ones.
+fn summary(members: Vec<Report>) -> Summary {
+    let statuses = members.iter().filter_map(Report::status);
+    let term = statuses.clone().map(|status| status.term).max();
+    let latest = statuses.filter(|status| Some(status.term) == term);
+    let leader = latest.clone().find_map(|status| status.leader.clone());
+    let known = latest
+        .filter(|status| !status.members.is_empty())
+        .max_by_key(|status| Some(&status.name) == leader.as_ref())
+        .map(|status| &status.members[..]);
+    let silent = known
+        .into_iter()
+        .flatten()
+        .filter(|peer| peer.answers == Some(false) && !is_unreachable(&members, peer))
+        .map(|peer| peer.name.clone())
+        .collect();
+    Summary {
+        leader,
+        term,
+        majority: majority(&members, known),
+        silent,
+        members,
     }
-    json!({ "leader": leader, "term": term, "majority": majority, "silent": silent, "members": members })
 }
 
-/// The members as the leader of the latest term names them, or else one that follows it: the kubeconfig may name servers that are no members any
-/// more, and not name others.
-fn known<'a>(asked: &'a [Value], leader: Option<&Value>, term: Option<u64>) -> Option<&'a [Value]> {
-    let of_latest = asked
-        .iter()
-        .filter(|server| server["term"].as_u64() == term && server["members"][0].is_object());
-    let says = of_latest.max_by_key(|server| Some(&server["name"]) == leader)?;
-    says["members"].as_array().map(Vec::as_slice)
-}
-
-/// Whether a majority answers of those who vote: this command, or else the leader, which says whether it has heard of them lately.
-fn majority(asked: &[Value], known: Option<&[Value]>) -> bool {
+/// Whether a majority of the voters answers both this command and the leader.
+fn majority(asked: &[Report], known: Option<&[Peer]>) -> bool {
     let Some(members) = known else {
-        let answering = asked.iter().filter(|server| server["error"].is_null());
-        return answering.count() * 2 > asked.len();
+        return asked.iter().filter_map(Report::status).count() * 2 > asked.len();
     };
-    let voters = members.iter().filter(|member| member["voter"] == true);
-    let silent = voters.clone().filter(|voter| {
-        // The leader misses one that has just died a little later.
-        voter["answers"] == false || is_unreachable(asked, voter)
-    });
+    let voters = members.iter().filter(|member| member.voter);
+    // The leader takes a moment to notice that a member has died.
+    let silent = voters
+        .clone()
+        .filter(|voter| voter.answers == Some(false) || is_unreachable(asked, voter));
     silent.count() * 2 < voters.count()
 }
 
-/// Names of the members that the leader has not heard of lately, but for those that are told of as unreachable already.
-fn silent(asked: &[Value], known: Option<&[Value]>) -> Vec<Value> {
-    let members = known.unwrap_or_default().iter();
-    members
-        .filter(|member| member["answers"] == false && !is_unreachable(asked, member))
-        .map(|member| member["name"].clone())
-        .collect()
-}
-
 /// Whether a member of the kubeconfig did not answer. Others may be out of this client's reach by design, as behind a load balancer.
-fn is_unreachable(asked: &[Value], member: &Value) -> bool {
-    let address = member["address"].as_str().unwrap_or_default();
-    let failed = asked.iter().filter(|server| !server["error"].is_null());
-    let mut failed = failed.filter(|server| server["inKubeconfig"] != false);
-    failed.any(|server| {
-        server["name"] == member["name"]
-            || server["url"].as_str() == Some(&format!("https://{address}"))
+fn is_unreachable(asked: &[Report], member: &Peer) -> bool {
+    let url = format!("https://{}", member.address);
+    asked.iter().any(|report| match report {
+        Report::Failed(it) => it.in_kubeconfig && (it.name == member.name || it.url == url),
+        Report::Answered(_) => false,
     })
 }
 
-fn text(status: &Value) -> String {
-    let leader = status["leader"].as_str();
-    let rows = status["members"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(|member| row(member, leader))
-        .collect();
-    let mut text = table(
-        &["NAME", "ROLE", "TERM", "REVISION", "APPLIED", "DIGEST"],
-        rows,
-    );
-    let mut members = status["members"].as_array().into_iter().flatten();
-    if members.all(|member| !member["error"].is_null()) {
-        text.push_str("\nNo server gave its status, so the cluster's health is unknown.\n");
+fn text(summary: &Summary) -> String {
+    let leader = summary.leader.as_deref();
+    let rows = summary.members.iter().map(|member| row(member, leader));
+    let mut text = table(&COLUMNS, rows.collect());
+    let mut note = |note: &str| text.push_str(&format!("\n{note}\n"));
+    let statuses = summary.members.iter().filter_map(Report::status);
+    let furthest = statuses.max_by_key(|status| status.revision);
+    if furthest.is_none() {
+        note("No server gave its status, so the cluster's health is unknown.");
     } else if leader.is_none() {
-        text.push_str("\nNo leader: writes wait until a majority of the servers is up.\n");
-    } else if status["majority"] == false {
-        // Whoever led when the others went still says so.
-        text.push_str(
-            "\nNo majority of the servers is reachable: writes wait until quorum is restored.\n",
-        );
+        note("No leader: writes wait until a majority of the servers is up.");
+    } else if !summary.majority {
+        // A leader that has lost its followers still reports itself as the leader.
+        note("No majority of the servers is reachable: writes wait until quorum is restored.");
     }
-    if let Some(reach) = reach(status) {
-        text.push_str(&format!("\n{reach}\n"));
+    if let Some(reach) = furthest.and_then(reach) {
+        note(&reach);
     }
-    let members = status["members"].as_array().into_iter().flatten();
-    let furthest = members.max_by_key(|member| member["revision"].as_u64());
-    if let Some(secrets) = furthest.and_then(|member| member.get("secrets")) {
-        text.push_str(&format!(
-            "\n{}\n",
-            crate::commands::encryption::summary(secrets)
-        ));
+    if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
+        note(&super::encryption::summary(secrets));
     }
-    for member in status["members"].as_array().into_iter().flatten() {
-        if let Some(error) = member["error"].as_str() {
-            text.push_str(&format!("\n{error}\n"));
-        }
-        if let Some(fault) = member["fault"].as_str() {
-            text.push_str(&format!(
-                "\n{} is not serving requests: {fault}\n",
-                shown(&member["name"])
-            ));
-        }
-        for warning in member["warnings"].as_array().into_iter().flatten() {
-            text.push_str(&format!("\n{}\n", shown(warning)));
+    for member in &summary.members {
+        match member {
+            Report::Failed(failure) => note(&failure.error),
+            Report::Answered(status) => {
+                if let Some(fault) = &status.fault {
+                    note(&format!("{} is not serving requests: {fault}", status.name));
+                }
+                status.warnings.iter().for_each(|warning| note(warning));
+            }
         }
     }
-    for name in status["silent"].as_array().into_iter().flatten() {
-        text.push_str(&format!(
-            "\n{} is not responding to the leader: see 'reckon member list'\n",
-            shown(name)
+    for name in &summary.silent {
+        note(&format!(
+            "{name} is not responding to the leader: see 'reckon member list'"
         ));
     }
     text
 }
 
-/// How far back history can be read, where that is not to the beginning: as the server says that is furthest.
-fn reach(status: &Value) -> Option<String> {
-    let members = status["members"].as_array()?.iter();
-    let furthest = members.max_by_key(|member| member["revision"].as_u64())?;
-    let horizon = furthest["horizon"].as_u64().unwrap_or_default();
-    let own = furthest["horizons"].as_object().into_iter().flatten();
+/// How far back history can be read, if some of it was pruned.
+fn reach(status: &Status) -> Option<String> {
+    let own = status.horizons.iter();
     let own = own.map(|(resource, at)| format!("for {resource} from revision {at}"));
-    let all = (horizon > 0).then(|| format!("from revision {horizon}"));
+    let all = (status.horizon > 0).then(|| format!("from revision {}", status.horizon));
     let reaches: Vec<String> = all.into_iter().chain(own).collect();
     (!reaches.is_empty()).then(|| format!("History is kept {}.", reaches.join(", ")))
 }
 
-fn row(member: &Value, leader: Option<&str>) -> Vec<String> {
-    let name = shown(&member["name"]);
-    let role = match (member["error"].is_null(), leader == Some(name.as_str())) {
-        (false, _) if member["rejected"] == true => "unknown",
-        (false, _) => "unreachable",
-        (true, _) if member["fenced"] == true => "fenced",
-        (true, true) => "leader",
-        (true, false) => "follower",
+fn row(member: &Report, leader: Option<&str>) -> Vec<String> {
+    let role = match member {
+        Report::Failed(failure) if failure.rejected => "unknown",
+        Report::Failed(_) => "unreachable",
+        Report::Answered(status) if status.fenced => "fenced",
+        Report::Answered(_) if leader == Some(member.name()) => "leader",
+        Report::Answered(_) => "follower",
     };
-    let mut digest = shown(&member["digest"]);
-    digest.truncate(16);
-    vec![
-        name,
-        role.to_string(),
-        shown(&member["term"]),
-        shown(&member["revision"]),
-        shown(&member["applied"]),
-        digest,
-    ]
-}
-
-/// A value as a table's cell shows it; `-` for none.
-fn shown(value: &Value) -> String {
-    match value {
-        Value::Null => "-".to_string(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
+    let mut row = vec![member.name().to_owned(), role.to_owned()];
+    if let Some(status) = member.status() {
+        let [version, commit] = [&status.build.version, &status.build.commit]
+            .map(|it| it.as_deref().unwrap_or("unknown"));
+        row.extend([status.term, status.revision, status.applied].map(|it| it.to_string()));
+        row.extend([
+            format!("{:.16}", status.digest),
+            version.to_owned(),
+            format!("{commit:.12}"),
+        ]);
     }
+    row.resize(COLUMNS.len(), "-".to_owned());
+    row
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::Value;
+
+    /// Each server is a status, or has an `error`.
+    fn summary(servers: Vec<Value>) -> Summary {
+        let report = |server: Value| {
+            let text = |field| types::json::text(&server[field]).to_owned();
+            match server["error"].is_null() {
+                true => Report::Answered(crate::commands::message(&server)),
+                false => Report::Failed(Failure {
+                    name: text("name"),
+                    url: text("url"),
+                    error: text("error"),
+                    rejected: false,
+                    in_kubeconfig: server["inKubeconfig"] != false,
+                }),
+            }
+        };
+        super::summary(servers.into_iter().map(report).collect())
+    }
+
+    #[test]
+    fn versions_follow_the_released_columns() {
+        let status = summary(vec![
+            json!({"name": "a", "digest": "d", "version": "0.3.0", "commit": "0123456789abcdef"}),
+            json!({"name": "b", "digest": "d", "members": []}),
+            json!({"name": "c", "error": "refused"}),
+        ]);
+        let rows = status.members.iter().map(|it| row(it, None).join(" "));
+        let expected = [
+            "a follower 0 0 0 d 0.3.0 0123456789ab",
+            "b follower 0 0 0 d unknown unknown",
+            "c unreachable - - - - - -",
+        ];
+        assert_eq!(Vec::from_iter(rows), expected);
+        let released = json!({"name": "b", "digest": "d", "version": null, "commit": null});
+        assert_eq!(json!(status)["members"][1], released);
+    }
 
     #[test]
     fn a_leader_alone_is_not_enough() {
@@ -384,7 +435,7 @@ mod tests {
         ];
         for (asked, expected) in rows {
             let status = summary(asked.clone());
-            assert_eq!(status["silent"], json!(expected), "{asked:?}");
+            assert_eq!(status.silent, expected, "{asked:?}");
             let text = text(&status);
             let end = " is not responding to the leader: see 'reckon member list'";
             let said: Vec<&str> = text
@@ -423,7 +474,7 @@ mod tests {
     #[test]
     fn the_latest_term_names_the_leader() {
         let check = |members: Value, leader: Value, term: Value| {
-            let status = summary(members.as_array().cloned().unwrap());
+            let status = json!(summary(members.as_array().cloned().unwrap()));
             assert_eq!(
                 (&status["leader"], &status["term"]),
                 (&leader, &term),

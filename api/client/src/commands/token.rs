@@ -5,8 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use clap::{Subcommand, ValueEnum};
 use http::Method;
-use serde::Serialize;
-use serde_json::{Value, json};
+use protocol::{Deleted, NewToken, Received, TokenInfo, TokenList, TokenRequest, TokenRole};
 
 use super::member::server_message;
 use crate::connection::Connection;
@@ -56,8 +55,7 @@ enum Command {
     },
 }
 
-#[derive(Clone, Copy, ValueEnum, Serialize)]
-#[serde(rename_all = "lowercase")]
+#[derive(Clone, Copy, ValueEnum)]
 enum Role {
     Server,
     Agent,
@@ -70,30 +68,32 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             ttl,
             connection,
         } => {
-            let (client, body) = (
-                connection.client()?,
-                json!({ "role": role, "ttlSeconds": ttl }),
-            );
-            let created = client
-                .ask(Method::POST, PATH, &body)
+            let body = TokenRequest {
+                role: match role {
+                    Role::Server => TokenRole::Server,
+                    Role::Agent => TokenRole::Agent,
+                },
+                ttl_seconds: Some(ttl),
+            };
+            let created: Received<NewToken> = connection
+                .client()?
+                .post(PATH, &body)
                 .await
                 .map_err(server_message)?;
             output::print(connection.output, &created, || {
                 output::eprint_line(&instructions(role, &created));
-                format!("{}\n", text(&created["token"]))
+                format!("{}\n", created.token)
             })?;
         }
         Command::List { connection } => {
-            let listed = connection
+            let listed: Received<TokenList> = connection
                 .client()?
-                .get(PATH)
+                .read(PATH)
                 .await
                 .map_err(server_message)?;
             output::print(connection.output, &listed, || {
-                let columns = ["id", "role", "expires", "createdBy"];
-                let row =
-                    |token: &Value| columns.map(|field| text(&token[field]).to_owned()).into();
-                let rows = items(&listed["tokens"]).map(row).collect();
+                let row = |it: TokenInfo| vec![it.id, it.role, it.expires, it.created_by];
+                let rows = listed.tokens.iter().cloned().map(row).collect();
                 output::table(&["ID", "ROLE", "EXPIRES", "CREATED BY"], rows)
             })?;
         }
@@ -104,7 +104,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 bail!("invalid token id '{id}': see 'reckon token list'");
             }
             let (client, path) = (connection.client()?, format!("{PATH}/{id}"));
-            let deleted = client.ask(Method::DELETE, &path, &Value::Null).await;
+            let deleted = client.ask::<Received<Deleted>>(Method::DELETE, &path).await;
             output::print(connection.output, &deleted.map_err(server_message)?, || {
                 format!("token {id} deleted\n")
             })?;
@@ -113,27 +113,17 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn instructions(role: Role, created: &Value) -> String {
-    let servers: Vec<&str> = items(&created["servers"])
-        .map(|server| text(&server["url"]))
-        .collect();
+fn instructions(role: Role, created: &NewToken) -> String {
+    let servers = Vec::from_iter(created.servers.iter().map(|server| &*server.url));
     let servers = servers.join(",");
     let command = match role {
         Role::Agent => format!("reckon agent --server {servers} --token TOKEN"),
         Role::Server => {
-            let flags = items(&created["flags"]).map(|flag| shell_quote(text(flag)));
+            let flags = created.flags.iter().map(|flag| shell_quote(flag));
             let command = format!("reckon server --join {servers} --token TOKEN");
             flags.fold(command, |command, flag| command + " " + &flag)
         }
     };
-    let expires = text(&created["expires"]);
+    let expires = &created.info.expires;
     format!("The token is valid until {expires}. On each new machine, run:\n\n  {command}\n")
-}
-
-fn items(array: &Value) -> impl Iterator<Item = &Value> {
-    array.as_array().into_iter().flatten()
-}
-
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or("-")
 }

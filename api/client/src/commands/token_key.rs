@@ -5,8 +5,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use clap::Subcommand;
 use http::Method;
-use serde_json::{Value, json};
-use types::json::items;
+use protocol::{Deleted, Received, RotatedTokenKeys, TokenKey, TokenKeyList};
 
 use super::member::server_message;
 use crate::connection::Connection;
@@ -51,23 +50,25 @@ enum Command {
 pub async fn run(args: Args) -> Result<ExitCode> {
     match args.command {
         Command::List { connection } => {
-            let listed = connection.client()?.get(PATH).await;
-            let listed = listed.map_err(server_message)?;
+            let listed = connection.client()?.read(PATH).await;
+            let listed: Received<TokenKeyList> = listed.map_err(server_message)?;
             output::print(connection.output, &listed, || {
-                let columns = ["id", "server", "state", "created", "superseded"];
-                let cell = |value: &Value| value.as_str().unwrap_or("-").to_owned();
-                let row = |key: &Value| columns.map(|field| cell(&key[field])).into();
-                let rows = items(&listed["keys"]).iter().map(row).collect();
+                let row = |key: TokenKey| {
+                    let (state, superseded) =
+                        (key.state.to_string(), output::cell(&key.superseded));
+                    vec![key.id, key.server, state, key.created, superseded]
+                };
+                let rows = listed.keys.iter().cloned().map(row).collect();
                 output::table(&["ID", "SERVER", "STATE", "CREATED", "SUPERSEDED"], rows)
             })?;
         }
         Command::Rotate { connection } => {
             let (client, path) = (connection.client()?, format!("{PATH}/rotate"));
-            let rotated = client.ask(Method::POST, &path, &json!({})).await;
-            let rotated = rotated.map_err(server_message)?;
+            let rotated = client.ask(Method::POST, &path).await;
+            let rotated: Received<RotatedTokenKeys> = rotated.map_err(server_message)?;
             output::print(connection.output, &rotated, || {
-                let ids = items(&rotated["superseded"]).iter();
-                let lines = ids.filter_map(|id| Some(format!("key {} superseded\n", id.as_str()?)));
+                let ids = rotated.superseded.iter();
+                let lines = ids.map(|id| format!("key {id} superseded\n"));
                 let text = Some(lines.collect::<String>()).filter(|text| !text.is_empty());
                 text.unwrap_or_else(|| "no server has a signing key yet\n".to_owned())
             })?;
@@ -77,7 +78,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 bail!("invalid key id '{id}': see 'reckon token-key list'");
             }
             let (client, path) = (connection.client()?, format!("{PATH}/{id}"));
-            let retired = client.ask(Method::DELETE, &path, &Value::Null).await;
+            let retired = client.ask::<Received<Deleted>>(Method::DELETE, &path).await;
             output::print(connection.output, &retired.map_err(server_message)?, || {
                 format!("key {id} retired\n")
             })?;

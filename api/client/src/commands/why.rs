@@ -6,9 +6,9 @@ use std::process::ExitCode;
 
 use anyhow::{Result, bail};
 use kinds::mask;
-use serde_json::Value;
+use protocol::{ActorKind, Chain, ChangeType, ObjectState, Received};
 
-use super::event_text::{actor, changes, intent, key, mutations, time};
+use super::event_text::{actor, changes, intent, mutations, subject};
 use super::resource::Target;
 use crate::connection::Connection;
 use crate::{input, output};
@@ -51,11 +51,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(revision) => format!("&revision={revision}"),
         None => format!("&state=true&showSecrets={}", args.show_secrets),
     });
-    let mut answer = client.get(&path).await?;
+    let mut answer: Received<Chain> = client.read(&path).await?;
     if args.connection.output.is_none() && !args.show_secrets {
-        mask::items(&mut answer["chain"]);
+        for link in &mut answer.chain {
+            mask::change(link.key.as_ref(), link.diff.as_mut());
+        }
     }
-    if answer["chain"][0].is_null() && answer["state"].is_null() {
+    if answer.chain.is_empty() && answer.state.is_none() {
         bail!("no cause found in the history for {target}");
     }
     output::print(args.connection.output, &answer, || {
@@ -64,18 +66,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(target: &str, answer: &Value) -> String {
-    let present = &answer["state"];
-    let mut state = state::waiting(&present["waiting"]);
-    state += &deletion(&present["deletion"], present["exists"] == true);
-    if present["autoscaling"].is_object() {
-        state += "\nLast scaled by its autoscaler:\n";
-        state += &causes(&present["autoscaling"]);
-    }
-    state += &state::scheduling(&present["scheduling"]);
+fn text(target: &str, answer: &Chain) -> String {
+    let mut state = answer.state.as_deref().map(present).unwrap_or_default();
     if !state.is_empty() {
-        state += match answer["chain"][0]["change"].as_str() {
-            Some("created") => "\nCreated:\n",
+        state += match answer.chain.first().and_then(|link| link.change.as_ref()) {
+            Some(ChangeType::Created) => "\nCreated:\n",
             Some(_) => "\nIts oldest retained change:\n",
             None => "\nIts history has been pruned.\n",
         };
@@ -83,47 +78,55 @@ fn text(target: &str, answer: &Value) -> String {
     format!("{}\n{state}{}", output::escape(target), causes(answer))
 }
 
-/// Empty if the object is not being deleted.
-fn deletion(deletion: &Value, exists: bool) -> String {
-    let chain = deletion["chain"].as_array().map_or(&[][..], Vec::as_slice);
+fn present(state: &ObjectState) -> String {
+    let mut text = state::waiting(&state.waiting);
+    text.extend(state.deletion.as_ref().map(|it| deletion(it, state.exists)));
+    if let Some(rescale) = &state.autoscaling {
+        text += "\nLast scaled by its autoscaler:\n";
+        text += &causes(rescale);
+    }
+    text.extend(state.scheduling.as_ref().map(state::scheduling));
+    text
+}
+
+fn deletion(deletion: &Chain, exists: bool) -> String {
+    let chain = &deletion.chain;
     let (Some(first), Some(last)) = (chain.first(), chain.last()) else {
         return String::new();
     };
     let state = if exists { "Being deleted" } else { "Deleted" };
-    let mut text = format!("\n{state} by {}", actor(&first["actor"]));
-    if chain.len() > 1 && last["actor"]["kind"] == "user" {
-        text += &format!(", after a request by {}", actor(&last["actor"]));
+    let mut text = format!("\n{state} by {}", actor(&first.event.actor));
+    if chain.len() > 1 && last.event.actor.kind == ActorKind::User {
+        text += &format!(", after a request by {}", actor(&last.event.actor));
     }
     text + ":\n" + &causes(deletion)
 }
 
-/// `answer` has a `chain`, and says whether it is `complete`.
-fn causes(answer: &Value) -> String {
-    let chain = answer["chain"].as_array().map_or(&[][..], Vec::as_slice);
+fn causes(answer: &Chain) -> String {
+    let chain = &answer.chain;
     let mut text = String::new();
-    for (depth, event) in chain.iter().enumerate() {
+    for (depth, link) in chain.iter().enumerate() {
+        let event = &link.event;
         let because = if depth == 0 { "" } else { "because " };
         text.push_str(&format!(
             "\n{because}revision {} at {}: {}\n",
-            event["revision"],
-            time(event),
-            actor(&event["actor"])
+            event.revision,
+            event.time,
+            actor(&event.actor)
         ));
-        let subject = match event["happened"].as_str() {
-            Some(happened) if event["key"].is_null() => output::escape(happened),
-            _ => key(&event["key"]),
-        };
+        let subject = subject(event, link.key.as_ref());
         text.push_str(&format!("    {}    {subject}\n", intent(event)));
-        if event["change"] == "updated" {
-            text.push_str(&format!("    {}\n", changes(event)));
+        if let Some(change @ ChangeType::Updated) = &link.change {
+            let diff = link.diff.as_deref().unwrap_or_default();
+            text.push_str(&format!("    {}\n", changes(change, diff)));
         }
-        for mutation in mutations(event) {
+        for mutation in mutations(&link.mutations) {
             text.push_str(&format!("    {mutation}\n"));
         }
     }
-    if let Some(last) = chain.last().filter(|_| answer["complete"] != true) {
-        let cause = &last["cause"]["revision"];
-        text.push_str(&match answer["forbidden"] == true {
+    if let Some(last) = chain.last().filter(|_| !answer.complete) {
+        let cause = last.event.cause.revision;
+        text.push_str(&match answer.forbidden {
             true => "\nbecause of a change to an object that you may not read\n".to_owned(),
             false => format!("\nbecause revision {cause}, which is too far back to show\n"),
         });
@@ -142,7 +145,8 @@ mod tests {
             "revision": 12, "time": "2026-11-21T09:12:03.123Z", "actor": {"kind": "reconciler", "name": "deployment"}, "intentText": "Create",
             "key": {"resource": "pods", "namespace": "shop", "name": "web-1"}, "change": "created", "cause": {"revision": 9},
         })];
-        let answer = |complete| json!({"chain": chain, "complete": complete});
+        let answer =
+            |complete| crate::commands::message(json!({"chain": chain, "complete": complete}));
         let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03.123Z: reconciler deployment\n    Create    pods/shop/web-1\n";
         let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
         assert_eq!(text("pods/web-1", &answer(true)), whole);

@@ -6,8 +6,9 @@ mod parse;
 
 use std::ops::Range;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use chrono::{DateTime, FixedOffset, Local, SecondsFormat, TimeZone, Utc};
+use protocol::{EventPage, Revision};
 
 use crate::output;
 use crate::rest::Client;
@@ -68,14 +69,12 @@ async fn unix_time(number: u64, client: Option<&Client>) -> Result<Option<DateTi
 }
 
 async fn current_revision(client: &Client) -> Result<u64> {
-    let answer = match client.find("/reckon/v1/revision").await? {
-        Some(answer) => answer,
-        // A server of an earlier release.
-        None => client.get("/reckon/v1/events?limit=1").await?,
-    };
-    answer["revision"]
-        .as_u64()
-        .context("the server did not report its current revision")
+    if let Some(Revision { revision }) = client.read_optional("/reckon/v1/revision").await? {
+        return Ok(revision);
+    }
+    // Servers of 0.1 lack that route.
+    let events: EventPage = client.read("/reckon/v1/events?limit=1").await?;
+    Ok(events.revision)
 }
 
 /// With as much of a fraction as the log's clock has: milliseconds.

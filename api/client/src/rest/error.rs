@@ -20,6 +20,8 @@ pub enum RequestError {
         code: StatusCode,
         reason: String,
         message: String,
+        /// The reason of the Status's first cause.
+        cause: Option<String>,
     },
     /// The server is fenced and did not apply the request; another server may.
     #[error("{message}")]
@@ -44,18 +46,37 @@ impl RequestError {
                 .and_then(Value::as_str)
                 .map(str::to_string)
         };
-        if status["details"]["causes"][0]["reason"] == "Diverged" {
+        let cause = status["details"]["causes"][0]["reason"].as_str();
+        if cause == Some("Diverged") {
             let message = text("message").unwrap_or_default();
             return Self::Diverged { message };
         }
         Self::Rejected {
             code,
+            cause: cause.map(str::to_owned),
             reason: text("reason")
                 .filter(|reason| !reason.is_empty())
                 .unwrap_or_else(|| code.to_string()),
             message: text("message")
                 .unwrap_or_else(|| String::from_utf8_lossy(body).trim().to_string()),
         }
+    }
+
+    /// Converts the Status that ends a stream.
+    pub fn from_stream(status: &Value) -> Self {
+        let code = status["code"]
+            .as_u64()
+            .and_then(|code| StatusCode::from_u16(code.try_into().ok()?).ok());
+        Self::from_status(
+            code.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR),
+            status,
+            &[],
+        )
+    }
+
+    /// Whether the request named a revision that the cluster has not reached.
+    pub fn is_future_revision(&self) -> bool {
+        matches!(self, Self::Rejected { cause: Some(cause), .. } if cause == "ResourceVersionTooLarge")
     }
 
     /// Whether to try the next server.

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use eventstore::json;
 use http::Response;
 use http_body_util::BodyExt;
 use hyper::body::Incoming;
-use serde_json::Value;
+use serde::de::DeserializeOwned;
 
 use super::error::RequestError;
 use super::server::Server;
@@ -35,14 +34,14 @@ impl<'a> Lines<'a> {
     }
 
     /// The next non-empty line, or `None` at the end of the stream.
-    pub async fn next(&mut self) -> Result<Option<Value>, RequestError> {
+    pub async fn next<T: DeserializeOwned>(&mut self) -> Result<Option<T>, RequestError> {
         loop {
             let rest = &self.buffer[self.scanned..];
             if let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = self.buffer.drain(..=self.scanned + end).collect();
                 self.scanned = 0;
                 if line.len() > 1 {
-                    return self.read(&line).map(Some);
+                    return self.server.decode(&line).map(Some);
                 }
                 continue;
             }
@@ -60,15 +59,13 @@ impl<'a> Lines<'a> {
             let Some(frame) = frame else {
                 let last = std::mem::take(&mut self.buffer);
                 self.scanned = 0;
-                return (!last.is_empty()).then(|| self.read(&last)).transpose();
+                return (!last.is_empty())
+                    .then(|| self.server.decode(&last))
+                    .transpose();
             };
             let frame = frame.map_err(|error| self.server.invalid_response(error))?;
             let data = frame.data_ref().map(|data| &data[..]);
             self.buffer.extend_from_slice(data.unwrap_or_default());
         }
-    }
-
-    fn read(&self, line: &[u8]) -> Result<Value, RequestError> {
-        json::parse(line, json::MAX_DEPTH).map_err(|error| self.server.invalid_response(error))
     }
 }

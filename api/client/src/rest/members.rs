@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use futures::future::join_all;
-use serde_json::Value;
+use protocol::{Peer, Received, Status};
 
 use super::{Client, RequestError, Server};
 
@@ -14,7 +14,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 pub struct Member {
     /// Named as the cluster names it, where that is known.
     pub server: Server,
-    pub status: Result<Value, RequestError>,
+    pub status: Result<Received<Status>, RequestError>,
     pub in_kubeconfig: bool,
 }
 
@@ -33,23 +33,18 @@ pub async fn discover(client: &Client) -> Result<Vec<Member>> {
     let statuses = found
         .iter()
         .filter_map(|member| member.status.as_ref().ok());
-    let newest =
-        statuses.max_by_key(|status| (status["term"].as_u64(), status["applied"].as_u64()));
-    let named = newest.and_then(|status| status["members"].as_array().cloned());
+    let newest = statuses.max_by_key(|status| (status.term, status.applied));
+    let named = newest.map(|status| status.members.clone());
     let mut missing = Vec::new();
-    for member in named.unwrap_or_default() {
-        let (Some(name), Some(address)) = (member["name"].as_str(), member["address"].as_str())
-        else {
-            continue;
-        };
+    for Peer { name, address, .. } in named.unwrap_or_default() {
         if found.iter().any(|known| known.server.name == name) {
             continue;
         }
         let url = format!("https://{address}");
         let is_at_url = |known: &&mut Member| known.status.is_err() && known.server.url() == url;
         match found.iter_mut().find(is_at_url) {
-            Some(known) => known.server.name = name.to_owned(),
-            None => missing.push(ask(client.member(name, address)?, false)),
+            Some(known) => known.server.name = name,
+            None => missing.push(ask(client.member(&name, &address)?, false)),
         }
     }
     found.extend(join_all(missing).await);
@@ -57,13 +52,15 @@ pub async fn discover(client: &Client) -> Result<Vec<Member>> {
 }
 
 async fn ask(mut server: Server, in_kubeconfig: bool) -> Member {
-    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, server.get("/reckon/v1/status")).await;
-    let status = answer.unwrap_or_else(|_| {
+    let answer = tokio::time::timeout(RESPONSE_TIMEOUT, server.read("/reckon/v1/status")).await;
+    let status: Result<Received<Status>, _> = answer.unwrap_or_else(|_| {
         let waited = format!("timed out after {} s", RESPONSE_TIMEOUT.as_secs());
         Err(server.unreachable(true, waited))
     });
-    if let Some(name) = status.iter().find_map(|status| status["name"].as_str()) {
-        server.name = name.to_owned();
+    if let Ok(status) = &status
+        && !status.name.is_empty()
+    {
+        server.name.clone_from(&status.name);
     }
     Member {
         server,

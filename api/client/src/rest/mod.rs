@@ -16,6 +16,8 @@ use futures::future::BoxFuture;
 use http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
 use kube::Config;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use crate::kubeconfig::{self, ALIAS, Kubeconfig};
@@ -86,22 +88,58 @@ impl Client {
         &self.servers
     }
 
-    /// Reads JSON from the first server that can serve it.
+    /// Reads a message of Reckon's own API from the first server that can serve it.
+    pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, RequestError> {
+        self.with_failover(RequestKind::Idempotent, |server| {
+            async move { server.read(path).await }.boxed()
+        })
+        .await
+    }
+
+    /// Like `read`, but returns `None` on 404.
+    pub async fn read_optional<T: DeserializeOwned>(
+        &self,
+        path: &str,
+    ) -> Result<Option<T>, RequestError> {
+        none_if_not_found(self.read(path).await)
+    }
+
+    /// Reads Kubernetes' JSON from the first server that can serve it.
     pub async fn get(&self, path: &str) -> Result<Value, RequestError> {
         self.with_failover(RequestKind::Idempotent, |server| server.get(path).boxed())
             .await
     }
 
-    /// Sends a write with a JSON body. It fails over only if a server certainly did not apply it.
-    pub async fn ask(
+    /// Sends a write with a JSON body.
+    pub async fn post<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &impl Serialize,
+    ) -> Result<T, RequestError> {
+        self.write(Method::POST, path, protocol::to_json(body).into())
+            .await
+    }
+
+    /// Sends a write that has no body.
+    pub async fn ask<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        body: &Value,
-    ) -> Result<Value, RequestError> {
+    ) -> Result<T, RequestError> {
+        self.write(method, path, Bytes::new()).await
+    }
+
+    /// Fails over only if a server certainly did not apply the write.
+    async fn write<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+    ) -> Result<T, RequestError> {
         let mut answer = self
             .with_failover(RequestKind::NonIdempotent, |server| {
-                server.ask(method.clone(), path, body).boxed()
+                let (method, body) = (method.clone(), body.clone());
+                async move { server.ask(method, path, body).await }.boxed()
             })
             .await;
         if let Err(RequestError::Unreachable {
@@ -170,14 +208,14 @@ impl Client {
 
     /// Like `get`, but returns `None` on 404.
     pub async fn find(&self, path: &str) -> Result<Option<Value>, RequestError> {
-        match self.get(path).await {
-            Ok(value) => Ok(Some(value)),
-            Err(RequestError::Rejected {
-                code: StatusCode::NOT_FOUND,
-                ..
-            }) => Ok(None),
-            Err(failure) => Err(failure),
-        }
+        none_if_not_found(self.get(path).await)
+    }
+}
+
+fn none_if_not_found<T>(answer: Result<T, RequestError>) -> Result<Option<T>, RequestError> {
+    match answer {
+        Err(RequestError::Rejected { code, .. }) if code == StatusCode::NOT_FOUND => Ok(None),
+        answer => answer.map(Some),
     }
 }
 

@@ -14,6 +14,7 @@ use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
 use kube::Config;
 use outbound::proxy::{self, Connector};
+use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::RequestError;
@@ -75,7 +76,7 @@ impl Server {
 
     pub(super) async fn bytes(&self, path: &str) -> Result<Bytes, RequestError> {
         let answer = self.send(Method::GET, path).await?;
-        self.read(answer).await
+        self.body(answer).await
     }
 
     pub async fn get(&self, path: &str) -> Result<Value, RequestError> {
@@ -88,20 +89,23 @@ impl Server {
         self.send(Method::GET, path).await.is_ok()
     }
 
-    pub async fn ask(
+    pub(super) async fn ask<T: DeserializeOwned>(
         &self,
         method: Method,
         path: &str,
-        body: &Value,
-    ) -> Result<Value, RequestError> {
-        let body = if body.is_null() {
-            Bytes::new()
-        } else {
-            body.to_string().into()
-        };
+        body: Bytes,
+    ) -> Result<T, RequestError> {
         let answer = self.exchange(method, path, body).await?;
-        let body = self.read(answer).await?;
-        eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.invalid_response(error))
+        self.decode(&self.body(answer).await?)
+    }
+
+    /// Reads a message of Reckon's own API.
+    pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, RequestError> {
+        self.decode(&self.bytes(path).await?)
+    }
+
+    pub(super) fn decode<T: DeserializeOwned>(&self, json: &[u8]) -> Result<T, RequestError> {
+        serde_json::from_slice(json).map_err(|error| self.invalid_response(error))
     }
 
     /// Returns a 2xx response with its body unread. No timeout applies to the body.
@@ -163,12 +167,12 @@ impl Server {
             return Ok(answer);
         }
         let code = answer.status();
-        let body = self.read(answer).await?;
+        let body = self.body(answer).await?;
         let status: Value = serde_json::from_slice(&body).unwrap_or_default();
         Err(RequestError::from_status(code, &status, &body))
     }
 
-    async fn read(&self, answer: Response<Incoming>) -> Result<Bytes, RequestError> {
+    async fn body(&self, answer: Response<Incoming>) -> Result<Bytes, RequestError> {
         match Limited::new(answer.into_body(), MAX_RESPONSE_BYTES)
             .collect()
             .await

@@ -1,6 +1,7 @@
 //! Which servers a client uses, and when it fails over.
 
 use std::future::ready;
+use types::error::StatusError;
 
 use super::*;
 use crate::kubeconfig::{NamedUser, User, for_user};
@@ -62,6 +63,7 @@ fn answer(server: &Server, says: [u16; 3]) -> Result<String, RequestError> {
         code => Err(RequestError::Rejected {
             code: StatusCode::from_u16(code).unwrap(),
             reason: String::new(),
+            cause: None,
             message: server.name.clone(),
         }),
     }
@@ -100,4 +102,12 @@ async fn failover_depends_on_the_error_and_the_request_kind() {
         };
         assert_eq!(heard, expected, "{says:?}");
     }
+}
+
+#[test]
+fn a_future_revision_is_known_by_its_cause() {
+    let future = StatusError::too_large_resource_version(9, 7);
+    let same_words = StatusError::timeout(&future.message, 1);
+    assert!(RequestError::from_stream(&future.to_value()).is_future_revision());
+    assert!(!RequestError::from_stream(&same_words.to_value()).is_future_revision());
 }

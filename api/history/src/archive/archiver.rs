@@ -31,8 +31,7 @@ const FOLD_TIMEOUT: Duration = Duration::from_secs(10);
 pub const METHOD_ARCHIVED: &str = "archived";
 
 /// How the archive stands, as this server knows.
-#[derive(Clone, Debug, Default, PartialEq, Eq, serde::Serialize)]
-#[serde(rename_all = "camelCase")]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ArchiveStatus {
     pub url: String,
     /// All up to here is archived: as the archive told this server, or the leader did. None: it has heard of neither since it started,
@@ -46,7 +45,6 @@ pub struct ArchiveStatus {
     /// Why the last try failed, until one succeeds; where it does not lead, why nobody archives here.
     pub error: Option<String>,
     /// Since when it looks after the archive; None: it does not lead, or has not begun.
-    #[serde(skip)]
     led: Option<Instant>,
 }
 

@@ -6,8 +6,8 @@ use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore_disk::backup::Continue;
+use protocol::{NoEvents, NoFile};
 use replica::pins;
-use serde_json::json;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::error::StatusError;
@@ -41,7 +41,7 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
                     .await
                     .map_err(past_error)?
                 {
-                    None => Reply::json(200, &json!({"needed": false})),
+                    None => Reply::json(200, &NoFile { needed: false }),
                     Some((_, page)) => Reply::new(200, FILE, page),
                 },
             )
@@ -50,7 +50,7 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
             let after = after(call)?;
             let segment = pins::segment_after(call.replica(), after, SEGMENT_BYTES);
             Ok(match segment.await.map_err(past_error)? {
-                None => Reply::json(200, &json!({"after": after, "events": 0})),
+                None => Reply::json(200, &NoEvents { after, events: 0 }),
                 Some((_, file)) => Reply::new(200, FILE, file),
             })
         }
@@ -59,7 +59,7 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
             loop {
                 match keyring::of_server(call.replica(), after) {
                     Ok(Some(file)) => return Ok(Reply::new(200, FILE, file)),
-                    Ok(None) => return Ok(Reply::json(200, &json!({"needed": false}))),
+                    Ok(None) => return Ok(Reply::json(200, &NoFile { needed: false })),
                     Err(_) if Instant::now() < until => sleep(KEYRING_POLL).await,
                     Err(why) => return Err(StatusError::service_unavailable(why)),
                 }

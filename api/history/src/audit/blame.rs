@@ -14,8 +14,9 @@ use eventstore::{Envelope, Object};
 use kinds::kind::Kind;
 use kinds::mask;
 use leaves::leaves;
+use protocol::{Blame, BlamedField};
 use seams::blocking;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use types::error::StatusError;
 
@@ -24,13 +25,6 @@ const BATCH: usize = 50;
 /// The search stops after this many versions, or this many bytes of them.
 const VERSIONS_MAX: usize = 10_000;
 const BYTES_MAX: usize = 128 << 20;
-
-struct Field {
-    path: String,
-    value: Value,
-    /// The event that set it, once that is found.
-    revision: Option<u64>,
-}
 
 /// `?resource=&namespace=&name=[&at=&showSecrets=]`
 pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
@@ -67,13 +61,13 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
         .map(|event| restores.item(viewer, event))
         .collect();
     let complete = fields.iter().all(|field| field.revision.is_some());
-    let fields = fields
-        .iter()
-        .map(|field| json!({"path": field.path, "value": field.value, "revision": field.revision}));
-    let answer = json!({
-        "key": {"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name},
-        "revision": moment.revision(), "complete": complete, "fields": fields.collect::<Vec<_>>(), "events": events,
-    });
+    let answer = Blame {
+        key: (&key).into(),
+        revision: moment.revision(),
+        complete,
+        fields,
+        events,
+    };
     Ok(Reply::json(200, &answer))
 }
 
@@ -83,10 +77,10 @@ fn search(
     viewer: &Viewer,
     kind: &Kind,
     object: &Object,
-) -> Result<(Vec<Field>, BTreeMap<u64, Envelope>), StatusError> {
+) -> Result<(Vec<BlamedField>, BTreeMap<u64, Envelope>), StatusError> {
     let fields = leaves(kind.schema(), viewer.open(object))?.into_iter();
-    let mut fields: Vec<Field> = fields
-        .map(|(path, value)| Field {
+    let mut fields: Vec<BlamedField> = fields
+        .map(|(path, value)| BlamedField {
             path,
             value,
             revision: None,

@@ -10,8 +10,9 @@ use apiserver::response::{Reply, unavailable};
 use eventstore::{Key, Object, Text};
 use kinds::kind::{Kind, Nature};
 use kinds::mask;
+use protocol::{ChangeType, DiffPage, Difference};
 use seams::blocking;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -33,7 +34,7 @@ struct Page<'a> {
     viewer: &'a Viewer,
     moments: [Moment; 2],
     limit: usize,
-    items: Vec<Value>,
+    items: Vec<Difference>,
     compared: usize,
     bytes: usize,
 }
@@ -75,7 +76,12 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
             key.resource, key.namespace, key.name
         )
     });
-    let answer = json!({"from": from, "to": to, "items": page.items, "continue": token});
+    let answer = DiffPage {
+        from,
+        to,
+        items: page.items,
+        token,
+    };
     Ok(Reply::json(200, &answer))
 }
 
@@ -251,11 +257,11 @@ impl Page<'_> {
     fn compare(&mut self, kind: &Kind, key: &Key, sides: &Sides) {
         self.compared += 1;
         let change = match sides {
-            [None, _] => "created",
-            [_, None] => "deleted",
+            [None, _] => ChangeType::Created,
+            [_, None] => ChangeType::Deleted,
             [Some(before), Some(after)] if before.revision() == after.revision() => return,
-            [Some(before), Some(after)] if before.uid() != after.uid() => "recreated",
-            _ => "updated",
+            [Some(before), Some(after)] if before.uid() != after.uid() => ChangeType::Recreated,
+            _ => ChangeType::Updated,
         };
         self.bytes += sides
             .iter()
@@ -272,10 +278,12 @@ impl Page<'_> {
         if !self.call.query.flag("showSecrets") {
             mask::versions(kind, before.as_mut(), after.as_mut());
         }
-        self.items.push(json!({
-            "key": {"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name},
-            "change": change, "before": before, "after": after,
-        }));
+        self.items.push(Difference {
+            key: key.into(),
+            change,
+            before,
+            after,
+        });
     }
 
     /// An object without the fields that are not compared.

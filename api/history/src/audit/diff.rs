@@ -1,6 +1,7 @@
 //! Field-level differences between two versions of an object, for people who read history.
 
-use serde_json::{Value, json};
+use protocol::FieldChange;
+use serde_json::Value;
 use types::json::below;
 
 /// What is shown of one change at most.
@@ -8,22 +9,22 @@ pub(crate) const LINES_MAX: usize = 20;
 /// Of every change something moves here, and it says nothing.
 const LEFT_OUT: &[&str] = &["metadata.managedFields", "metadata.resourceVersion"];
 
-/// `{"path": "spec.replicas", "from": 3, "to": 10}`, in the order of the newer version's fields; null where there was nothing.
-pub(crate) fn diff(before: &Value, after: &Value) -> Vec<Value> {
+/// The first differences, in the order of the newer version's fields.
+pub(crate) fn diff(before: &Value, after: &Value) -> Vec<FieldChange> {
     let mut lines = Vec::new();
     walk("", before, after, LINES_MAX, &mut lines);
     lines
 }
 
 /// The same, and all of it: for who decides by it.
-pub(crate) fn full_diff(before: &Value, after: &Value) -> Vec<Value> {
+pub(crate) fn full_diff(before: &Value, after: &Value) -> Vec<FieldChange> {
     let mut lines = Vec::new();
     walk("", before, after, usize::MAX, &mut lines);
     lines
 }
 
 /// Like `full_diff`, for two values at `path` of an object.
-pub(crate) fn diff_at(path: &str, before: &Value, after: &Value) -> Vec<Value> {
+pub(crate) fn diff_at(path: &str, before: &Value, after: &Value) -> Vec<FieldChange> {
     let mut lines = Vec::new();
     walk(path, before, after, usize::MAX, &mut lines);
     lines
@@ -40,7 +41,7 @@ pub(crate) fn without_noise(object: &Value) -> Value {
     Value::Object(fields)
 }
 
-fn walk(path: &str, before: &Value, after: &Value, most: usize, lines: &mut Vec<Value>) {
+fn walk(path: &str, before: &Value, after: &Value, most: usize, lines: &mut Vec<FieldChange>) {
     if before == after || LEFT_OUT.contains(&path) || lines.len() >= most {
         return;
     }
@@ -71,13 +72,18 @@ fn walk(path: &str, before: &Value, after: &Value, most: usize, lines: &mut Vec<
                 );
             }
         }
-        _ => lines.push(json!({"path": path, "from": before, "to": after})),
+        _ => lines.push(FieldChange {
+            path: path.to_owned(),
+            from: before.clone(),
+            to: after.clone(),
+        }),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn differences_are_named_by_path() {
@@ -105,7 +111,7 @@ mod tests {
             (json!({"a": 1}), json!({"a": 1}), json!([])),
         ];
         for (before, after, expected) in rows {
-            assert_eq!(Value::Array(diff(&before, &after)), expected);
+            assert_eq!(json!(diff(&before, &after)), expected);
         }
         let many: serde_json::Map<String, Value> = (0..100)
             .map(|index| (format!("k{index}"), json!(index)))
@@ -123,20 +129,26 @@ mod tests {
             ("metadata", json!({"name": "a"})),
             ("data", json!({"x": "1"})),
         ];
-        let comes: Vec<Value> = rows
+        let comes: Value = rows
             .iter()
             .map(|(path, value)| json!({"path": path, "from": null, "to": value}))
             .collect();
         assert_eq!(
-            full_diff(&without_noise(&Value::Null), &without_noise(&object)),
+            json!(full_diff(
+                &without_noise(&Value::Null),
+                &without_noise(&object)
+            )),
             comes
         );
-        let goes: Vec<Value> = rows
+        let goes: Value = rows
             .iter()
             .map(|(path, value)| json!({"path": path, "from": value, "to": null}))
             .collect();
         assert_eq!(
-            full_diff(&without_noise(&object), &without_noise(&Value::Null)),
+            json!(full_diff(
+                &without_noise(&object),
+                &without_noise(&Value::Null)
+            )),
             goes
         );
     }

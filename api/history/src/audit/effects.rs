@@ -10,8 +10,8 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Envelope;
 use eventstore_disk::{ReadError, Store};
+use protocol::{ChangeType, ChangedObject, Cut, Effect, Effects};
 use seams::{Order, blocking};
-use serde_json::{Value, json};
 use types::error::StatusError;
 
 const DEFAULT_LIMIT: u64 = 200;
@@ -47,7 +47,12 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     let mut tree = Tree::new(viewer, &root.envelope, limit as usize);
     let cut = blocking(|| tree.grow(store, newest)).map_err(past_error)?;
     let searched_to = tree.searched_to;
-    let answer = json!({"items": tree.into_items(), "cut": cut, "searchedTo": searched_to, "revision": newest});
+    let answer = Effects {
+        items: tree.into_items(),
+        cut,
+        searched_to,
+        revision: newest,
+    };
     Ok(Reply::json(200, &answer))
 }
 
@@ -65,7 +70,8 @@ struct Node {
     last: u64,
     /// The index of this node if it is shown, or else of its nearest cause that is.
     shown_as: usize,
-    item: Value,
+    /// None if the caller does not see the event.
+    item: Option<Box<Effect>>,
     children: Vec<usize>,
 }
 
@@ -73,18 +79,18 @@ impl<'a> Tree<'a> {
     fn new(viewer: &'a Viewer, root: &Envelope, limit: usize) -> Self {
         Self {
             viewer,
-            nodes: vec![Node::new(root, 0, item(viewer, root))],
+            nodes: vec![Node::new(root, 0, Some(item(viewer, root)))],
             room: limit,
             searched_to: root.last,
         }
     }
 
     /// Searches up to revision `to`. Returns the bound that ended the search earlier, if one did.
-    fn grow(&mut self, store: &Store, to: u64) -> Result<Option<&'static str>, ReadError> {
+    fn grow(&mut self, store: &Store, to: u64) -> Result<Option<Cut>, ReadError> {
         let mut bytes = 0;
         while self.searched_to < to {
             if bytes >= MAX_SCAN_BYTES {
-                return Ok(Some("search"));
+                return Ok(Some(Cut::Search));
             }
             let range = self.searched_to + 1..=to;
             let batch = store.scan_events(None, range, Order::Ascending, BATCH_BYTES)?;
@@ -93,7 +99,7 @@ impl<'a> Tree<'a> {
             }
             bytes += batch.bytes;
             if !batch.events.iter().all(|event| self.visit(&event.envelope)) {
-                return Ok(Some("limit"));
+                return Ok(Some(Cut::Limit));
             }
         }
         Ok(None)
@@ -106,12 +112,12 @@ impl<'a> Tree<'a> {
         if let Some(parent) = parent.or_else(|| self.holding(event.cause.round)) {
             let (parent, child) = (self.nodes[parent].shown_as, self.nodes.len());
             let node = match self.viewer.sees_event(event) {
-                false => Node::new(event, parent, Value::Null),
+                false => Node::new(event, parent, None),
                 true if self.room == 0 => return false,
                 true => {
                     self.room -= 1;
                     self.nodes[parent].children.push(child);
-                    Node::new(event, child, item(self.viewer, event))
+                    Node::new(event, child, Some(item(self.viewer, event)))
                 }
             };
             self.nodes.push(node);
@@ -126,13 +132,15 @@ impl<'a> Tree<'a> {
     }
 
     /// Depth first. The list is flat, because a chain of status reports may be deeper than a JSON parser allows.
-    fn into_items(mut self) -> Vec<Value> {
+    fn into_items(mut self) -> Vec<Effect> {
         let (mut items, mut stack) = (Vec::new(), vec![(0, 0, None)]);
         while let Some((index, depth, parent)) = stack.pop() {
             let node: &mut Node = &mut self.nodes[index];
-            let mut item = node.item.take();
-            (item["depth"], item["parent"]) = (json!(depth), json!(parent));
-            items.push(item);
+            items.extend(node.item.take().map(|item| Effect {
+                depth,
+                parent,
+                ..*item
+            }));
             let children = node.children.iter().rev();
             stack.extend(children.map(|child| (*child, depth + 1, Some(node.last))));
         }
@@ -141,31 +149,38 @@ impl<'a> Tree<'a> {
 }
 
 impl Node {
-    fn new(event: &Envelope, shown_as: usize, item: Value) -> Self {
+    fn new(event: &Envelope, shown_as: usize, item: Option<Effect>) -> Self {
         Self {
             first: event.first,
             last: event.last,
             shown_as,
-            item,
+            item: item.map(Box::new),
             children: Vec::new(),
         }
     }
 }
 
-fn item(viewer: &Viewer, event: &Envelope) -> Value {
+fn item(viewer: &Viewer, event: &Envelope) -> Effect {
     let records = event.happened.changes().iter();
     let records = records.filter(|record| !record.key.hidden() && viewer.sees(&record.key));
     let changes = records.clone().take(MAX_CHANGES).map(|record| {
-            let change = match (record.before, record.hash, record.deletion) {
-                (0, _, _) => "created",
-                (_, None, _) => "deleted",
-                (_, _, Some(_)) => "terminating",
-                _ => "updated",
-            };
-        json!({"key": event_json::key(&record.key), "changeRevision": record.revision, "change": change})
-        });
-    let mut item = event_json::of_envelope(viewer, event);
-    item.insert("changes".into(), changes.collect());
-    item.insert("changeCount".into(), json!(records.count()));
-    Value::Object(item)
+        let change = match (record.before, record.hash, record.deletion) {
+            (0, _, _) => ChangeType::Created,
+            (_, None, _) => ChangeType::Deleted,
+            (_, _, Some(_)) => ChangeType::Terminating,
+            _ => ChangeType::Updated,
+        };
+        ChangedObject {
+            key: (&record.key).into(),
+            change_revision: record.revision,
+            change,
+        }
+    });
+    Effect {
+        event: event_json::of_envelope(viewer, event),
+        changes: changes.collect(),
+        change_count: records.count(),
+        depth: 0,
+        parent: None,
+    }
 }

@@ -1,12 +1,12 @@
-//! Renders an event as JSON: its actor, intent, cause and effect. What would tell of objects that the caller does not see is left out.
+//! An event as the API shows it: its actor, intent, cause and effect. What would tell of objects that the caller does not see is left out.
 
 use super::diff::diff;
 use super::viewer::Viewer;
 use crate::backup_source::BackupSource;
 use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
 use eventstore_disk::{Store, StoreError};
+use protocol::{ActorKind, Cause, Change, ChangeType, LogEvent, RestoreLink};
 use reconcilers::scheduler;
-use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -46,26 +46,24 @@ impl Restores {
     }
 
     /// The event's own part; of a restore that took several events, also which came before it and behind it.
-    pub fn item(&self, viewer: &Viewer, envelope: &Envelope) -> Map<String, Value> {
+    pub fn item(&self, viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         let mut item = of_envelope(viewer, envelope);
         if let Some(at) = restored_revision(&envelope.intent) {
             let continues = Some(envelope.cause.revision).filter(|revision| *revision > 0);
             let continued_in = self.continued_in(envelope.id);
-            let mut restore =
-                json!({"at": at, "continues": continues, "continuedIn": continued_in});
-            let source = BackupSource::of(&envelope.intent);
-            if let Some(source) = source.filter(|_| viewer.sees_everything()) {
-                restore["source"] = source.to_json();
-            }
-            item.insert("restore".into(), restore);
-            let mut text = item["intentText"].as_str().unwrap_or_default().to_owned();
+            let source = BackupSource::of(&envelope.intent).filter(|_| viewer.sees_everything());
+            item.restore = Some(RestoreLink {
+                at,
+                continues,
+                continued_in,
+                source: source.as_ref().map(BackupSource::backup),
+            });
             if let Some(revision) = continues {
-                text += &format!(", continues revision {revision}");
+                item.intent_text += &format!(", continues revision {revision}");
             }
             if let Some(revision) = continued_in {
-                text += &format!(", continued in revision {revision}");
+                item.intent_text += &format!(", continued in revision {revision}");
             }
-            item.insert("intentText".into(), json!(text));
         }
         item
     }
@@ -79,31 +77,33 @@ fn restored_revision(intent: &Intent) -> Option<u64> {
     }
 }
 
-pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> Map<String, Value> {
+pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
     let records = envelope.happened.changes().iter();
-    let mut item = Map::new();
-    item.insert("revision".into(), json!(envelope.last));
-    item.insert("first".into(), json!(envelope.first));
-    item.insert("time".into(), json!(envelope.time.milli()));
-    item.insert("id".into(), json!(envelope.id.uuid));
-    item.insert("actor".into(), actor(&envelope.actor));
     let controller = match &envelope.actor {
         Actor::Reconciler { name, .. } => name.as_str(),
         _ => "",
     };
     let keys = records.clone().map(|record| &record.key);
     let (name, text) = shown_intent(viewer, controller, &envelope.intent, keys);
-    item.insert("intent".into(), json!(name));
-    item.insert("intentText".into(), json!(text));
-    item.insert(
-        "cause".into(),
-        json!({"revision": envelope.cause.revision, "round": envelope.cause.round}),
-    );
-    item.insert("happened".into(), json!(happened(&envelope.happened)));
+    let mut item = LogEvent {
+        revision: envelope.last,
+        first: envelope.first,
+        time: envelope.time.milli(),
+        id: envelope.id.uuid.to_string(),
+        actor: actor(&envelope.actor),
+        intent: name.to_owned(),
+        intent_text: text,
+        cause: Cause {
+            revision: envelope.cause.revision,
+            round: envelope.cause.round,
+        },
+        happened: happened(&envelope.happened),
+        restore: None,
+    };
     if !viewer.sees_everything() {
         let seen = Vec::from_iter(records.filter(|record| viewer.sees(&record.key)));
-        item["first"] = json!(seen.first().map_or(envelope.last, |record| record.revision));
-        item["happened"] = json!(objects_changed(seen.len()));
+        item.first = seen.first().map_or(envelope.last, |record| record.revision);
+        item.happened = objects_changed(seen.len());
     }
     item
 }
@@ -111,32 +111,32 @@ pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> Map<String, V
 /// One object's change beside it.
 pub(crate) fn with_change(
     viewer: &Viewer,
-    mut item: Map<String, Value>,
+    event: LogEvent,
     key: &Key,
     revision: u64,
     before: Option<&Object>,
     after: Option<&Object>,
-) -> Value {
-    item.insert("key".into(), self::key(key));
-    item.insert("changeRevision".into(), json!(revision));
+) -> Change {
     let (change, lines) = match (before, after) {
-        (None, _) => ("created", Vec::new()),
-        (Some(_), None) => ("deleted", Vec::new()),
+        (None, _) => (ChangeType::Created, Vec::new()),
+        (Some(_), None) => (ChangeType::Deleted, Vec::new()),
         (Some(_), Some(_)) => {
             let (before, after) = viewer.open_change(before, after);
-            ("updated", diff(&before, &after))
+            (ChangeType::Updated, diff(&before, &after))
         }
     };
-    item.insert("change".into(), json!(change));
-    item.insert("diff".into(), Value::Array(lines));
-    Value::Object(item)
+    Change {
+        event,
+        change_revision: revision,
+        key: Some(key.into()),
+        change: Some(change),
+        diff: Some(lines),
+        ..Change::default()
+    }
 }
 
-pub(super) fn key(key: &Key) -> Value {
-    json!({"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name})
-}
-
-pub(super) fn actor(actor: &Actor) -> Value {
+pub(super) fn actor(actor: &Actor) -> protocol::Actor {
+    let named = protocol::Actor::new;
     match actor {
         Actor::User {
             user,
@@ -144,15 +144,22 @@ pub(super) fn actor(actor: &Actor) -> Value {
             impersonator,
             client,
             address,
-        } => json!({
-            "kind": "user", "name": &**user, "groups": groups.iter().map(|group| &**group).collect::<Vec<_>>(),
-            "client": &**client, "address": &**address, "impersonator": impersonator.as_deref(),
-        }),
-        Actor::Reconciler { name, term } => {
-            json!({"kind": "reconciler", "name": &**name, "term": term})
-        }
-        Actor::Agent { node, epoch } => json!({"kind": "agent", "name": &**node, "epoch": epoch}),
-        Actor::Server { name } => json!({"kind": "server", "name": &**name}),
+        } => protocol::Actor {
+            groups: Some(groups.iter().map(ToString::to_string).collect()),
+            client: Some(client.to_string()),
+            address: Some(address.to_string()),
+            impersonator: Some(impersonator.as_ref().map(ToString::to_string)),
+            ..named(ActorKind::User, user)
+        },
+        Actor::Reconciler { name, term } => protocol::Actor {
+            term: Some(*term),
+            ..named(ActorKind::Reconciler, name)
+        },
+        Actor::Agent { node, epoch } => protocol::Actor {
+            epoch: Some(*epoch),
+            ..named(ActorKind::Agent, node)
+        },
+        Actor::Server { name } => named(ActorKind::Server, name),
     }
 }
 

@@ -9,8 +9,9 @@ use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
+use protocol::{Change, EventPage, HistoryPage, RecordedEvent, RequestOutcome, Revision};
 use replica::proposal_id_ranges;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::BTreeMap;
 use types::error::StatusError;
 use uuid::Uuid;
@@ -41,7 +42,12 @@ pub fn of_hidden_key(call: &RequestContext, key: &Key) -> Result<Reply, StatusEr
 pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError> {
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
-    Ok(Reply::json(200, &json!({"revision": view.revision})))
+    Ok(Reply::json(
+        200,
+        &Revision {
+            revision: view.revision,
+        },
+    ))
 }
 
 fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, StatusError> {
@@ -56,7 +62,7 @@ fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, St
     }
     let envelopes = versions.iter().map(|version| &version.event.envelope);
     let restores = restores(call, envelopes)?;
-    let mut items: Vec<Value> = versions
+    let mut items: Vec<Change> = versions
         .iter()
         .map(|version| {
             event_json::with_change(
@@ -70,10 +76,14 @@ fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, St
         })
         .collect();
     for (version, item) in versions.iter().zip(&mut items) {
-        mutations::add(call.replica().store(), &version.event.envelope, item)
-            .map_err(past_error)?;
+        item.mutations = mutations::of(
+            call.replica().store(),
+            &version.event.envelope,
+            item.key.as_ref(),
+        )
+        .map_err(past_error)?;
     }
-    Ok(Reply::json(200, &json!({"items": items})))
+    Ok(Reply::json(200, &HistoryPage { items }))
 }
 
 /// `?from=&to=&limit=`: events in order, each with the keys it changed. Without `from` they begin where history does.
@@ -93,27 +103,28 @@ pub(crate) async fn events(call: &RequestContext, viewer: &Viewer) -> Result<Rep
         .recorded(from..=to, limit(call)?)
         .map_err(past_error)?;
     let restores = restores(call, recorded.iter().map(|event| &event.envelope))?;
-    let items: Vec<Value> = recorded
+    let items: Vec<RecordedEvent> = recorded
         .iter()
         // The route needs the right to all history, which may have been revoked since the router asked.
         .filter(|_| viewer.sees_everything())
-        .map(|event| {
-            let mut item = restores.item(viewer, &event.envelope);
-            item.insert("digest".into(), json!(event.digest.to_string()));
-            if let EventKind::Objects(records) = &event.envelope.happened {
-                let keys: Vec<String> = records
-                    .iter()
-                    .filter(|record| !record.key.hidden())
-                    .map(|record| record.key.to_string())
-                    .collect();
-                item.insert("keys".into(), json!(keys));
-            }
-            Value::Object(item)
+        .map(|event| RecordedEvent {
+            event: restores.item(viewer, &event.envelope),
+            digest: event.digest.to_string(),
+            keys: match &event.envelope.happened {
+                EventKind::Objects(records) => {
+                    let shown = records.iter().filter(|record| !record.key.hidden());
+                    Some(shown.map(|record| record.key.to_string()).collect())
+                }
+                _ => None,
+            },
         })
         .collect();
     Ok(Reply::json(
         200,
-        &json!({"items": items, "revision": view.revision}),
+        &EventPage {
+            items,
+            revision: view.revision,
+        },
     ))
 }
 
@@ -178,14 +189,24 @@ async fn outcome(call: &RequestContext, viewer: &Viewer, id: &str) -> Result<Rep
         let s = REQUEST_TIMEOUT.as_secs();
         StatusError::new(404, "NotFound", format!("no record of request {id}: it has changed nothing so far, or its outcome is no longer retained. A partitioned server may still apply it up to {s} s after it was sent"), Value::Null)
     })?;
-    let mut told = match outcome {
-        Outcome::Accepted { first, last } => {
-            json!({"id": id, "attempt": attempt, "outcome": "accepted", "first": first, "revision": last})
-        }
-        Outcome::Rejected(rejection) => {
-            json!({"id": id, "attempt": attempt, "outcome": "rejected", "why": rejection.to_string()})
-        }
+    let request = RequestOutcome {
+        id: id.to_owned(),
+        attempt,
+        revisions: accepted.into_keys().collect(),
+        ..RequestOutcome::default()
     };
-    told["revisions"] = json!(accepted.keys().collect::<Vec<_>>());
-    Ok(Reply::json(200, &told))
+    let answer = match outcome {
+        Outcome::Accepted { first, last } => RequestOutcome {
+            outcome: protocol::Outcome::Accepted,
+            first: Some(first),
+            revision: Some(last),
+            ..request
+        },
+        Outcome::Rejected(rejection) => RequestOutcome {
+            outcome: protocol::Outcome::Rejected,
+            why: Some(rejection.to_string()),
+            ..request
+        },
+    };
+    Ok(Reply::json(200, &answer))
 }

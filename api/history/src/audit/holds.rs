@@ -6,21 +6,13 @@ use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, propose_error, unavailable};
 use eventstore::{Command, Intent, Rejection, View};
+use protocol::{Hold, HoldList, HoldRequest, NewHold, ReleasedHold};
 use replica::{Draft, ProposeError};
-use serde::Deserialize;
-use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use serde_json::Value;
 use types::error::StatusError;
 
 /// A name is said in commands and messages.
 const NAME_CHARS_MAX: usize = 253;
-
-#[derive(Deserialize)]
-struct Hold {
-    name: String,
-    /// A revision or a time; the newest revision when it is not said, which only a new hold may leave out.
-    at: Option<String>,
-}
 
 pub(crate) async fn serve(call: &RequestContext, name: Option<&str>) -> Result<Reply, StatusError> {
     match (call.info.verb, name) {
@@ -37,19 +29,25 @@ async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
-    let holds: Vec<Value> = view
+    let items = view
         .retention
         .holds()
-        .map(|(name, revision)| json!({"name": &**name, "revision": revision}))
+        .map(|(name, revision)| Hold {
+            name: name.to_string(),
+            revision,
+        })
         .collect();
     Ok(Reply::json(
         200,
-        &json!({"items": holds, "horizon": view.retention.horizon()}),
+        &HoldList {
+            items,
+            horizon: view.retention.horizon(),
+        },
     ))
 }
 
 async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
-    let asked: Hold = serde_json::from_slice(&call.body).map_err(|error| {
+    let asked: HoldRequest = serde_json::from_slice(&call.body).map_err(|error| {
         StatusError::bad_request(format!(
             "the request body must be {{\"name\": …, \"at\": …}}: {error}"
         ))
@@ -82,13 +80,17 @@ async fn hold(call: &RequestContext) -> Result<Reply, StatusError> {
     // Of some resources less is kept than of the rest, and no hold brings back what has gone.
     let view = call.replica().view();
     let horizons = view.retention.resources();
-    let later: BTreeMap<&str, u64> = horizons
+    let later = horizons
         .filter(|(_, horizon)| *horizon > revision)
-        .map(|(resource, horizon)| (&**resource, horizon))
+        .map(|(resource, horizon)| (resource.to_string(), horizon))
         .collect();
     Ok(Reply::json(
         201,
-        &json!({"name": asked.name, "revision": revision, "horizons": later}),
+        &NewHold {
+            name: asked.name,
+            revision,
+            horizons: later,
+        },
     ))
 }
 
@@ -113,7 +115,12 @@ async fn release(call: &RequestContext, name: &str) -> Result<Reply, StatusError
         Command::Release { name: name.into() },
     )
     .await?;
-    Ok(Reply::json(200, &json!({"name": name})))
+    Ok(Reply::json(
+        200,
+        &ReleasedHold {
+            name: name.to_owned(),
+        },
+    ))
 }
 
 async fn propose(

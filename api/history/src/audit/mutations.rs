@@ -1,16 +1,24 @@
-//! Adds to a change the admission policies and webhooks that mutated its object.
+//! Reads which admission policies and webhooks mutated the object of a change.
 
 use admission::write::mutations;
 use eventstore::{Envelope, Key};
 use eventstore_disk::{ReadError, Store};
-use serde_json::Value;
-use types::json::text;
+use protocol::Mutation;
 
-/// `item` shows a change of `event`. It gets the field `mutations` if the object under its `key` had any.
-pub(crate) fn add(store: &Store, event: &Envelope, item: &mut Value) -> Result<(), ReadError> {
-    let [resource, namespace, name] =
-        ["resource", "namespace", "name"].map(|part| text(&item["key"][part]));
-    let key = mutations::key(&Key::new(resource, namespace, name));
+/// The mutations of `object` in `event`. A change without an object has none.
+pub(crate) fn of(
+    store: &Store,
+    event: &Envelope,
+    object: Option<&protocol::Key>,
+) -> Result<Vec<Mutation>, ReadError> {
+    let Some(object) = object else {
+        return Ok(Vec::new());
+    };
+    let key = mutations::key(&Key::new(
+        &*object.resource,
+        &*object.namespace,
+        &*object.name,
+    ));
     let records = event.happened.changes().iter();
     let mut entries = Vec::new();
     for record in records.filter(|record| record.key == key && record.hash.is_some()) {
@@ -18,8 +26,6 @@ pub(crate) fn add(store: &Store, event: &Envelope, item: &mut Value) -> Result<(
             entries.extend(mutations::entries(stored.to_value()));
         }
     }
-    if !entries.is_empty() {
-        item["mutations"] = entries.into();
-    }
-    Ok(())
+    let entries = entries.into_iter().map(serde_json::from_value);
+    Ok(entries.filter_map(Result::ok).collect())
 }

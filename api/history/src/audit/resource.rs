@@ -8,7 +8,7 @@ use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Key;
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
-use serde_json::json;
+use protocol::Resource;
 use types::error::StatusError;
 
 fn find<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
@@ -65,8 +65,12 @@ pub(crate) fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         .filter(|_| !kind.is_served())
         .unwrap_or(kind)
         .version();
-    let answer = json!({
-        "group": kind.group, "version": version, "plural": kind.plural, "kind": kind.kind, "namespaced": kind.namespaced,
-    });
+    let answer = Resource {
+        group: kind.group.clone(),
+        version: version.to_owned(),
+        plural: kind.plural.clone(),
+        kind: kind.kind.clone(),
+        namespaced: kind.namespaced,
+    };
     Ok(Reply::json(200, &answer))
 }

@@ -8,8 +8,8 @@ use bytes::Bytes;
 use eventstore_disk::VerifyError;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use protocol::{Verification, VerifyLine, to_line};
 use replica::Replica;
-use serde_json::{Value, json};
 use tokio::sync::{Mutex, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
@@ -25,7 +25,7 @@ pub static TURN: Mutex<()> = Mutex::const_new(());
 
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica().clone();
-    let (sender, receiver) = mpsc::channel::<Value>(LINES_MAX);
+    let (sender, receiver) = mpsc::channel(LINES_MAX);
     let task = async move {
         let turn = tokio::select! {
             turn = TURN.lock() => turn,
@@ -35,12 +35,12 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         drop(turn);
         if let Some(last) = last {
             // Whoever asked may have gone.
-            drop(sender.send(last).await);
+            drop(sender.send(VerifyLine::Done(last)).await);
         }
     };
     tokio::spawn(task.in_current_span());
     let lines = futures::StreamExt::map(ReceiverStream::new(receiver), |line| {
-        Ok(Frame::data(Bytes::from(format!("{line}\n"))))
+        Ok(Frame::data(Bytes::from(to_line(&line))))
     });
     Ok(Reply::stream(
         "application/json",
@@ -49,7 +49,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 }
 
 /// The finding. None: it was broken off, for nobody waits for it, or the server stops.
-pub fn check(replica: &Replica, lines: &mpsc::Sender<Value>) -> Option<Value> {
+pub fn check(replica: &Replica, lines: &mpsc::Sender<VerifyLine>) -> Option<Verification> {
     let store = replica.store();
     let (from, to) = (store.horizon().max(1), store.view().revision);
     let mut told = 0;
@@ -57,20 +57,27 @@ pub fn check(replica: &Replica, lines: &mpsc::Sender<Value>) -> Option<Value> {
         if revision >= told + PROGRESS_REVISIONS {
             told = revision;
             // A reader that lags misses a line of progress and nothing else.
-            drop(lines.try_send(json!({"revision": revision, "of": to})));
+            drop(lines.try_send(VerifyLine::Progress { revision, of: to }));
         }
         !lines.is_closed() && !has_ended(replica)
     });
+    let failed = |revision, what| Verification {
+        ok: false,
+        revision,
+        what: Some(what),
+        ..Verification::default()
+    };
     match found {
-        Ok(verified) => Some(
-            json!({"ok": true, "events": verified.events, "versions": verified.versions, "revision": verified.revision, "digest": verified.digest.to_string()}),
-        ),
-        Err(VerifyError::Mismatch { revision, what }) => {
-            Some(json!({"ok": false, "revision": revision, "what": what}))
-        }
-        Err(VerifyError::Store(error)) => {
-            Some(json!({"ok": false, "revision": null, "what": error.to_string()}))
-        }
+        Ok(verified) => Some(Verification {
+            ok: true,
+            events: Some(verified.events),
+            versions: Some(verified.versions),
+            revision: Some(verified.revision),
+            digest: Some(verified.digest.to_string()),
+            what: None,
+        }),
+        Err(VerifyError::Mismatch { revision, what }) => Some(failed(Some(revision), what)),
+        Err(VerifyError::Store(error)) => Some(failed(None, error.to_string())),
         Err(VerifyError::Cancelled) => None,
     }
 }

@@ -4,21 +4,9 @@ use super::past_world::load;
 use super::{ReplayError, Source};
 use eventstore::{Envelope, Key};
 use eventstore_disk::ReadError;
+use protocol::NoTrace;
 use reconcilers::scheduler::{Scheduler, Trace};
 use reconcilers::{LOGIC, World, all_indexes, resource};
-
-/// Why a bind has no trace.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum NoTrace {
-    /// The state that the round read is no longer in the history.
-    Pruned,
-    /// Another version of the scheduler decided it.
-    OtherLogic,
-    /// The round does not give this bind, as when a webhook delayed it from an earlier one.
-    NotReproduced,
-    /// Reading the past state was cancelled.
-    TimedOut,
-}
 
 /// `bind` is an event of the scheduler that bound `pod`. It blocks on the disk.
 pub(crate) fn trace_bind(

@@ -14,7 +14,7 @@ mod run;
 mod sessions;
 
 pub use backup::of_backup;
-pub(crate) use bind::{NoTrace, trace_bind};
+pub(crate) use bind::trace_bind;
 pub use request::Request;
 pub use rounds::{Reason, ReplayedRound, Rounds, Verdict};
 pub use run::Replay;

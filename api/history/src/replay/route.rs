@@ -8,6 +8,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use protocol::to_line;
 use tokio::sync::{Semaphore, mpsc};
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
@@ -78,7 +79,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     };
     tokio::spawn(task.in_current_span());
     let lines =
-        ReceiverStream::new(receiver).map(|line| Ok(Frame::data(Bytes::from(format!("{line}\n")))));
+        ReceiverStream::new(receiver).map(|line| Ok(Frame::data(Bytes::from(to_line(&line)))));
     Ok(Reply::stream(
         "application/json",
         BodyExt::boxed_unsync(StreamBody::new(lines)),

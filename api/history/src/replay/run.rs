@@ -7,8 +7,8 @@ use crate::audit::viewer::Viewer;
 use eventstore::Key;
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
+use protocol::{Breakpoint, ReplayFailure, ReplayLine, ReplayProgress, ReplaySummary};
 use seams::Worker;
-use serde_json::{Map, Value, json};
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -83,15 +83,17 @@ impl Replay {
     }
 
     /// The last line is a summary or an error. It ends early if the reader goes away, or if the future is dropped.
-    pub async fn run(self, worker: Box<dyn Worker>, lines: mpsc::Sender<Value>) {
+    pub async fn run(self, worker: Box<dyn Worker>, lines: mpsc::Sender<ReplayLine>) {
         // Dropped before the worker, which waits for its thread.
         let running = Arc::new(());
         let started = Instant::now();
         let mut progress = interval_at(started + PROGRESS_INTERVAL, PROGRESS_INTERVAL);
         let mut replay = self;
         let last = loop {
-            let position =
-                json!({"type": "progress", "revision": replay.reached, "to": replay.range.end()});
+            let position = ReplayLine::Progress(ReplayProgress {
+                revision: replay.reached,
+                to: *replay.range.end(),
+            });
             let running = Arc::downgrade(&running);
             let mut step = std::pin::pin!(seams::run(&*worker, move || {
                 let stepped = replay.step(&|| running.strong_count() == 0);
@@ -127,7 +129,10 @@ impl Replay {
     }
 
     /// Returns some lines, and whether they are the last.
-    fn step(&mut self, is_cancelled: &dyn Fn() -> bool) -> Result<(Vec<Value>, bool), ReplayError> {
+    fn step(
+        &mut self,
+        is_cancelled: &dyn Fn() -> bool,
+    ) -> Result<(Vec<ReplayLine>, bool), ReplayError> {
         let mut lines = Vec::new();
         for _ in 0..STEP_ITEMS {
             if let Some(line) = self.next_decision() {
@@ -153,14 +158,14 @@ impl Replay {
             self.count(&round, seen);
             let shown = self.select(&round);
             if !shown.is_empty() || round.verdict == Verdict::Different {
-                lines.push(lines::round(&self.viewer, &round, seen));
+                lines.push(ReplayLine::Round(lines::round(&self.viewer, &round, seen)));
                 self.showing = Some((round, shown));
             }
         }
         Ok((lines, false))
     }
 
-    fn next_decision(&mut self) -> Option<Value> {
+    fn next_decision(&mut self) -> Option<ReplayLine> {
         let (round, shown) = self.showing.as_mut()?;
         let (position, (world, replayed)) = (shown.pop_front()?, round.replayed.as_ref()?);
         let renderer = Renderer {
@@ -170,7 +175,8 @@ impl Replay {
             show_secrets: self.show_secrets,
             world,
         };
-        Some(renderer.decision(round, position, &replayed.decisions[position]))
+        let decision = renderer.decision(round, position, &replayed.decisions[position]);
+        Some(ReplayLine::Decision(Box::new(decision)))
     }
 
     /// Judges a round by the decisions that the caller sees, and returns their number. None if that leaves nothing of it.
@@ -227,28 +233,39 @@ impl Replay {
         } += 1;
     }
 
-    fn summary(&self, took: Duration) -> Value {
+    fn summary(&self, took: Duration) -> ReplayLine {
         let counts = &self.counts;
         let equal = counts.equal + counts.equal_by_events;
         let not_comparable: u64 = counts.not_comparable.values().sum();
         let rounds = equal + counts.different + not_comparable;
         let reasons = counts.not_comparable.iter();
-        let reasons =
-            reasons.map(|(reason, count)| (lines::reason_name(*reason).to_owned(), json!(count)));
+        let reasons = reasons.map(|(reason, count)| (lines::reason_name(*reason), *count));
         let stopped_at = self.is_at_breakpoint.then_some(self.reached);
         let breakpoint = self.selection.breakpoint.as_ref();
         let seconds = took.max(Duration::from_millis(1)).as_secs_f64();
-        json!({
-            "type": "summary", "from": self.range.start(), "to": stopped_at.unwrap_or(*self.range.end()),
-            "rounds": rounds, "decisions": counts.decisions, "equal": equal, "equalByEvents": counts.equal_by_events,
-            "different": counts.different, "notComparable": not_comparable, "reasons": Map::from_iter(reasons),
-            "prunedBefore": self.rounds.pruned_before,
-            "breakpoint": breakpoint.map(|key| json!({"key": lines::key(key), "round": stopped_at})),
-            "seconds": seconds, "roundsPerSecond": (rounds as f64 / seconds).round() as u64,
+        ReplayLine::Summary(ReplaySummary {
+            from: *self.range.start(),
+            to: stopped_at.unwrap_or(*self.range.end()),
+            rounds,
+            decisions: counts.decisions,
+            equal,
+            equal_by_events: counts.equal_by_events,
+            different: counts.different,
+            not_comparable,
+            reasons: reasons.collect(),
+            pruned_before: self.rounds.pruned_before,
+            breakpoint: breakpoint.map(|key| Breakpoint {
+                key: key.into(),
+                round: stopped_at,
+            }),
+            seconds,
+            rounds_per_second: (rounds as f64 / seconds).round() as u64,
         })
     }
 }
 
-fn failure(error: &dyn std::error::Error) -> Value {
-    json!({"type": "error", "message": format!("failed to replay: {error}")})
+fn failure(error: &dyn std::error::Error) -> ReplayLine {
+    ReplayLine::Error(ReplayFailure {
+        message: format!("failed to replay: {error}"),
+    })
 }

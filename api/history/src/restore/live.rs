@@ -7,13 +7,13 @@ use super::batch::next_event;
 use super::definitions::RestoreCatalog;
 use super::plan::{Inputs, plan};
 use super::report::Report;
-use super::request::{RestoreRequest, check_exists};
+use super::request::{self, check_exists};
 use super::resume;
 use super::rights::Rights;
 use super::scope::Scope;
 use super::sink::{Sink, copy_state};
 use super::step::{Note, Plan, Restored, Step};
-use super::terminating::Wait;
+use super::terminating::{MAX_WAIT_S, Wait};
 use super::upload;
 use crate::audit::viewer::Viewer;
 use crate::backup_source::BackupSource;
@@ -26,9 +26,10 @@ use bytes::Bytes;
 use eventstore::{Intent, Key, Rejection, View};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use protocol::{RestoreLine, RestoreProgress, RestoreResult, to_line};
 use replica::ProposeError;
 use seams::blocking;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -52,7 +53,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
-    let mut body = blocking(|| RestoreRequest::parse(&call.body))?;
+    let mut body = blocking(|| request::parse(&call.body))?;
     let rights = Rights::new(call, Viewer::of(call).await?);
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
@@ -106,7 +107,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         dry_run: body.dry_run,
         delete_volume_data: body.delete_volume_data,
         restored: Restored::new(),
-        wait: Wait::new(body.wait_seconds),
+        wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
         warnings: Vec::new(),
         revisions: Vec::new(),
         is_resumed: false,
@@ -129,7 +130,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         return Ok(restore.stream());
     }
     let mut end = restore.run().await?;
-    end["items"] = json!(restore.report.items);
+    end.items = Some(restore.report.items);
     Ok(Reply::json(200, &end))
 }
 
@@ -158,7 +159,7 @@ struct Restore {
     plans: usize,
     /// What was not told yet.
     report: Report,
-    lines: Option<mpsc::Sender<Value>>,
+    lines: Option<mpsc::Sender<RestoreLine>>,
 }
 
 impl Restore {
@@ -168,8 +169,10 @@ impl Restore {
         self.lines = Some(sender.clone());
         let task = async move {
             let last = match self.run().await {
-                Ok(end) => end,
-                Err(error) => json!({"error": error.to_value()}),
+                Ok(end) => RestoreLine::Done(end),
+                Err(error) => RestoreLine::Failed {
+                    error: error.to_value(),
+                },
             };
             // Whoever asked may have gone.
             drop(sender.send(last).await);
@@ -177,7 +180,7 @@ impl Restore {
         tokio::spawn(task.in_current_span());
         let lines = futures::stream::unfold(receiver, |mut receiver| async {
             let line = match timeout(KEEPALIVE, receiver.recv()).await {
-                Ok(line) => format!("{}\n", line?),
+                Ok(line) => to_line(&line?),
                 Err(_) => "\n".to_owned(),
             };
             Some((Ok(Frame::data(Bytes::from(line))), receiver))
@@ -186,22 +189,24 @@ impl Restore {
     }
 
     /// All of it, and how it ended.
-    async fn run(&mut self) -> Result<Value, StatusError> {
+    async fn run(&mut self) -> Result<RestoreResult, StatusError> {
         let skipped = self.plan_and_apply().await;
         let mut skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
         skipped.append(&mut self.unserved);
-        let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::to_json));
-        let mut end = json!({
-            "id": self.id(), "at": self.at, "dryRun": self.dry_run, "revisions": self.revisions, "left": notes(&skipped),
-            "plans": self.plans, "warnings": notes(&self.warnings),
-        });
-        if !self.rights.viewer.sees_everything() && !matches!(self.scope, Scope::Object { .. }) {
-            end["onlyReadable"] = json!(true);
-        }
-        if let Some(source) = &self.source {
-            end["source"] = source.to_json();
-        }
-        Ok(end)
+        let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::describe));
+        let is_one_object = matches!(self.scope, Scope::Object { .. });
+        Ok(RestoreResult {
+            id: self.id(),
+            at: self.at,
+            dry_run: self.dry_run,
+            revisions: self.revisions.clone(),
+            left: notes(&skipped),
+            plans: self.plans,
+            warnings: notes(&self.warnings),
+            only_readable: !self.rights.viewer.sees_everything() && !is_one_object,
+            source: self.source.as_ref().map(BackupSource::backup),
+            items: None,
+        })
     }
 
     fn intent(&self) -> Intent {
@@ -274,7 +279,7 @@ impl Restore {
             return Ok(());
         }
         let mut line = self.progress(objects.len());
-        line["waitingFor"] = objects.iter().map(|note| note.key.to_string()).collect();
+        line.waiting_for = Some(objects.iter().map(|note| note.key.to_string()).collect());
         self.send(line).await;
         self.wait
             .until_changed(self.call.replica(), view, &objects)
@@ -407,19 +412,27 @@ impl Restore {
     }
 
     /// A line of the stream. It takes the items that were not sent yet.
-    fn progress(&mut self, to_do: usize) -> Value {
+    fn progress(&mut self, to_do: usize) -> RestoreProgress {
         let items = match self.lines {
             Some(_) => std::mem::take(&mut self.report.items),
             None => Vec::new(),
         };
         let done = self.restored.len();
-        json!({"id": self.id(), "at": self.at, "done": done, "of": done + to_do, "revisions": self.revisions, "items": items})
+        RestoreProgress {
+            id: self.id(),
+            at: self.at,
+            done,
+            of: done + to_do,
+            revisions: self.revisions.clone(),
+            items,
+            waiting_for: None,
+        }
     }
 
-    async fn send(&self, line: Value) {
+    async fn send(&self, line: RestoreProgress) {
         if let Some(lines) = &self.lines {
             // A disconnected client is noticed before the next event.
-            drop(lines.send(line).await);
+            drop(lines.send(RestoreLine::Progress(line)).await);
         }
     }
 

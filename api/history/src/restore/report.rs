@@ -2,14 +2,14 @@
 
 use super::step::{Action, Step};
 use eventstore::Key;
-use serde_json::{Map, Value, json};
+use protocol::{FieldChange, RestoreItem, to_json};
 
 /// Bytes of diffs in one response. Later items are listed without theirs.
 const MAX_DIFF_BYTES: usize = 16 << 20;
 
 #[derive(Default)]
 pub(super) struct Report {
-    pub items: Vec<Value>,
+    pub items: Vec<RestoreItem>,
     diff_bytes: usize,
 }
 
@@ -20,20 +20,14 @@ impl Report {
         }
     }
 
-    pub fn push(&mut self, key: &Key, action: Action, diff: &[Value]) {
-        let mut item = Map::new();
-        item.insert(
-            "key".into(),
-            json!({"resource": &*key.resource, "namespace": &*key.namespace, "name": &*key.name}),
-        );
-        item.insert("change".into(), json!(action.name()));
-        self.diff_bytes += json!(diff).to_string().len();
-        if self.diff_bytes <= MAX_DIFF_BYTES {
-            item.insert("diff".into(), json!(diff));
-        } else {
-            item.insert("diff".into(), json!([]));
-            item.insert("diffLeftOut".into(), json!(true));
-        }
-        self.items.push(Value::Object(item));
+    pub fn push(&mut self, key: &Key, action: Action, diff: &[FieldChange]) {
+        self.diff_bytes += to_json(&diff).len();
+        let fits = self.diff_bytes <= MAX_DIFF_BYTES;
+        self.items.push(RestoreItem {
+            key: key.into(),
+            change: action.change(),
+            diff: if fits { diff.to_vec() } else { Vec::new() },
+            diff_left_out: !fits,
+        });
     }
 }

@@ -4,7 +4,8 @@ use crate::audit::diff::{full_diff, without_noise};
 use admission::write::Write;
 use eventstore::{Change, Expectation, Key, encode};
 use kinds::restore::RestoreOrder;
-use serde_json::{Value, json};
+use protocol::{ChangeType, FieldChange, RestoreNote};
+use serde_json::Value;
 use std::collections::BTreeMap;
 
 /// The last thing that a restore has done to each object.
@@ -29,7 +30,7 @@ pub(super) struct Step {
     pub key: Key,
     pub action: Action,
     pub order: RestoreOrder,
-    pub diff: Vec<Value>,
+    pub diff: Vec<FieldChange>,
     pub expectations: Vec<Expectation>,
     pub changes: Vec<Change>,
     /// The step releases a claim that another step takes, or the reverse. All such steps go into one event.
@@ -64,16 +65,16 @@ pub(super) enum Action {
 
 impl Action {
     /// The value of `change` in the response.
-    pub fn name(self) -> &'static str {
+    pub fn change(self) -> ChangeType {
         match self {
-            Self::Create => "created",
-            Self::Update => "updated",
-            Self::Delete => "deleted",
+            Self::Create => ChangeType::Created,
+            Self::Update => ChangeType::Updated,
+            Self::Delete => ChangeType::Deleted,
         }
     }
 
     /// The `diff` in the response. An object that is created or deleted is listed by its top-level fields.
-    pub fn diff(self, old: &Value, new: &Value) -> Vec<Value> {
+    pub fn diff(self, old: &Value, new: &Value) -> Vec<FieldChange> {
         let nothing = without_noise(&Value::Null);
         match self {
             Self::Create => full_diff(&nothing, &without_noise(new)),
@@ -97,7 +98,10 @@ impl Note {
         }
     }
 
-    pub fn to_json(&self) -> Value {
-        json!({"key": self.key.to_string(), "why": self.why})
+    pub fn describe(&self) -> RestoreNote {
+        RestoreNote {
+            key: self.key.to_string(),
+            why: self.why.clone(),
+        }
     }
 }

@@ -4,7 +4,6 @@
 
 pub use apiserver::request::limits::UPLOAD_BYTES_MAX as MAX_BYTES;
 
-use super::request::RestoreRequest;
 use super::scope::Scope;
 use super::step::Note;
 use crate::backup_source::BackupSource;
@@ -12,33 +11,16 @@ use admission::write::{SEALED, SECRETS};
 use encoding::json;
 use eventstore::{Beginning, Body, Key, Object, Salt, Stamps, State, Time, View};
 use kinds::catalog::Catalog;
+use protocol::{RestoreRequest, UploadedObject};
 use schema::{SchemaSet, decode};
-use serde::Deserialize;
 use serde_json::Value;
-use serde_json::value::RawValue;
 use types::error::StatusError;
 use types::json::text;
 use url::Url;
-use uuid::Uuid;
 
 pub const MAX_OBJECTS: usize = 100_000;
 const MAX_URL_BYTES: usize = 1_024;
 const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct UploadSource {
-    url: String,
-    cluster: Uuid,
-}
-
-/// The objects are parsed one at a time, because a parsed object takes many times the memory of its text.
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Entry {
-    resource: String,
-    object: Box<RawValue>,
-}
 
 /// Takes the objects out of a request. None: it is not an upload.
 pub(super) fn take(
@@ -65,6 +47,7 @@ pub(super) fn take(
         revision,
         ..Beginning::default()
     });
+    // One at a time, because a parsed object takes many times the memory of its text.
     for (index, entry) in entries.into_iter().enumerate() {
         let wrong = |why: String| invalid(&format!("objects[{index}]: {why}"));
         let object = object(&entry, revision, catalog).map_err(wrong)?;
@@ -99,7 +82,7 @@ fn without_credentials(text: &str) -> Result<String, StatusError> {
 }
 
 /// The planner and the kinds' hooks rely on the types of a stored object's fields, so those are checked here.
-fn object(entry: &Entry, revision: u64, catalog: &Catalog) -> Result<Object, String> {
+fn object(entry: &UploadedObject, revision: u64, catalog: &Catalog) -> Result<Object, String> {
     let mut value = json::parse(entry.object.get().as_bytes())?.value;
     eventstore::json::check(&value).map_err(|fault| fault.to_string())?;
     if !value["metadata"].is_object() {

@@ -6,20 +6,20 @@ use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Actor, Key, Object};
 use eventstore_disk::ReadError;
+use protocol::Chain;
 use reconcilers::{World, autoscaler};
-use serde_json::Value;
 use types::error::StatusError;
 
 /// Versions that are searched. Most versions of a workload are changes of its status.
 const MAX_VERSIONS: usize = 1_024;
 
-/// `{"chain", "complete"}`. None unless an autoscaler targets the object and has scaled it lately.
+/// None unless an autoscaler targets the object and has scaled it lately.
 pub(super) fn last_rescale(
     call: &RequestContext,
     viewer: &Viewer,
     world: &World,
     key: &Key,
-) -> Result<Option<Value>, StatusError> {
+) -> Result<Option<Chain>, StatusError> {
     let target = world.get(key);
     if target.is_none_or(|target| autoscaler::autoscalers_of(world, target).is_empty()) {
         return Ok(None);

@@ -11,19 +11,19 @@ use apiserver::request::RequestContext;
 use eventstore::{Actor, Event, EventKind, Key};
 use eventstore_disk::{ReadError, Store};
 use kinds::mask;
-use serde_json::Value;
+use protocol::Chain;
 
-/// `{"chain", "complete"}` of the last deletion that started up to revision `to`. Null if it has been pruned.
+/// The causes of the last deletion that started up to revision `to`. None if it has been pruned.
 pub(super) fn of(
     call: &RequestContext,
     viewer: &Viewer,
     key: &Key,
     to: u64,
-) -> Result<Value, ReadError> {
+) -> Result<Option<Chain>, ReadError> {
     let store = call.replica().store();
     let mut deleters = Deleters::new(store, &call.catalog);
     let Some(start) = deleters.last_deletion(key, to, &mut 0)? else {
-        return Ok(Value::Null);
+        return Ok(None);
     };
     let (mut chain, mut next) = (Vec::new(), Some(start.record.revision));
     while let Some(revision) = next.filter(|_| chain.len() < LINKS_MAX) {
@@ -33,13 +33,13 @@ pub(super) fn of(
             Err(error) => return Err(error),
         };
         if !viewer.sees_event(&event.envelope) {
-            return Ok(links(chain, false, true));
+            return Ok(Some(links(chain, false, true)));
         }
         let mut item = link(viewer, &Restores::default(), &event, revision, None);
-        let resource = item["key"]["resource"].as_str().unwrap_or_default();
-        if let Some(kind) = call.catalog.by_resource(resource)
+        if let Some(key) = &item.key
+            && let Some(kind) = call.catalog.by_resource(&key.resource)
             && !call.query.flag("showSecrets")
-            && let Some(Value::Array(lines)) = item.get_mut("diff")
+            && let Some(lines) = &mut item.diff
         {
             mask::diff(kind, lines);
         }
@@ -49,7 +49,7 @@ pub(super) fn of(
             previous => previous?.filter(|cause| (1..event.envelope.first).contains(cause)),
         };
     }
-    Ok(links(chain, next.is_none(), false))
+    Ok(Some(links(chain, next.is_none(), false)))
 }
 
 /// The revision that led to the event's change at `revision`.

@@ -19,7 +19,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::{Envelope, Event, Folded, Key};
 use eventstore_disk::ReadError;
-use serde_json::{Value, json};
+use protocol::{Chain, Link};
 use types::error::StatusError;
 
 /// Links shown at most.
@@ -49,28 +49,26 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     // An object whose changes are all pruned may still have a state to explain.
     let has_state = state
         .as_ref()
-        .is_some_and(|state| !state["waiting"][0].is_null() || !state["scheduling"].is_null());
+        .is_some_and(|state| !state.waiting.is_empty() || state.scheduling.is_some());
     let mut answer = match revision.or(created) {
         Some(start) => chain(call, viewer, key, start)?,
-        None if has_state => json!({"chain": [], "complete": false}),
+        None if has_state => Chain::default(),
         None => {
             before_horizon(call, &key)?;
             return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
         }
     };
-    if let Some(state) = state {
-        answer["state"] = state;
-    }
+    answer.state = state.map(Box::new);
     Ok(Reply::json(200, &answer))
 }
 
-/// `{"chain", "complete"}`, from the object's change at revision `start`.
+/// The causes of the object's change at revision `start`.
 fn chain(
     call: &RequestContext,
     viewer: &Viewer,
     key: Key,
     start: u64,
-) -> Result<Value, StatusError> {
+) -> Result<Chain, StatusError> {
     let mut events = Vec::new();
     let (mut revision, mut wanted) = (start, Some(key));
     let (mut ended, mut is_forbidden) = (false, false);
@@ -101,23 +99,25 @@ fn chain(
     let envelopes = events.iter().map(|(event, _, _)| &event.envelope);
     let restores = Restores::among(call.replica().store(), envelopes);
     let restores = restores.map_err(|error| past_error(error.into()))?;
-    let mut chain: Vec<Value> = events
+    let mut chain: Vec<Link> = events
         .iter()
         .map(|(event, revision, wanted)| link(viewer, &restores, event, *revision, wanted.as_ref()))
         .collect();
     for ((event, _, _), item) in events.iter().zip(&mut chain) {
-        mutations::add(call.replica().store(), &event.envelope, item).map_err(past_error)?;
+        item.mutations = mutations::of(call.replica().store(), &event.envelope, item.key.as_ref())
+            .map_err(past_error)?;
     }
     Ok(links(chain, ended, is_forbidden))
 }
 
 /// `is_forbidden`: the last link has a cause that the caller does not see.
-fn links(chain: Vec<Value>, is_complete: bool, is_forbidden: bool) -> Value {
-    let mut links = json!({"chain": chain, "complete": is_complete});
-    if is_forbidden {
-        links["forbidden"] = json!(true);
+fn links(chain: Vec<Link>, is_complete: bool, is_forbidden: bool) -> Chain {
+    Chain {
+        chain,
+        complete: is_complete,
+        forbidden: is_forbidden,
+        state: None,
     }
-    links
 }
 
 /// The revision of the object's last creation; None: it was never there, as far as history reaches.
@@ -151,7 +151,7 @@ fn link(
     event: &Event,
     revision: u64,
     wanted: Option<&Key>,
-) -> Value {
+) -> Link {
     let own = restores.item(viewer, &event.envelope);
     let by = |meant: &dyn Fn(&Folded) -> bool| {
         let mut changes = event.objects.iter();
@@ -169,7 +169,11 @@ fn link(
             folded.revision,
             folded.before.as_deref(),
             folded.after.as_deref(),
-        ),
-        None => Value::Object(own),
+        )
+        .into(),
+        None => Link {
+            event: own,
+            ..Link::default()
+        },
     }
 }

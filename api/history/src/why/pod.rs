@@ -2,32 +2,36 @@
 
 use crate::audit::event_json;
 use crate::audit::viewer::Viewer;
-use crate::replay::{NoTrace, Source, trace_bind};
+use crate::replay::{Source, trace_bind};
 use eventstore::{Actor, Envelope, Intent, Key, Time, View};
 use eventstore_disk::{ReadError, Store};
+use protocol::{ActorKind, Bind, Candidate, NoTrace, Rejection, Scheduling};
 use reconcilers::scheduler::{self, Scheduler, Trace};
 use reconcilers::{CachedObject, World};
 use seams::Order;
-use serde_json::{Map, Value, json};
 use tokio::time::Instant;
 
 /// A pod's changes are searched for its bind in at most this many batches.
 const MAX_BATCHES: usize = 256;
 const BATCH_BYTES: usize = 8 << 10;
 const MAX_CONTAINERS: usize = 20;
-/// A trace names nodes and tells how full they are.
-const NODES_FORBIDDEN: &str = "forbidden";
 
 pub(super) fn is_bound(world: &World, key: &Key) -> bool {
     world.pod(key).is_some_and(|(_, pod)| pod.node.is_some())
 }
 
 /// None unless the scheduler is looking for a node for the pod.
-pub(super) fn pending(viewer: &Viewer, world: &World, key: &Key, now: Time) -> Option<Value> {
+pub(super) fn pending(viewer: &Viewer, world: &World, key: &Key, now: Time) -> Option<Scheduling> {
     let trace = Scheduler::default().trace_pending(world, key, now)?;
-    let trace = viewer.sees_nodes().then(|| trace_json(&trace));
-    let no_trace = trace.is_none().then_some(NODES_FORBIDDEN);
-    Some(json!({"node": null, "bind": null, "trace": trace, "noTrace": no_trace}))
+    // A trace names nodes and tells how full they are.
+    let trace = viewer.sees_nodes().then(|| describe(&trace));
+    let no_trace = trace.is_none().then_some(NoTrace::Forbidden);
+    Some(Scheduling {
+        node: None,
+        bind: None,
+        trace,
+        no_trace,
+    })
 }
 
 pub(super) fn bound(
@@ -37,10 +41,10 @@ pub(super) fn bound(
     key: &Key,
     created: Option<u64>,
     deadline: Instant,
-) -> Result<Value, ReadError> {
+) -> Result<Scheduling, ReadError> {
     let node = view
         .get(key)
-        .map(|pod| pod.to_value()["spec"]["nodeName"].take());
+        .and_then(|pod| Some(pod.to_value()["spec"]["nodeName"].as_str()?.to_owned()));
     let (bind, is_creation_known) = match created {
         Some(created) => find_bind(store, key, created, view.revision)?,
         None => (None, false),
@@ -51,30 +55,26 @@ pub(super) fn bound(
         is_cancelled: &|| Instant::now() >= deadline,
     };
     let trace = match &bind {
-        _ if !viewer.sees_nodes() => Err(NODES_FORBIDDEN),
+        _ if !viewer.sees_nodes() => Err(NoTrace::Forbidden),
         Some(bind) if matches!(bind.actor, Actor::Reconciler { .. }) => {
-            trace_bind(source, bind, key)?.map_err(|reason| match reason {
-                NoTrace::Pruned => "pruned",
-                NoTrace::OtherLogic => "otherLogic",
-                NoTrace::NotReproduced => "notReproduced",
-                NoTrace::TimedOut => "timedOut",
-            })
+            trace_bind(source, bind, key)?
         }
-        None if !is_creation_known => Err("pruned"),
-        _ => Err("notScheduled"),
+        None if !is_creation_known => Err(NoTrace::Pruned),
+        _ => Err(NoTrace::NotScheduled),
     };
-    let bind = bind.map(|bind| {
-        let mut item = event_json::of_envelope(viewer, &bind);
-        if let Intent::Bind { reason, .. } = &bind.intent
-            && viewer.sees_nodes()
-        {
-            item.insert("reason".into(), json!(reason.as_str()));
-        }
-        item
+    let bind = bind.map(|bind| Bind {
+        event: event_json::of_envelope(viewer, &bind),
+        reason: match &bind.intent {
+            Intent::Bind { reason, .. } if viewer.sees_nodes() => Some(reason.to_string()),
+            _ => None,
+        },
     });
-    Ok(
-        json!({"node": node, "bind": bind, "trace": trace.as_ref().ok().map(trace_json), "noTrace": trace.err()}),
-    )
+    Ok(Scheduling {
+        node,
+        bind,
+        trace: trace.as_ref().ok().map(describe),
+        no_trace: trace.err(),
+    })
 }
 
 /// The first bind from revision `from` on, and whether the search began at the pod's creation.
@@ -102,37 +102,44 @@ fn find_bind(
     Ok((None, is_creation_known))
 }
 
-fn trace_json(trace: &Trace) -> Value {
-    let by_plugin = |numbers: &mut dyn Iterator<Item = i64>| -> Map<String, Value> {
-        let plugins = trace.weights.iter().map(|(name, _)| (*name).to_owned());
-        plugins.zip(numbers.map(Value::from)).collect()
-    };
-    let rejections = trace.rejections.iter().map(|rejection| {
-        json!({"plugin": rejection.plugin, "reason": rejection.reason, "count": rejection.count, "nodes": rejection.nodes})
+fn describe(trace: &Trace) -> protocol::Trace {
+    let plugins = || trace.weights.iter().map(|(name, _)| (*name).to_owned());
+    let weights = trace.weights.iter().map(|(_, weight)| *weight);
+    let rejections = trace.rejections.iter().map(|rejection| Rejection {
+        plugin: rejection.plugin.to_owned(),
+        reason: rejection.reason.clone(),
+        count: rejection.count,
+        nodes: rejection.nodes.iter().map(ToString::to_string).collect(),
     });
-    let candidates = trace.candidates.iter().map(|candidate| {
-        let scores = by_plugin(&mut candidate.scores.iter().copied());
-        json!({"node": candidate.node, "total": candidate.total, "scores": scores})
+    let candidates = trace.candidates.iter().map(|candidate| Candidate {
+        node: candidate.node.to_string(),
+        total: candidate.total,
+        scores: plugins().zip(candidate.scores.iter().copied()).collect(),
     });
-    let weights = by_plugin(&mut trace.weights.iter().map(|(_, weight)| *weight));
-    json!({
-        "nodes": trace.nodes, "feasible": trace.feasible,
-        "rejections": Vec::from_iter(rejections), "omittedRejections": trace.omitted_rejections,
-        "weights": weights, "candidates": Vec::from_iter(candidates),
-    })
+    protocol::Trace {
+        nodes: trace.nodes,
+        feasible: trace.feasible,
+        rejections: rejections.collect(),
+        omitted_rejections: trace.omitted_rejections,
+        weights: plugins().zip(weights).collect(),
+        candidates: candidates.collect(),
+    }
 }
 
 /// What a pod waits for outside the reconcilers: (actor, reason, message).
-pub(super) fn waiting(world: &World, cached: &CachedObject) -> Vec<(Value, String, String)> {
+pub(super) fn waiting(
+    world: &World,
+    cached: &CachedObject,
+) -> Vec<(Option<protocol::Actor>, String, String)> {
     let Some(pod) = cached.pod() else {
         return Vec::new();
     };
     let Some(node) = &pod.node else {
         let message = format!("the scheduler {} has not bound the pod", pod.scheduler);
-        let other = (Value::Null, "OtherScheduler".to_owned(), message);
+        let other = (None, "OtherScheduler".to_owned(), message);
         return Vec::from_iter((!scheduler::handles(world, &pod.scheduler)).then_some(other));
     };
-    let agent = json!({"kind": "agent", "name": node});
+    let agent = Some(protocol::Actor::new(ActorKind::Agent, node));
     if let Some(deletion) = cached.object.stamps.deletion {
         let message = "the node has not reported that the containers are stopped".to_owned();
         let stopping = (agent, "Terminating".to_owned(), message);

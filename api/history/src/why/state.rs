@@ -5,9 +5,9 @@ use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Key, View};
+use protocol::{Actor, ActorKind, ObjectState, WaitReason};
 use reconcilers::{Config, Waiting, World, all_indexes};
 use seams::blocking;
-use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
@@ -29,12 +29,14 @@ pub(super) async fn of(
     view: &View,
     key: &Key,
     created: Option<u64>,
-) -> Result<Value, StatusError> {
+) -> Result<ObjectState, StatusError> {
     let object = view.get(key);
-    let mut state =
-        json!({"exists": object.is_some(), "deletion": null, "waiting": [], "scheduling": null});
+    let mut state = ObjectState {
+        exists: object.is_some(),
+        ..ObjectState::default()
+    };
     if object.is_none_or(|object| object.is_terminating()) {
-        state["deletion"] =
+        state.deletion =
             blocking(|| deletion::of(call, viewer, key, view.revision)).map_err(past_error)?;
     }
     if object.is_none() {
@@ -47,29 +49,26 @@ pub(super) async fn of(
     })?;
     blocking(|| {
         let world = World::from_view(view, &all_indexes());
-        state["waiting"] = Value::Array(waiting(viewer, &world, key, view));
-        if let Some(rescale) = autoscaling::last_rescale(call, viewer, &world, key)? {
-            state["autoscaling"] = rescale;
-        }
-        state["scheduling"] = match pod::pending(viewer, &world, key, view.clock) {
-            Some(pending) => pending,
+        state.waiting = waiting(viewer, &world, key, view);
+        state.autoscaling = autoscaling::last_rescale(call, viewer, &world, key)?;
+        state.scheduling = match pod::pending(viewer, &world, key, view.clock) {
             None if pod::is_bound(&world, key) => {
                 drop(world);
                 let store = call.replica().store();
-                pod::bound(viewer, store, view, key, created, deadline).map_err(past_error)?
+                Some(pod::bound(viewer, store, view, key, created, deadline).map_err(past_error)?)
             }
-            None => Value::Null,
+            pending => pending,
         };
         Ok(state)
     })
 }
 
-fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<Value> {
+fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<WaitReason> {
     let config = world.config().and_then(|stored| Config::read(stored));
     let reconcilers = reconcilers::all(&config.unwrap_or_default());
     let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.clock);
     let of_reconciler = |(name, waiting): &(&str, Waiting)| {
-        let actor = json!({"kind": "reconciler", "name": name});
+        let actor = Some(Actor::new(ActorKind::Reconciler, name));
         reason(actor, waiting.name(), viewer.waiting_text(key, waiting))
     };
     let mut items = Vec::from_iter(reasons.iter().map(of_reconciler));
@@ -88,16 +87,20 @@ fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<Value>
                 .map(ToString::to_string)
                 .collect();
             let waiting = Waiting::Finalizers { finalizers };
-            items.push(reason(Value::Null, waiting.name(), waiting.to_string()));
+            items.push(reason(None, waiting.name(), waiting.to_string()));
         }
     }
     items
 }
 
-fn reason(actor: Value, name: &str, mut message: String) -> Value {
+fn reason(actor: Option<Actor>, name: &str, mut message: String) -> WaitReason {
     if message.len() > MAX_MESSAGE_BYTES {
         message.truncate(message.floor_char_boundary(MAX_MESSAGE_BYTES));
         message.push('…');
     }
-    json!({"actor": actor, "reason": name, "message": message})
+    WaitReason {
+        actor,
+        reason: name.to_owned(),
+        message,
+    }
 }

@@ -3,19 +3,9 @@
 //! If history was pruned, the chain starts from a digest that the server claims. That is safe: no other start and no other events lead
 //! to the signed digest. It only leaves the events before the start unproven.
 
-use super::Checkpoint;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::{Digest, Envelope, decode};
-use serde::{Deserialize, Serialize};
-
-/// An answer of `GET /reckon/v1/chain`.
-#[derive(Debug, Serialize, Deserialize)]
-pub struct ChainPage {
-    /// The digest before the first event, in base64. Only the first page's is used.
-    pub(super) before: String,
-    /// The envelopes, exactly as the chain covers them, in base64.
-    pub(super) events: Vec<String>,
-}
+use protocol::{ChainPage, Checkpoint};
 
 /// The events that are proven to be those that were there when the checkpoint was signed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

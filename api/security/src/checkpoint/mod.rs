@@ -7,6 +7,6 @@ mod chain;
 mod routes;
 mod signed;
 
-pub use chain::{ChainPage, Proof, Recomputed};
+pub use chain::{Proof, Recomputed};
 pub use routes::CheckpointRoutes;
-pub use signed::Checkpoint;
+pub use signed::verify;

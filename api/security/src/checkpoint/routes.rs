@@ -1,6 +1,6 @@
 //! `GET /reckon/v1/checkpoint` signs the present revision and digest. `GET /reckon/v1/chain?after=` lists events as the digest covers them.
 
-use super::{ChainPage, Checkpoint};
+use super::signed;
 use crate::tls::{Identity, IdentityFiles};
 use apiserver::Routes;
 use apiserver::request::RequestContext;
@@ -8,8 +8,8 @@ use apiserver::response::{Reply, past_error, unavailable};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::{Digest, Time};
 use futures::future::BoxFuture;
+use protocol::{ChainPage, Checkpoint};
 use seams::Order;
-use serde_json::json;
 use types::error::StatusError;
 
 const CHECKPOINT: &str = "/reckon/v1/checkpoint";
@@ -30,14 +30,14 @@ impl Routes for CheckpointRoutes {
             let view = call.replica().linearizable(call.deadline).await;
             let view = view.map_err(|error| unavailable(&error))?;
             if call.info.path != CHECKPOINT {
-                return Ok(Reply::json(200, &json!(chain(call, view.revision)?)));
+                return Ok(Reply::json(200, &chain(call, view.revision)?));
             }
             let now = Time::from_ms(call.replica().seams().clock.wall_ms() as i64);
             let signed = sign(&self.0, (view.cluster, view.revision, view.digest), now);
             let signed = signed.map_err(|why| {
                 StatusError::internal(&format!("failed to sign a checkpoint: {why}"))
             })?;
-            Ok(Reply::json(200, &json!(signed)))
+            Ok(Reply::json(200, &signed))
         })
     }
 }
@@ -49,8 +49,8 @@ fn sign(
     now: Time,
 ) -> Result<Checkpoint, String> {
     let identity = Identity::read(files).map_err(|error| error.to_string())?;
-    let checkpoint = Checkpoint::sign(state, now, &identity.cert_pem, &identity.key_pem)?;
-    checkpoint.verify(&identity.ca_pem)?;
+    let checkpoint = signed::sign(state, now, &identity.cert_pem, &identity.key_pem)?;
+    signed::verify(&checkpoint, &identity.ca_pem)?;
     Ok(checkpoint)
 }
 

@@ -4,13 +4,13 @@ use crate::authority::SERVERS_GROUP;
 use crate::tls::client_certificate;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::{Digest, Time};
+use protocol::Checkpoint;
 use rustls::client::verify_server_cert_signed_by_trust_anchor;
 use rustls::crypto::aws_lc_rs::{default_provider, sign::any_supported_type};
 use rustls::server::ParsedCertificate;
 use rustls::{RootCertStore, SignatureScheme};
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
-use serde::{Deserialize, Serialize};
 use std::time::Duration;
 use uuid::Uuid;
 use x509_parser::prelude::{FromDer, X509Certificate};
@@ -25,104 +25,79 @@ const SCHEMES: [(&str, SignatureScheme); 5] = [
     ("PS256", SignatureScheme::RSA_PSS_SHA256),
 ];
 
-/// Users keep these for years: the fields and the signed text are frozen.
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Checkpoint {
-    format: String,
-    pub cluster: Uuid,
-    pub revision: u64,
-    /// Of the chain up to and with that revision's event, in hexadecimal.
-    pub digest: String,
-    /// When it was signed, in RFC 3339.
-    pub time: String,
-    algorithm: String,
-    /// In base64.
-    signature: String,
-    /// The server's, then any intermediates, as DER in base64.
-    certificates: Vec<String>,
+pub(super) fn sign(
+    (cluster, revision, digest): (Uuid, u64, Digest),
+    time: Time,
+    certificate_pem: &[u8],
+    key_pem: &[u8],
+) -> Result<Checkpoint, String> {
+    let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(text)?;
+    let key = any_supported_type(&key).map_err(text)?;
+    let mut schemes = SCHEMES.iter();
+    let signer = schemes.find_map(|(name, it)| Some((name, key.choose_scheme(&[*it])?)));
+    let (algorithm, signer) = signer.ok_or("the server's key has an unsupported type")?;
+    let chain = certificates(certificate_pem)?;
+    let mut checkpoint = Checkpoint {
+        format: FORMAT.to_owned(),
+        cluster,
+        revision,
+        digest: digest.to_string(),
+        time: time.milli(),
+        algorithm: (*algorithm).to_owned(),
+        signature: String::new(),
+        certificates: chain.iter().map(|der| STANDARD.encode(der)).collect(),
+    };
+    let signature = signer.sign(signed_text(&checkpoint).as_bytes());
+    checkpoint.signature = STANDARD.encode(signature.map_err(text)?);
+    Ok(checkpoint)
 }
 
-impl Checkpoint {
-    pub(super) fn sign(
-        (cluster, revision, digest): (Uuid, u64, Digest),
-        time: Time,
-        certificate_pem: &[u8],
-        key_pem: &[u8],
-    ) -> Result<Self, String> {
-        let key = PrivateKeyDer::from_pem_slice(key_pem).map_err(text)?;
-        let key = any_supported_type(&key).map_err(text)?;
-        let mut schemes = SCHEMES.iter();
-        let signer = schemes.find_map(|(name, it)| Some((name, key.choose_scheme(&[*it])?)));
-        let (algorithm, signer) = signer.ok_or("the server's key has an unsupported type")?;
-        let chain = certificates(certificate_pem)?;
-        let mut checkpoint = Self {
-            format: FORMAT.to_owned(),
-            cluster,
-            revision,
-            digest: digest.to_string(),
-            time: time.milli(),
-            algorithm: (*algorithm).to_owned(),
-            signature: String::new(),
-            certificates: chain.iter().map(|der| STANDARD.encode(der)).collect(),
-        };
-        let signature = signer.sign(checkpoint.signed_text().as_bytes());
-        checkpoint.signature = STANDARD.encode(signature.map_err(text)?);
-        Ok(checkpoint)
+/// Checks that a server of the authority in `ca_pem` signed it, and returns that server's name.
+pub fn verify(checkpoint: &Checkpoint, ca_pem: &[u8]) -> Result<String, String> {
+    if checkpoint.format != FORMAT {
+        return Err(format!("unknown format {:?}", checkpoint.format));
     }
-
-    /// Checks that a server of the authority in `ca_pem` signed it, and returns that server's name.
-    pub fn verify(&self, ca_pem: &[u8]) -> Result<String, String> {
-        if self.format != FORMAT {
-            return Err(format!("unknown format {:?}", self.format));
-        }
-        let chain = self.certificates.iter();
-        let chain = chain.map(|it| STANDARD.decode(it).map(CertificateDer::from));
-        let chain = chain.collect::<Result<Vec<_>, _>>().map_err(text)?;
-        let (leaf, intermediates) = chain.split_first().ok_or("it has no certificate")?;
-        let mut roots = RootCertStore::empty();
-        roots.add_parsable_certificates(certificates(ca_pem)?);
-        let time = Time::parse(&self.time).ok_or("its time is invalid")?;
-        let time = UnixTime::since_unix_epoch(Duration::from_secs(time.s().max(0) as u64));
-        let algorithms = default_provider().signature_verification_algorithms;
-        let parsed = ParsedCertificate::try_from(leaf).map_err(text)?;
-        verify_server_cert_signed_by_trust_anchor(
-            &parsed,
-            &roots,
-            intermediates,
-            time,
-            algorithms.all,
-        )
+    let chain = checkpoint.certificates.iter();
+    let chain = chain.map(|it| STANDARD.decode(it).map(CertificateDer::from));
+    let chain = chain.collect::<Result<Vec<_>, _>>().map_err(text)?;
+    let (leaf, intermediates) = chain.split_first().ok_or("it has no certificate")?;
+    let mut roots = RootCertStore::empty();
+    roots.add_parsable_certificates(certificates(ca_pem)?);
+    let time = Time::parse(&checkpoint.time).ok_or("its time is invalid")?;
+    let time = UnixTime::since_unix_epoch(Duration::from_secs(time.s().max(0) as u64));
+    let algorithms = default_provider().signature_verification_algorithms;
+    let parsed = ParsedCertificate::try_from(leaf).map_err(text)?;
+    verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, time, algorithms.all)
         .map_err(|error| format!("the CA does not vouch for its certificate: {error}"))?;
-        let signer = client_certificate(leaf)
-            .filter(|it| it.organizations.iter().any(|group| group == SERVERS_GROUP))
-            .ok_or("its certificate is not a server's")?;
-        let (_, certificate) = X509Certificate::from_der(leaf).map_err(text)?;
-        let key = &certificate.public_key().subject_public_key.data;
-        let signature = STANDARD.decode(&self.signature).map_err(text)?;
-        let message = self.signed_text();
-        let is_named = |scheme| SCHEMES.contains(&(self.algorithm.as_str(), scheme));
-        let named = algorithms.mapping.iter().filter(|(it, _)| is_named(*it));
-        let mut verifiers = named.flat_map(|(_, verifiers)| *verifiers);
-        match verifiers.any(|it| {
-            it.verify_signature(key, message.as_bytes(), &signature)
-                .is_ok()
-        }) {
-            true => Ok(signer.common_name),
-            false => Err("its signature does not match its content".to_owned()),
-        }
+    let signer = client_certificate(leaf)
+        .filter(|it| it.organizations.iter().any(|group| group == SERVERS_GROUP))
+        .ok_or("its certificate is not a server's")?;
+    let (_, certificate) = X509Certificate::from_der(leaf).map_err(text)?;
+    let key = &certificate.public_key().subject_public_key.data;
+    let signature = STANDARD.decode(&checkpoint.signature).map_err(text)?;
+    let message = signed_text(checkpoint);
+    let is_named = |scheme| SCHEMES.contains(&(checkpoint.algorithm.as_str(), scheme));
+    let named = algorithms.mapping.iter().filter(|(it, _)| is_named(*it));
+    let mut verifiers = named.flat_map(|(_, verifiers)| *verifiers);
+    match verifiers.any(|it| {
+        it.verify_signature(key, message.as_bytes(), &signature)
+            .is_ok()
+    }) {
+        true => Ok(signer.common_name),
+        false => Err("its signature does not match its content".to_owned()),
     }
+}
 
-    fn signed_text(&self) -> String {
-        let Self {
-            cluster,
-            revision,
-            digest,
-            time,
-            ..
-        } = self;
-        format!("{FORMAT}\ncluster {cluster}\nrevision {revision}\ndigest {digest}\ntime {time}\n")
-    }
+/// Users keep checkpoints for years, so this text is frozen.
+fn signed_text(checkpoint: &Checkpoint) -> String {
+    let Checkpoint {
+        cluster,
+        revision,
+        digest,
+        time,
+        ..
+    } = checkpoint;
+    format!("{FORMAT}\ncluster {cluster}\nrevision {revision}\ndigest {digest}\ntime {time}\n")
 }
 
 fn certificates(pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, String> {
@@ -160,14 +135,14 @@ mod tests {
         params.not_after = date_time_ymd(2021, 1, 1);
         let both = params.signed_by(&key, authority).unwrap().pem() + &key.serialize_pem();
         let (state, time) = ((Uuid::nil(), 7, Digest::default()), Time::parse(time));
-        Checkpoint::sign(state, time.unwrap(), both.as_bytes(), both.as_bytes()).unwrap()
+        sign(state, time.unwrap(), both.as_bytes(), both.as_bytes()).unwrap()
     }
 
     #[test]
     fn only_a_servers_unchanged_checkpoint_verifies_also_after_its_certificate_expired() {
         let (ca, then) = (authority(), "2020-06-01T00:00:00Z");
         let good = signed(&ca, SERVERS_GROUP, then);
-        assert_eq!(good.verify(ca.pem().as_bytes()).as_deref(), Ok("s1"));
+        assert_eq!(verify(&good, ca.pem().as_bytes()).as_deref(), Ok("s1"));
         assert_eq!(good.certificates.len(), 1);
         let changed = |change: fn(&mut Checkpoint)| {
             let mut checkpoint = good.clone();
@@ -191,7 +166,7 @@ mod tests {
                 "does not vouch",
             ),
         ] {
-            let error = checkpoint.verify(ca.pem().as_bytes()).unwrap_err();
+            let error = verify(&checkpoint, ca.pem().as_bytes()).unwrap_err();
             assert!(error.contains(expected), "{expected}: {error}");
         }
     }

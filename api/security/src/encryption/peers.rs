@@ -1,13 +1,13 @@
 //! The calls between servers: fetching a keyring, offering one, and asking a member about its keys.
 
 use super::keeper::Keeper;
+use apiserver::secrets::Keyring;
 use apiserver::secrets::records::State;
-use apiserver::secrets::{Keyring, Provider};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
+use protocol::MemberKeys;
 use seams::{ByteStream, Handler, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
-use serde::{Deserialize, Serialize};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -20,24 +20,6 @@ const METHOD_OFFER: &str = "keyring-offer";
 const METHOD_KEYS: &str = "keyring-status";
 const CALL_TIMEOUT: Duration = Duration::from_secs(8);
 const FETCH_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// What a member says about its keys. None of it is secret.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase", default)]
-pub(super) struct MemberKeys {
-    pub name: String,
-    /// Its keyring reflects the rotations and shreds up to this revision.
-    pub revision: u64,
-    /// The wrapping key of its keyring's file.
-    pub key_in_use: Option<String>,
-    /// The wrapping key that it would use for a new generation.
-    pub newest_key: Option<String>,
-    pub newest_provider: Option<Provider>,
-    /// Why it has no `newest_key`.
-    pub no_newest_key: Option<String>,
-    /// Why it cannot be asked, cannot use its keyring, or could not after a restart.
-    pub error: Option<String>,
-}
 
 /// Weak, because Raft's node keeps the handler, and the keeper keeps the node.
 struct Calls(Weak<Keeper>);
@@ -104,7 +86,7 @@ async fn own_keys(keeper: &Keeper, revision: u64) -> MemberKeys {
         name: keeper.replica.name().to_owned(),
         revision: header.map_or(0, |header| header.revision),
         key_in_use: header.map(|header| header.active.wrapped.key_id.clone()),
-        newest_provider: newest.is_ok().then_some(provider),
+        newest_provider: newest.is_ok().then(|| provider.into()),
         newest_key: newest.clone().ok(),
         no_newest_key: newest.err(),
         error,

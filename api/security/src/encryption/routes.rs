@@ -8,7 +8,7 @@ use apiserver::response::Reply;
 use apiserver::secrets::SECRETS;
 use apiserver::secrets::records::{self, Shred, State};
 use futures::future::BoxFuture;
-use serde_json::json;
+use protocol::Encryption;
 use std::sync::Arc;
 use types::error::StatusError;
 
@@ -51,19 +51,21 @@ async fn serve(keeper: &Keeper, call: &RequestContext) -> Result<Reply, StatusEr
 async fn status(keeper: &Keeper) -> Reply {
     let view = keeper.replica.view();
     let state = State::of(&view);
-    let mut answer = json!({
-        "state": state.name(), "secrets": view.count(SECRETS), "unencryptedSecrets": reseal::unsealed(&view).len(),
-        "shreddedNames": Shred::all(&view).count(),
-    });
-    if let State::On(active) = &state {
-        answer["provider"] = json!(active.provider);
-        answer["key"] = json!(active.wrapped.key_id);
-        answer["generation"] = json!(active.number);
-    }
-    answer["members"] = json!(peers::keys_of_all(keeper, records::last_change(&view)).await);
-    if let Some(keyring) = keeper.secrets.keyring() {
-        let ids = keyring.generations().into_iter();
-        answer["generationIds"] = ids.map(|id| format!("{id:016x}")).collect();
-    }
+    let members = peers::keys_of_all(keeper, records::last_change(&view)).await;
+    let answer = Encryption {
+        summary: state.summary(),
+        secrets: view.count(SECRETS),
+        unencrypted_secrets: reseal::unsealed(&view).len(),
+        shredded_names: Shred::all(&view).count(),
+        generation: match &state {
+            State::On(active) => Some(active.number.into()),
+            State::Off | State::Starting => None,
+        },
+        members,
+        generation_ids: keeper.secrets.keyring().map(|keyring| {
+            let ids = keyring.generations().into_iter();
+            ids.map(|id| format!("{id:016x}")).collect()
+        }),
+    };
     Reply::json(200, &answer)
 }

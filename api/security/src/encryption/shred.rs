@@ -12,9 +12,10 @@ use apiserver::secrets::records::{self, Shred, State};
 use apiserver::secrets::{Keyring, SECRETS, is_sealed};
 use apiserver::server_write;
 use eventstore::{Intent, Key, View};
+use protocol::{Erasure, Shredded};
 use replica::Draft;
 use replica::membership::stored::unchanged;
-use serde_json::json;
+use serde_json::Value;
 use types::error::StatusError;
 use types::names;
 
@@ -36,21 +37,30 @@ pub(super) async fn serve(keeper: &Keeper, call: &RequestContext) -> Result<Repl
         let message = format!(
             "the history has no Secret {namespace}/{name}; if only a backup has it, use --force"
         );
-        return Err(StatusError::new(404, "NotFound", message, json!(null)));
+        return Err(StatusError::new(404, "NotFound", message, Value::Null));
     }
     let plan = |view: &View| draft(keeper, view, &key).map(Some);
     server_write::hidden(replica, &mut call.request(), call.deadline, plan).await?;
     let view = replica.view();
     let revision = records::last_change(&view);
     let members = peers::keys_of_all(keeper, revision).await.into_iter();
-    let members = members.map(|member| match member.revision >= revision {
-        true => json!({"name": member.name, "erased": true}),
-        false => json!({"name": member.name, "erased": false, "error": member.error}),
+    let members = members.map(|member| {
+        let erased = member.revision >= revision;
+        Erasure {
+            name: member.name,
+            erased,
+            error: (!erased).then_some(member.error),
+        }
     });
-    let answer = json!({
-        "namespace": namespace, "name": name, "revision": revision, "exists": view.get(&key).is_some(),
-        "shreddedVersions": encrypted, "unencryptedVersions": unencrypted, "members": Vec::from_iter(members),
-    });
+    let answer = Shredded {
+        namespace: namespace.to_owned(),
+        name: name.to_owned(),
+        revision,
+        exists: view.get(&key).is_some(),
+        shredded_versions: encrypted,
+        unencrypted_versions: unencrypted,
+        members: members.collect(),
+    };
     Ok(Reply::json(200, &answer))
 }
 

@@ -6,8 +6,9 @@ use apiserver::response::{Reply, unavailable};
 use apiserver::service_accounts::keys::{self, KEYS_MAX};
 use eventstore::{Intent, Time, View};
 use futures::future::BoxFuture;
+use protocol::{Deleted, RotatedTokenKeys, TokenKey, TokenKeyList, TokenKeyState};
 use replica::membership::stored;
-use serde_json::{Value, json};
+use serde_json::Value;
 use types::error::StatusError;
 
 pub struct KeyRoutes;
@@ -38,17 +39,24 @@ async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
         let server = object.key.namespace.as_str();
         let is_member = members.iter().any(|member| member.peer.name == server);
         let state = match public.superseded_ms {
-            _ if !is_member => "ServerRemoved",
-            Some(_) => "Superseded",
-            None => "Signing",
+            _ if !is_member => TokenKeyState::ServerRemoved,
+            Some(_) => TokenKeyState::Superseded,
+            None => TokenKeyState::Signing,
         };
-        json!({
-            "id": &*object.key.name, "server": server, "state": state,
-            "created": object.stamps.created.to_string(),
-            "superseded": public.superseded_ms.map(|ms| Time::from_ms(ms).to_string()),
-        })
+        TokenKey {
+            id: object.key.name.to_string(),
+            server: server.to_owned(),
+            state,
+            created: object.stamps.created.to_string(),
+            superseded: public.superseded_ms.map(|ms| Time::from_ms(ms).to_string()),
+        }
     });
-    Ok(Reply::json(200, &json!({"keys": Vec::from_iter(keys)})))
+    Ok(Reply::json(
+        200,
+        &TokenKeyList {
+            keys: keys.collect(),
+        },
+    ))
 }
 
 /// Each server replaces its key when it sees it superseded.
@@ -67,7 +75,7 @@ async fn rotate(call: &RequestContext) -> Result<Reply, StatusError> {
     };
     let request = &mut call.request();
     keys::write(replica, request, call.deadline, Intent::Update, &mut plan).await?;
-    Ok(Reply::json(200, &json!({"superseded": superseded})))
+    Ok(Reply::json(200, &RotatedTokenKeys { superseded }))
 }
 
 async fn retire(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
@@ -84,5 +92,5 @@ async fn retire(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
     };
     let request = &mut call.request();
     keys::write(call.replica(), request, call.deadline, intent, &mut plan).await?;
-    Ok(Reply::json(200, &json!({"id": id})))
+    Ok(Reply::json(200, &Deleted { id: id.to_owned() }))
 }

@@ -6,10 +6,10 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::server_write;
 use eventstore::{Digest, Intent, Key, Time, View};
+use protocol::{CertificateRequest, NewCertificate};
 use replica::Draft;
 use replica::membership::stored;
 use security::authority::{Authority, Issued, NODE_USER_PREFIX, NODES_GROUP, Now, SERVERS_GROUP};
-use serde::Deserialize;
 use serde_json::json;
 use std::sync::Arc;
 use types::access::Access;
@@ -20,24 +20,13 @@ const RESOURCE: &str = "~user-certificates";
 const NAME_BYTES_MAX: usize = 253;
 const GROUPS_MAX: usize = 64;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Create {
-    user: String,
-    #[serde(default)]
-    groups: Vec<String>,
-    ttl_seconds: u64,
-    /// PEM.
-    certificate_request: String,
-}
-
 pub(super) async fn create(
     call: &RequestContext,
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
-    let asked: Create = body(call)?;
+    let asked: CertificateRequest = body(call)?;
     validate(&asked).map_err(StatusError::bad_request)?;
-    let Create { user, groups, .. } = &asked;
+    let CertificateRequest { user, groups, .. } = &asked;
     // A certificate is a lasting impersonation.
     let names = groups.iter().map(|group| ("groups", group));
     for (resource, name) in names.chain([("users", user)]).collect::<Vec<_>>() {
@@ -69,14 +58,17 @@ pub(super) async fn create(
         requester,
         "issued a user certificate"
     );
-    let answer = json!({
-        "certificate": signed.certificate_pem, "expires": expires, "serial": serial,
-        "authority": settings.ca_pem(), "servers": servers(call.replica()),
-    });
+    let answer = NewCertificate {
+        certificate: signed.certificate_pem,
+        expires,
+        serial,
+        authority: settings.ca_pem(),
+        servers: servers(call.replica()),
+    };
     Ok(Reply::json(201, &answer))
 }
 
-fn validate(asked: &Create) -> Result<(), String> {
+fn validate(asked: &CertificateRequest) -> Result<(), String> {
     if asked.ttl_seconds == 0 {
         return Err("a certificate must last at least one second".to_owned());
     }

@@ -6,16 +6,15 @@
 
 use super::certificates::{self, invalid_request};
 use super::forbidden;
-use super::tokens::{self, Role};
+use super::tokens;
 use super::{Settings, write};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use eventstore::{Actor, Cause, Intent, View};
+use protocol::{JoinRequest, JoinedServer, TokenRole};
 use replica::Replica;
 use replica::membership::record::{self, Joined, Record};
 use security::authority::{self, SERVERS_GROUP, Signed};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
 use types::error::StatusError;
@@ -28,19 +27,6 @@ pub(super) use new_node::key_of_node;
 /// Between two looks at whether it has been taken in.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Body {
-    /// Without one the request's key says who it is, which came with a token before, or else the certificate of the connection.
-    token: Option<String>,
-    /// PEM.
-    #[serde(rename = "certificateRequest")]
-    request: Option<String>,
-    /// With a reusable token: what the caller wants to be.
-    server: Option<new_server::Candidate>,
-    node: Option<new_node::Candidate>,
-}
-
 /// What a newcomer shows.
 enum Credential {
     Token { id: u64, digest: String },
@@ -52,9 +38,14 @@ pub(super) async fn serve(
     call: &RequestContext,
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
-    let body: Body = serde_json::from_slice(&call.body)
+    let body: JoinRequest = serde_json::from_slice(&call.body)
         .map_err(|error| StatusError::bad_request(format!("invalid join request: {error}")))?;
-    match (&body.token, &body.request, &body.server, &body.node) {
+    match (
+        &body.token,
+        &body.certificate_request,
+        &body.server,
+        &body.node,
+    ) {
         (None, Some(request), None, None) => return renew_certificate(call, settings, request),
         (Some(token), Some(request), Some(server), None) => {
             return new_server::admit(call, settings, token, request, server).await;
@@ -62,7 +53,7 @@ pub(super) async fn serve(
         (Some(token), Some(request), None, Some(node)) => {
             return new_node::admit(call, settings, token, request, node).await;
         }
-        (Some(token), _, None, None) if tokens::role_of(token) == Some(Role::Server) => {
+        (Some(token), _, None, None) if tokens::role_of(token) == Some(TokenRole::Server) => {
             return Err(forbidden(
                 "this token needs the joining server's name and address: upgrade reckon on that machine, or use 'reckon member add'"
                     .to_owned(),
@@ -92,7 +83,7 @@ pub(super) async fn serve(
         .await
         .map_err(|error| apiserver::response::unavailable(&error))?;
     let found = invited(replica, &view, &credential)?;
-    let signed = match &body.request {
+    let signed = match &body.certificate_request {
         Some(request) => Some(sign(call, settings, request, &found)?),
         None => None,
     };
@@ -120,7 +111,7 @@ pub(super) async fn serve(
     wait_until_member(call, found.id).await?;
     let mut answer = join_response(call, settings, &found, signed);
     if matches!(credential, Credential::Token { .. }) {
-        answer["secretsKey"] = json!(settings.secrets_key());
+        answer.secrets_key = Some(settings.secrets_key());
     }
     Ok(Reply::json(200, &answer))
 }
@@ -131,12 +122,16 @@ fn join_response(
     settings: &Settings,
     record: &Record,
     signed: Option<Signed>,
-) -> Value {
-    let (cluster, authority) = (call.replica().node().cluster(), settings.ca_pem());
-    json!({
-        "id": record.id, "name": record.name, "address": record.address, "cluster": cluster,
-        "certificate": signed.map(|signed| signed.certificate_pem), "authority": authority,
-    })
+) -> JoinedServer {
+    JoinedServer {
+        id: record.id,
+        name: record.name.clone(),
+        address: record.address.clone(),
+        cluster: call.replica().node().cluster().to_owned(),
+        certificate: signed.map(|signed| signed.certificate_pem),
+        authority: Some(settings.ca_pem()),
+        ..JoinedServer::default()
+    }
 }
 
 /// Another certificate for a server that came in by a token, and the authority's as it is now. By what this server knows itself: where

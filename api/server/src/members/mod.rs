@@ -3,6 +3,7 @@
 //! A change is checked against the leader's replication status, written as a member record, and answered once the leader has carried it
 //! out. So history names its author, and the next leader finishes a change that was interrupted.
 
+pub(crate) mod builds;
 mod certificates;
 mod join;
 mod revocations;
@@ -16,6 +17,10 @@ use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
 use history::audit;
+use protocol::{
+    Authority, Change, HistoryPage, Member, MemberList, MemberRequest, MemberRole, NewMember,
+    ServerList, TransferRequest, Voter,
+};
 use raft::ReplicationStatus;
 use replica::membership::reconcile;
 use replica::membership::record::{self, Invitation, Lead, Record, Wanted};
@@ -23,7 +28,7 @@ use replica::{Replica, log_version};
 use seams::Peer;
 use security::authority;
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::net::IpAddr;
 use std::time::Duration;
 use tokio::time::{sleep, timeout_at};
@@ -63,9 +68,18 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     let parts: Vec<&str> = path.split('/').collect();
     match (call.info.verb, parts.as_slice()) {
-        ("get", ["ca"]) => Ok(Reply::json(200, &json!({"certificate": settings.ca_pem()}))),
+        ("get", ["ca"]) => Ok(Reply::json(
+            200,
+            &Authority {
+                certificate: settings.ca_pem(),
+            },
+        )),
         ("create", ["join"]) => join::serve(call, settings).await,
-        ("get", ["members"]) => list(call).await,
+        ("get", ["members"]) => {
+            let mut list = list(call).await?;
+            builds::add(call.replica(), &mut list.members).await;
+            Ok(Reply::json(200, &list))
+        }
         ("create", ["members"]) => add(call, settings).await,
         ("create", ["members", "transfer-leader"]) => transfer(call).await,
         ("get", ["members", name, "history"]) => history(call, name).await,
@@ -73,7 +87,10 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("create", ["members", name, "remove"]) => remove(call, name).await,
         ("get", ["servers"]) => Ok(Reply::json(
             200,
-            &json!({"servers": servers(call.replica()), "authority": settings.ca_pem()}),
+            &ServerList {
+                servers: servers(call.replica()),
+                authority: settings.ca_pem(),
+            },
         )),
         ("get", ["tokens"]) => tokens::list(call).await,
         ("create", ["tokens"]) => tokens::create(call, settings).await,
@@ -90,13 +107,16 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
 }
 
 /// Name and URL of each voter, as far as this server knows.
-fn servers(replica: &Replica) -> Vec<Value> {
+fn servers(replica: &Replica) -> Vec<Voter> {
     let members = replica.node().status().members;
     let voters = members.iter().filter(|member| member.voter);
     voters
         .map(|member| {
             let Peer { name, address, .. } = &member.peer;
-            json!({"name": name, "url": format!("https://{address}")})
+            Voter {
+                name: name.clone(),
+                url: format!("https://{address}"),
+            }
         })
         .collect()
 }
@@ -147,7 +167,7 @@ async fn find_member(call: &RequestContext, text: &str) -> Result<Named, StatusE
     named(replica, &view, text)
 }
 
-async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
+async fn list(call: &RequestContext) -> Result<MemberList, StatusError> {
     let replica = call.replica();
     let replication_status = replication_status(call).await?;
     let view = replica
@@ -163,10 +183,10 @@ async fn replication_status(call: &RequestContext) -> Result<ReplicationStatus, 
 }
 
 /// The members as the leader knows them, and who is invited.
-fn listed(replication_status: &ReplicationStatus, view: &View) -> Reply {
+fn listed(replication_status: &ReplicationStatus, view: &View) -> MemberList {
     let records = record::all(view);
     let wanted = |id: u64| records.iter().find(|record| record.id == id);
-    let mut items: Vec<Value> = replication_status
+    let mut items: Vec<Member> = replication_status
         .members
         .iter()
         .map(|member| {
@@ -176,15 +196,20 @@ fn listed(replication_status: &ReplicationStatus, view: &View) -> Reply {
                 member.voter,
                 leaving,
             ) {
-                (_, _, true) => "leaving",
-                (true, _, _) => "leader",
-                (_, true, _) => "voter",
-                _ => "learner",
+                (_, _, true) => MemberRole::Leaving,
+                (true, _, _) => MemberRole::Leader,
+                (_, true, _) => MemberRole::Voter,
+                _ => MemberRole::Learner,
             };
-            json!({
-                "id": member.id, "name": member.name, "address": member.address, "role": role,
-                "answers": member.answers, "lag": member.lag(replication_status.last_log),
-            })
+            Member {
+                id: member.id,
+                name: member.name.clone(),
+                address: member.address.clone(),
+                role,
+                answers: Some(member.answers),
+                lag: Some(member.lag(replication_status.last_log)),
+                ..Member::default()
+            }
         })
         .collect();
     let invited = records
@@ -195,15 +220,25 @@ fn listed(replication_status: &ReplicationStatus, view: &View) -> Reply {
             .invitation
             .as_ref()
             .map(|invitation| eventstore::Time::from_ms(invitation.expires_ms).to_string());
-        json!({
-            "id": record.id, "name": record.name, "address": record.address,
-            "role": if record.joined.is_some() { "joining" } else { "invited" }, "expires": expires,
-        })
+        Member {
+            id: record.id,
+            name: record.name.clone(),
+            address: record.address.clone(),
+            role: match record.joined {
+                Some(_) => MemberRole::Joining,
+                None => MemberRole::Invited,
+            },
+            expires: Some(expires),
+            ..Member::default()
+        }
     }));
     let leader = replication_status
         .member(replication_status.leader)
-        .map(|member| &member.name);
-    Reply::json(200, &json!({"leader": leader, "members": items}))
+        .map(|member| member.name.clone());
+    MemberList {
+        leader,
+        members: items,
+    }
 }
 
 /// What was done to a server, also to one that is gone: by its id, or the last that had the name.
@@ -220,23 +255,13 @@ async fn history(call: &RequestContext, text: &str) -> Result<Reply, StatusError
         // A first member that nobody has ever acted on has none.
         None => {
             named(replica, &view, text)?;
-            Ok(Reply::json(200, &json!({"items": []})))
+            Ok(Reply::json(200, &HistoryPage::<Change>::default()))
         }
     }
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Add {
-    name: String,
-    address: String,
-    #[serde(default)]
-    promote: bool,
-    ttl_seconds: Option<u64>,
-}
-
 async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
-    let asked: Add = body(call)?;
+    let asked: MemberRequest = body(call)?;
     validate_name(&asked.name)?;
     validate_address(&asked.address)?;
     let replica = call.replica();
@@ -286,12 +311,17 @@ async fn add(call: &RequestContext, settings: &Settings) -> Result<Reply, Status
         .collect();
     Ok(Reply::json(
         201,
-        &json!({
-            "id": record.id, "name": record.name, "address": record.address, "promote": asked.promote,
-            "token": format!("{}.{secret}.{authority}", record.id),
-            "expires": eventstore::Time::from_ms(expires_ms).to_string(),
-            "servers": servers, "signs": settings.trust.borrow().authority.is_some(), "flags": settings.flags,
-        }),
+        &NewMember {
+            id: record.id,
+            name: record.name,
+            address: record.address,
+            promote: asked.promote,
+            token: format!("{}.{secret}.{authority}", record.id),
+            expires: eventstore::Time::from_ms(expires_ms).to_string(),
+            servers,
+            signs: settings.trust.borrow().authority.is_some(),
+            flags: Some(settings.flags.clone()),
+        },
     ))
 }
 
@@ -394,16 +424,10 @@ async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError>
     .await
 }
 
-#[derive(Deserialize, Default)]
-#[serde(deny_unknown_fields)]
-struct Transfer {
-    to: Option<String>,
-}
-
 async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
     let replica = call.replica();
-    let asked: Transfer = if call.body.is_empty() {
-        Transfer::default()
+    let asked = if call.body.is_empty() {
+        TransferRequest::default()
     } else {
         body(call)?
     };
@@ -413,7 +437,7 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
         Some(text) => {
             let named = find_member(call, text).await?;
             if named.record.id == replication_status.leader {
-                return list(call).await;
+                return Ok(Reply::json(200, &list(call).await?));
             }
             let to = named.record.id;
             (text.clone(), Lead::Take { at }, Some(to))
@@ -497,7 +521,8 @@ async fn until(
         loop {
             let replication_status = replication_status(call).await?;
             if done(&replication_status) {
-                return Ok(listed(&replication_status, &call.replica().view()));
+                let list = listed(&replication_status, &call.replica().view());
+                return Ok(Reply::json(200, &list));
             }
             sleep(LOOK_EVERY).await;
         }

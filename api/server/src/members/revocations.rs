@@ -7,12 +7,11 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use apiserver::server_write;
 use eventstore::{Command, Time, View};
+use protocol::{NewRevocation, RevocationRequest};
 use replica::membership::{record, stored};
 use security::authority::{NODE_USER_PREFIX, issued};
 use security::peer_certificates::{self, Answer, Member};
 use security::revocation::{Revocation, RevocationList, Target};
-use serde::Deserialize;
-use serde_json::{Value, json};
 use types::error::StatusError;
 
 /// The user of `admin.kubeconfig`.
@@ -21,35 +20,24 @@ const ADMINISTRATOR: &str = "admin";
 const TOKEN_KEYS: &str = "~token-keys";
 const TEXT_BYTES_MAX: usize = 512;
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Create {
-    /// `user/NAME`, `node/NAME`, `server/NAME` or `serial/HEX`.
-    target: String,
-    #[serde(default)]
-    reason: String,
-    #[serde(default)]
-    force: bool,
-}
-
 pub(super) async fn list(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
     let list = settings.connections.revocations(&view);
-    let revocations: Vec<Value> = list.all.iter().map(describe).collect();
-    Ok(Reply::json(200, &json!({"revocations": revocations})))
+    let revocations = list.all.iter().map(describe).collect();
+    Ok(Reply::json(200, &protocol::RevocationList { revocations }))
 }
 
 pub(super) async fn create(
     call: &RequestContext,
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
-    let asked: Create = body(call)?;
+    let asked: RevocationRequest = body(call)?;
     let target = parse(&asked).map_err(StatusError::bad_request)?;
     let replica = call.replica();
     let by = call.user.impersonator.as_ref().unwrap_or(&call.user.name);
     let members = peer_certificates::ask_all(replica, &settings.trust).await;
-    let mut answer = Value::Null;
+    let mut answer = NewRevocation::default();
     server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
         let list = RevocationList::of(view);
         let mut revocation = Revocation {
@@ -71,8 +59,10 @@ pub(super) async fn create(
             let keys = keys.flat_map(|server| view.list(TOKEN_KEYS, Some(server.as_str())));
             changes.extend(keys.map(|key| stored::remove(key.key.clone())));
         }
-        answer = describe(&revocation);
-        answer["warnings"] = json!(warnings(&servers, &members));
+        answer = NewRevocation {
+            revocation: describe(&revocation),
+            warnings: warnings(&servers, &members),
+        };
         Ok(Some(draft))
     })
     .await?;
@@ -80,7 +70,7 @@ pub(super) async fn create(
     Ok(Reply::json(201, &answer))
 }
 
-fn parse(asked: &Create) -> Result<Target, String> {
+fn parse(asked: &RevocationRequest) -> Result<Target, String> {
     for text in [&asked.target, &asked.reason] {
         if text.len() > TEXT_BYTES_MAX || text.contains(char::is_control) {
             return Err(format!(
@@ -101,11 +91,13 @@ fn parse(asked: &Create) -> Result<Target, String> {
     }
 }
 
-fn describe(revocation: &Revocation) -> Value {
-    json!({
-        "target": revocation.target.to_string(), "revoked": Time::from_ms(revocation.at_ms).to_string(),
-        "by": revocation.by, "reason": revocation.reason,
-    })
+fn describe(revocation: &Revocation) -> protocol::Revocation {
+    protocol::Revocation {
+        target: revocation.target.to_string(),
+        revoked: Time::from_ms(revocation.at_ms).to_string(),
+        by: revocation.by.clone(),
+        reason: revocation.reason.clone(),
+    }
 }
 
 /// The named server, or the members whose present certificate has the serial number.

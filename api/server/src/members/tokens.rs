@@ -8,11 +8,12 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use apiserver::server_write;
 use eventstore::{Digest, Intent, Key, Time, View};
+use protocol::{Deleted, NewToken, TokenInfo, TokenList, TokenRequest, TokenRole};
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use security::authority;
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
+use serde_json::Value;
 use types::error::StatusError;
 
 /// Hidden from the API.
@@ -23,27 +24,11 @@ const TTL_S_MAX: u64 = 30 * 86_400;
 /// Unexpired tokens at a time.
 const TOKENS_MAX: usize = 200;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub(super) enum Role {
-    Server,
-    Agent,
-}
-
-impl Role {
-    fn name(self) -> &'static str {
-        match self {
-            Self::Server => "server",
-            Self::Agent => "agent",
-        }
-    }
-}
-
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Token {
     pub id: String,
-    role: Role,
+    role: TokenRole,
     /// Of the secret.
     pub digest: String,
     /// By the log's clock.
@@ -52,11 +37,13 @@ pub(super) struct Token {
 }
 
 impl Token {
-    fn describe(&self) -> Value {
-        json!({
-            "id": self.id, "role": self.role, "createdBy": self.created_by,
-            "expires": Time::from_ms(self.expires_ms).to_string(),
-        })
+    fn describe(&self) -> TokenInfo {
+        TokenInfo {
+            id: self.id.clone(),
+            role: self.role.name().to_owned(),
+            created_by: self.created_by.clone(),
+            expires: Time::from_ms(self.expires_ms).to_string(),
+        }
     }
 }
 
@@ -75,15 +62,20 @@ fn all(view: &View) -> impl Iterator<Item = Token> {
 }
 
 /// The role that a token claims by its prefix.
-pub(super) fn role_of(text: &str) -> Option<Role> {
+pub(super) fn role_of(text: &str) -> Option<TokenRole> {
     let (prefix, _) = text.split_once('-')?;
-    [Role::Server, Role::Agent]
+    [TokenRole::Server, TokenRole::Agent]
         .into_iter()
         .find(|role| role.name() == prefix)
 }
 
 /// The stored token, if `text` has its secret, it has not expired, and it was created for `role`. Otherwise 403.
-pub(super) fn verify(view: &View, text: &str, role: Role, now: Time) -> Result<Token, StatusError> {
+pub(super) fn verify(
+    view: &View,
+    text: &str,
+    role: TokenRole,
+    now: Time,
+) -> Result<Token, StatusError> {
     let mut parts = text.split('.');
     let (id, secret) = (parts.next().unwrap_or(""), parts.next().unwrap_or(""));
     let token = all(view).find(|token| token.id == id && token.digest == digest(secret));
@@ -115,19 +107,12 @@ pub(super) fn expiry_ms(replica: &Replica, ttl_s: Option<u64>) -> Result<i64, St
     Ok(replica.now().ms() + ttl_s as i64 * 1_000)
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields, rename_all = "camelCase")]
-struct Create {
-    role: Role,
-    ttl_seconds: Option<u64>,
-}
-
 /// Also removes the tokens that have expired.
 pub(super) async fn create(
     call: &RequestContext,
     settings: &Settings,
 ) -> Result<Reply, StatusError> {
-    let Create { role, ttl_seconds } = body(call)?;
+    let TokenRequest { role, ttl_seconds } = body(call)?;
     let replica = call.replica();
     // A token is of no use in a cluster where nobody signs.
     certificates::authority(call, settings)?;
@@ -157,10 +142,12 @@ pub(super) async fn create(
         Ok(Some(Draft::objects(Intent::Create, expectations, changes)))
     })
     .await?;
-    let mut answer = token.describe();
-    answer["token"] = json!(format!("{}.{secret}.{pin}", token.id));
-    answer["servers"] = json!(servers(replica));
-    answer["flags"] = json!(settings.flags);
+    let answer = NewToken {
+        info: token.describe(),
+        token: format!("{}.{secret}.{pin}", token.id),
+        servers: servers(replica),
+        flags: settings.flags.clone(),
+    };
     Ok(Reply::json(201, &answer))
 }
 
@@ -172,8 +159,8 @@ pub(super) async fn list(call: &RequestContext) -> Result<Reply, StatusError> {
         .await
         .map_err(|error| unavailable(&error))?;
     let valid = all(&view).filter(|token| token.expires_ms >= replica.now().ms());
-    let tokens: Vec<Value> = valid.map(|token| token.describe()).collect();
-    Ok(Reply::json(200, &json!({"tokens": tokens})))
+    let tokens = valid.map(|token| token.describe()).collect();
+    Ok(Reply::json(200, &TokenList { tokens }))
 }
 
 pub(super) async fn delete(call: &RequestContext, id: &str) -> Result<Reply, StatusError> {
@@ -191,5 +178,5 @@ pub(super) async fn delete(call: &RequestContext, id: &str) -> Result<Reply, Sta
         Ok(Some(Draft::objects(intent, expectations, changes)))
     })
     .await?;
-    Ok(Reply::json(200, &json!({"id": id})))
+    Ok(Reply::json(200, &Deleted { id: id.to_owned() }))
 }

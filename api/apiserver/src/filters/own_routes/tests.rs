@@ -1,6 +1,7 @@
 //! What requests map to, and that the table has a row for every route that the sources name.
 
 use super::*;
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::PathBuf;
 
@@ -48,8 +49,15 @@ fn a_route_is_a_resource_and_one_without_a_row_is_for_administrators() {
 #[test]
 fn every_route_in_the_sources_has_a_row() {
     let api = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("..");
-    let packages = ["src", "apiserver/src", "history/src", "server/src"];
-    let mut paths = Vec::from(packages.map(|folder| api.join(folder)));
+    let packages = [
+        "apiserver",
+        "cli",
+        "client",
+        "history",
+        "security",
+        "server",
+    ];
+    let mut paths = Vec::from(packages.map(|folder| api.join(folder).join("src")));
     let (mut found, mut missing) = (0, Vec::new());
     while let Some(path) = paths.pop() {
         if path.is_dir() {
@@ -70,9 +78,24 @@ fn every_route_in_the_sources_has_a_row() {
     assert!(missing.is_empty(), "add rows to ROUTES: {missing:#?}");
 }
 
+#[test]
+fn the_openapi_document_has_exactly_the_served_routes() {
+    let document = protocol::openapi::document();
+    let mut documented = BTreeSet::new();
+    for (path, methods) in document["paths"].as_object().unwrap() {
+        let path = path.replace(protocol::routes::NAME_SEGMENT, "*");
+        let methods = methods.as_object().unwrap().keys();
+        documented.extend(methods.map(|method| format!("{} {path}", method.to_uppercase())));
+    }
+    let served = ROUTES
+        .iter()
+        .map(|row| format!("{} {PREFIX}{}", row.method, row.path));
+    assert_eq!(documented, BTreeSet::from_iter(served));
+}
+
 fn route_named(text: &str) -> &str {
-    let is_end = |c: char| !c.is_ascii_alphanumeric() && !"-/{}".contains(c);
-    text.split(is_end).next().unwrap()
+    let is_end = |c: char| !c.is_ascii_alphanumeric() && !"-/{}.".contains(c);
+    text.split(is_end).next().unwrap().trim_end_matches('.')
 }
 
 /// A path that ends in `/` is the start of others.

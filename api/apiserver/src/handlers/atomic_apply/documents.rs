@@ -1,8 +1,8 @@
 //! Reads the files of an atomic apply into objects, in the order in which they must be admitted.
 
 use encoding::yaml;
+use protocol::ApplyRequest;
 use schema::decode::FieldValidation;
-use serde::Deserialize;
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::text;
@@ -19,19 +19,6 @@ const FIRST: [&str; 7] = [
     "Role",
 ];
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Body {
-    files: Vec<File>,
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct File {
-    name: String,
-    text: String,
-}
-
 pub(super) struct Document {
     /// `FILE:LINE`
     pub source: String,
@@ -39,7 +26,7 @@ pub(super) struct Document {
 }
 
 pub(super) fn read(body: &[u8], validation: FieldValidation) -> Result<Vec<Document>, StatusError> {
-    let body: Body = serde_json::from_slice(body).map_err(|error| {
+    let body: ApplyRequest = serde_json::from_slice(body).map_err(|error| {
         StatusError::bad_request(format!(
             r#"the body must be {{"files": [{{"name": …, "text": …}}]}}: {error}"#
         ))

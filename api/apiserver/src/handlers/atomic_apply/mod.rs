@@ -13,6 +13,7 @@ use crate::routes::Routes;
 use eventstore::{Intent, Rejection};
 use futures::future::BoxFuture;
 use plan::{Failure, Plan};
+use protocol::ApplyResult;
 use replica::{ATTEMPTS_MAX, Draft, ProposeError};
 use serde_json::json;
 use types::error::StatusError;
@@ -55,7 +56,11 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
                 Err(error) => return Err(errors::propose(error)),
             }
         }
-        let report = json!({"revision": revision, "dryRun": options.dry_run, "objects": objects});
+        let report = ApplyResult {
+            revision,
+            dry_run: options.dry_run,
+            objects,
+        };
         return Ok(Reply::json(200, &report));
     }
     let message = "the objects change faster than they could be applied, please try again";

@@ -13,6 +13,7 @@ use eventstore::{Key, View};
 use kinds::catalog::{Catalog, Definitions};
 use kinds::kind::Kind;
 use kinds::patch::apply::{Apply, apply};
+use protocol::{AppliedObject, ApplyEffect};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +26,7 @@ use types::write::Operation;
 pub(super) struct Plan {
     pub prepared: Prepared,
     /// The response's entry for each object.
-    pub objects: Vec<Value>,
+    pub objects: Vec<AppliedObject>,
 }
 
 pub(super) struct Failure {
@@ -89,7 +90,7 @@ pub(super) async fn plan(
 }
 
 impl<'a> Planner<'a> {
-    async fn add(&mut self, document: &'a Document) -> Result<Value, StatusError> {
+    async fn add(&mut self, document: &'a Document) -> Result<AppliedObject, StatusError> {
         let object = document.object.as_ref().map_err(StatusError::bad_request)?;
         let target = self.target(object)?;
         let key = target.key();
@@ -140,15 +141,20 @@ impl<'a> Planner<'a> {
             self.define(&key)?;
         }
         let result = match (written.effect, written.previous) {
-            (Effect::Unchanged, _) => "unchanged",
-            (_, None) => "created",
-            (_, Some(_)) => "configured",
+            (Effect::Unchanged, _) => ApplyEffect::Unchanged,
+            (_, None) => ApplyEffect::Created,
+            (_, Some(_)) => ApplyEffect::Configured,
         };
         warnings.extend(written.warnings);
-        Ok(json!({
-            "source": document.source, "group": target.kind.group, "kind": target.kind.kind, "namespace": target.namespace,
-            "name": target.name, "result": result, "warnings": warnings,
-        }))
+        Ok(AppliedObject {
+            source: document.source.clone(),
+            group: target.kind.group.clone(),
+            kind: target.kind.kind.clone(),
+            namespace: target.namespace,
+            name: target.name,
+            result,
+            warnings,
+        })
     }
 
     /// Each object needs the rights that applying it alone would need.

@@ -11,7 +11,6 @@ use agent::{Credentials, TonicDialer};
 use anyhow::{Context, Result, bail};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use chrono::Utc;
-use http::Method;
 use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
@@ -153,7 +152,7 @@ async fn request(client: &Client, node: &str) -> Result<(String, String)> {
             "usages": ["digital signature", "client auth"],
         },
     });
-    let created = client.ask(Method::POST, REQUESTS, &body).await?;
+    let created: Value = client.post(REQUESTS, &body).await?;
     let name = text(&created["metadata"]["name"]);
     let (path, started) = (format!("{REQUESTS}/{name}"), Instant::now());
     while started.elapsed() < APPROVAL_TIMEOUT {

@@ -9,6 +9,7 @@ use history::archive::authority::{self, Authority};
 use history::archive::holes;
 use history::archive::new_base::{self, MIN_EVENT_BYTES, When};
 use history::archive::{Archive, ArchiveError, Written, merge, write};
+use protocol::{HoldList, Status};
 use serde_json::json;
 
 use super::source::{ApiSource, failed};
@@ -63,8 +64,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .then(|| ca_and_passphrase(&args))
         .transpose()?;
     let archive = Archive::begin(&args.to)?;
-    let status = client.get("/reckon/v1/status").await?;
-    let newest = status["revision"].as_u64().unwrap_or_default();
+    let status: Status = client.read("/reckon/v1/status").await?;
+    let newest = status.revision;
     let progress = Progress::start("Scanning the backup");
     let source = ApiSource {
         client: &client,
@@ -161,19 +162,13 @@ async fn maintain_bases(
     when: When,
 ) -> Result<Option<u64>, ArchiveError> {
     source.progress.doing("Checking the bases");
-    let holds = source
+    let holds: HoldList = source
         .client
-        .get("/reckon/v1/holds")
+        .read("/reckon/v1/holds")
         .await
         .map_err(failed)?;
-    let held = holds["items"].as_array().into_iter().flatten();
-    let hold = held.filter_map(|hold| hold["revision"].as_u64()).min();
-    let filled = holes::fill(
-        archive,
-        source,
-        holds["horizon"].as_u64().unwrap_or_default(),
-    )
-    .await?;
+    let hold = holds.items.iter().map(|hold| hold.revision).min();
+    let filled = holes::fill(archive, source, holds.horizon).await?;
     let base = new_base::write(archive, source, written, hold, when).await?;
     for more in base.iter().chain([&filled]) {
         written.files += more.files;

@@ -5,14 +5,12 @@ use bytes::Bytes;
 use eventstore_disk::backup::{Base, Continue};
 use history::archive::{ArchiveError, Next, Source};
 use http::StatusCode;
+use protocol::Status;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use crate::cli::progress::Progress;
 use client::rest::{Client, RequestError};
-
-/// How Kubernetes says that a revision is still to come.
-const IN_THE_FUTURE: &str = "Too large resource version";
 
 pub struct ApiSource<'a> {
     pub client: &'a Client,
@@ -23,11 +21,13 @@ pub struct ApiSource<'a> {
 #[async_trait]
 impl Source for ApiSource<'_> {
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
-        let status = self.client.get("/reckon/v1/status").await.map_err(failed)?;
-        let cluster = status["cluster"]
-            .as_str()
-            .and_then(|text| text.parse().ok());
-        cluster
+        let status: Status = self
+            .client
+            .read("/reckon/v1/status")
+            .await
+            .map_err(failed)?;
+        status
+            .cluster
             .ok_or_else(|| ArchiveError::Source("the server's status has no cluster id".to_owned()))
     }
 
@@ -53,9 +53,7 @@ impl Source for ApiSource<'_> {
                 Ok(Next::Pruned)
             }
             // The server has asked the others whether it is behind before it says so.
-            Err(RequestError::Rejected { message, .. }) if message.contains(IN_THE_FUTURE) => {
-                Err(ArchiveError::ahead(after))
-            }
+            Err(failure) if failure.is_future_revision() => Err(ArchiveError::ahead(after)),
             Err(failure) => Err(failed(failure)),
         }
     }

@@ -5,9 +5,9 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow};
+use protocol::{JoinRequest, JoinedNode, JoiningNode, ServerList, Voter};
 use security::authority::{self, renewal};
 use serde::{Deserialize, Serialize};
-use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
 use super::{Files, JoinError, Token, client, pin, post, read, request, store_certificates};
@@ -67,19 +67,24 @@ pub async fn join(
 
 async fn ask(own: &Files, server: &str, token: &Token, name: &str) -> Result<Joined, JoinError> {
     let authority = pin::fetch_authority(server, token).await?;
-    let body = json!({ "token": token.text, "certificateRequest": request(&own.key)?, "node": { "name": name } });
-    let answer = post(server, &authority, User::default(), &body).await?;
-    store_certificates(own, server, &answer, &authority)?;
+    let body = JoinRequest {
+        token: Some(token.text.clone()),
+        certificate_request: Some(request(&own.key)?),
+        server: None,
+        node: Some(JoiningNode {
+            name: name.to_owned(),
+        }),
+    };
+    let answer: JoinedNode = post(server, &authority, User::default(), &body).await?;
+    store_certificates(own, &answer.authority, &answer.certificate)?;
     Ok(Joined {
         name: name.to_owned(),
-        servers: urls(&answer),
+        servers: urls(answer.servers),
     })
 }
 
-fn urls(answer: &Value) -> Vec<String> {
-    let servers = answer["servers"].as_array().into_iter().flatten();
-    let urls = servers.filter_map(|server| server["url"].as_str());
-    urls.map(str::to_owned).collect()
+fn urls(voters: Vec<Voter>) -> Vec<String> {
+    voters.into_iter().map(|voter| voter.url).collect()
 }
 
 /// Never returns. Asks the servers in turn who the voters are, stores each new answer and passes it to `changed`.
@@ -145,10 +150,10 @@ pub struct Servers {
 pub async fn ask_servers(own: &Files, server: &str) -> Result<Servers> {
     let user = certificate_user(read(&own.cert)?, read(&own.key)?);
     let client = client(server, &read(&own.ca)?, user)?;
-    let answer = timeout(REFRESH_TIMEOUT, client.get("/reckon/v1/servers")).await??;
-    let voters = Some(urls(&answer)).filter(|urls| !urls.is_empty());
+    let answer: ServerList = timeout(REFRESH_TIMEOUT, client.read("/reckon/v1/servers")).await??;
+    let voters = Some(urls(answer.servers)).filter(|urls| !urls.is_empty());
     Ok(Servers {
         voters: voters.context("the server knows no voters yet")?,
-        authority: answer["authority"].as_str().unwrap_or_default().to_owned(),
+        authority: answer.authority,
     })
 }

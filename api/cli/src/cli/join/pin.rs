@@ -9,8 +9,8 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy;
 use hyper_util::rt::TokioExecutor;
+use protocol::Authority;
 use security::authority;
-use serde_json::Value;
 use tokio::time::timeout;
 
 use super::JoinError;
@@ -64,10 +64,7 @@ async fn fetch(server: &str) -> Result<String> {
         .await
         .map_err(|error| anyhow::anyhow!("failed to read the response from {server}: {error}"))?
         .to_bytes();
-    let answer: Value =
-        serde_json::from_slice(&body).with_context(|| format!("invalid response from {server}"))?;
-    let certificate = answer["certificate"].as_str();
-    Ok(certificate
-        .with_context(|| format!("the response from {server} contains no CA certificate"))?
-        .to_string())
+    let answer: Authority = serde_json::from_slice(&body)
+        .with_context(|| format!("the response from {server} contains no CA certificate"))?;
+    Ok(answer.certificate)
 }

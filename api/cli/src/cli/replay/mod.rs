@@ -8,8 +8,9 @@ use anyhow::{Context, Result, bail};
 use history::archive::Archive;
 use history::replay::{Replay, Request, of_backup};
 use indicatif::ProgressBar;
+use protocol::{Received, ReplayLine, to_line};
 use seams::{Runtime, ThreadRuntime};
-use serde_json::Value;
+use serde::Serialize;
 use tokio::sync::mpsc;
 use uuid::Uuid;
 
@@ -138,8 +139,8 @@ async fn live(args: &Args, printer: &mut Printer) -> Result<()> {
         path.extend(value.map(|value| format!("&{name}={}", escape(&value))));
     }
     let mut lines = client.lines(&path).await?;
-    while let Some(line) = lines.next().await? {
-        printer.print(&line)?;
+    while let Some(line) = lines.next::<Received<ReplayLine>>().await? {
+        printer.print(&line, &line)?;
     }
     Ok(())
 }
@@ -166,7 +167,7 @@ async fn offline(url: &str, args: &Args, printer: &mut Printer) -> Result<()> {
     let (sender, mut lines) = mpsc::channel(Replay::MAX_QUEUED_LINES);
     let printing = async move {
         while let Some(line) = lines.recv().await {
-            printer.print(&line)?;
+            printer.print(&line, &line)?;
         }
         Ok(())
     };
@@ -185,23 +186,23 @@ struct Printer {
 }
 
 impl Printer {
-    fn print(&mut self, line: &Value) -> Result<()> {
-        match line["type"].as_str().unwrap_or_default() {
-            "progress" => {
-                let number = |field: &str| line[field].as_u64().unwrap_or_default();
-                self.show_progress(number("revision"), number("to"));
+    /// `original` is the line as it was received.
+    fn print(&mut self, line: &ReplayLine, original: &impl Serialize) -> Result<()> {
+        match line {
+            ReplayLine::Progress(progress) => {
+                self.show_progress(progress.revision, progress.to);
                 return Ok(());
             }
-            "error" => bail!("{}", line["message"].as_str().unwrap_or_default()),
-            "summary" => {
-                self.has_difference = Some(line["different"] != 0);
+            ReplayLine::Error(failure) => bail!("{}", failure.message),
+            ReplayLine::Summary(summary) => {
+                self.has_difference = Some(summary.different != 0);
                 self.bar.finish_and_clear();
             }
             _ => {}
         }
         let text = match self.format {
-            Some(Format::Json) => format!("{line}\n"),
-            Some(Format::Yaml) => format!("---\n{}", output::yaml(line)?),
+            Some(Format::Json) => to_line(original),
+            Some(Format::Yaml) => format!("---\n{}", output::yaml(original)?),
             None => text::line(line)?,
         };
         self.bar.suspend(|| output::write(&text))

@@ -1,99 +1,95 @@
 //! The lines of a replay as text: rounds, decisions with their inputs and outputs, and the summary.
 
 use anyhow::Result;
+use protocol::{
+    Comparison, Decision, FieldChange, NotComparable, ReplayLine, ReplaySummary, Round, Trigger,
+    WriteOperation,
+};
 use serde_json::Value;
+use types::json::text;
 
-use client::commands::event_text::{actor, intent, key};
+use client::commands::event_text::{actor, intent, key, subject};
 use client::output::{self, escape, escape_lines};
 
 /// A line of an unknown type gives no text.
-pub fn line(line: &Value) -> Result<String> {
-    let lines = match string(&line["type"]) {
-        "round" => round(line),
-        "decision" => decision(line)?,
-        "summary" => summary(line),
+pub fn line(line: &ReplayLine) -> Result<String> {
+    let lines = match line {
+        ReplayLine::Round(line) => round(line),
+        ReplayLine::Decision(line) => decision(line)?,
+        ReplayLine::Summary(line) => summary(line),
         _ => Vec::new(),
     };
     Ok(lines.into_iter().map(|line| line + "\n").collect())
 }
 
-fn round(round: &Value) -> Vec<String> {
+fn round(round: &Round) -> Vec<String> {
     let mut lines = vec![format!(
         "Round {}, over the state at revision {}: {}",
-        round["revision"],
-        round["world"],
-        result(round)
+        round.revision,
+        round.world,
+        result(&round.result, round.reason.as_ref())
     )];
-    if round["result"] == "different" && round["recordedDigest"].is_string() {
-        lines.push(format!(
-            "  recorded digest: {}",
-            string(&round["recordedDigest"])
-        ));
-        lines.push(format!(
-            "  replayed digest: {}",
-            string(&round["replayedDigest"])
-        ));
+    if let (Comparison::Different, Some(recorded)) = (&round.result, &round.recorded_digest) {
+        let replayed = round.replayed_digest.as_deref().unwrap_or_default();
+        lines.push(format!("  recorded digest: {recorded}"));
+        lines.push(format!("  replayed digest: {replayed}"));
     }
     lines.push(String::new());
     lines
 }
 
-fn decision(decision: &Value) -> Result<Vec<String>> {
-    let controller = escape(string(&decision["controller"]));
+fn decision(decision: &Decision) -> Result<Vec<String>> {
+    let controller = escape(&decision.controller);
     let mut lines = vec![
         format!(
             "  {controller} on {}: {}",
-            key(&decision["key"]),
-            result(decision)
+            key(&decision.key),
+            result(&decision.result, None)
         ),
-        format!("    clock:    {}", string(&decision["clock"])),
-        format!("    woken by: {}", cause(&decision["wokenBy"])),
+        format!("    clock:    {}", decision.clock),
+        format!("    woken by: {}", cause(decision.woken_by.as_ref())),
     ];
-    match &decision["object"] {
-        Value::Null => lines.push("    object:   none".to_owned()),
-        object => {
+    match &decision.object {
+        None => lines.push("    object:   none".to_owned()),
+        Some(object) => {
             lines.push(format!(
                 "    object:   as of revision {}",
-                decision["objectRevision"]
+                output::cell(&decision.object_revision)
             ));
             lines.extend(indented_yaml(object, 6)?);
         }
     }
     let inputs = lines.len();
-    for draft in items(&decision["drafts"]) {
-        lines.push(format!("    proposes: {}", intent(draft)));
-        for expectation in items(&draft["expectations"]) {
+    for draft in &decision.drafts {
+        lines.push(format!("    proposes: {}", escape(&draft.intent_text)));
+        for expectation in &draft.expectations {
             lines.push(format!(
                 "      if {} is {}",
-                key(&expectation["key"]),
-                string(&expectation["is"])
+                key(&expectation.key),
+                expectation.is
             ));
         }
-        for write in items(&draft["writes"]) {
-            lines.push(format!(
-                "      {} {}",
-                string(&write["operation"]),
-                key(&write["key"])
-            ));
-            lines.extend(items(&write["diff"]).iter().map(field));
-            match &write["object"] {
-                Value::Null => {}
+        for write in &draft.writes {
+            lines.push(format!("      {} {}", write.operation, key(&write.key)));
+            lines.extend(write.diff.iter().flatten().map(field));
+            match &write.object {
+                None => {}
                 // The rest of an Event repeats the decision's object and clock.
-                event if write["operation"] == "record" => {
+                Some(event) if write.operation == WriteOperation::Record => {
                     lines.push(escape(&format!(
                         "        {}: {}",
-                        string(&event["reason"]),
-                        string(&event["message"])
+                        text(&event["reason"]),
+                        text(&event["message"])
                     )));
                 }
-                object => lines.extend(indented_yaml(object, 8)?),
+                Some(object) => lines.extend(indented_yaml(object, 8)?),
             }
         }
     }
-    if let Some(waiting) = decision["waiting"].as_str() {
+    if let Some(waiting) = &decision.waiting {
         lines.push(format!("    waits:    {}", escape(waiting)));
     }
-    if let Some(at) = decision["requeueAt"].as_str() {
+    if let Some(at) = &decision.requeue_at {
         lines.push(format!("    again at: {at}"));
     }
     if lines.len() == inputs {
@@ -103,95 +99,87 @@ fn decision(decision: &Value) -> Result<Vec<String>> {
     Ok(lines)
 }
 
-fn field(change: &Value) -> String {
+fn field(change: &FieldChange) -> String {
     let side = |value: &Value| match value {
         Value::Null => "(none)".to_owned(),
         value => value.to_string(),
     };
-    let (path, from, to) = (
-        string(&change["path"]),
-        side(&change["from"]),
-        side(&change["to"]),
-    );
+    let (path, from, to) = (&change.path, side(&change.from), side(&change.to));
     escape(&format!("        {path}: {from} → {to}"))
 }
 
-fn cause(event: &Value) -> String {
-    let revision = &event["changeRevision"];
-    if revision.is_null() {
+fn cause(trigger: Option<&Trigger>) -> String {
+    let Some(trigger) = trigger else {
         return "no recorded change".to_owned();
-    }
-    if event["forbidden"] == true {
-        return format!("revision {revision}, which you may not read");
-    }
-    if event["actor"].is_null() {
-        return format!("revision {revision}, which is no longer in the history");
-    }
-    let what = match &event["key"] {
-        Value::Null => escape(string(&event["happened"])),
-        changed => key(changed),
     };
-    format!(
-        "revision {revision}, {}: {}, {what}",
-        actor(&event["actor"]),
-        intent(event)
-    )
+    let revision = trigger.change_revision;
+    match &trigger.event {
+        None if trigger.forbidden => format!("revision {revision}, which you may not read"),
+        None => format!("revision {revision}, which is no longer in the history"),
+        Some(event) => format!(
+            "revision {revision}, {}: {}, {}",
+            actor(&event.actor),
+            intent(event),
+            subject(event, trigger.key.as_ref())
+        ),
+    }
 }
 
-fn summary(summary: &Value) -> Vec<String> {
+fn summary(summary: &ReplaySummary) -> Vec<String> {
     let mut lines = vec![
         format!(
             "Replayed revisions {} to {}, at {} rounds a second.",
-            summary["from"], summary["to"], summary["roundsPerSecond"]
+            summary.from, summary.to, summary.rounds_per_second
         ),
-        format!("  rounds:         {}", summary["rounds"]),
-        format!("  equal:          {}", summary["equal"]),
+        format!("  rounds:         {}", summary.rounds),
+        format!("  equal:          {}", summary.equal),
     ];
-    if summary["equalByEvents"] != 0 {
+    if summary.equal_by_events != 0 {
         lines.push(format!(
             "    {}: compared by their events, because they have no digest",
-            summary["equalByEvents"]
+            summary.equal_by_events
         ));
     }
-    lines.push(format!("  different:      {}", summary["different"]));
-    lines.push(format!("  not comparable: {}", summary["notComparable"]));
-    let reasons = summary["reasons"].as_object().into_iter().flatten();
+    lines.push(format!("  different:      {}", summary.different));
+    lines.push(format!("  not comparable: {}", summary.not_comparable));
+    let reasons = summary.reasons.iter();
     lines.extend(reasons.map(|(name, count)| format!("    {count}: {}", reason(name))));
-    if let Some(horizon) = summary["prunedBefore"].as_u64() {
+    if let Some(horizon) = summary.pruned_before {
         lines.push(format!("The history before revision {horizon} was pruned, so its rounds are not comparable and not counted."));
     }
-    let breakpoint = &summary["breakpoint"];
-    match breakpoint["round"].as_u64() {
+    let Some(breakpoint) = &summary.breakpoint else {
+        return lines;
+    };
+    match breakpoint.round {
         Some(round) => lines.push(format!(
             "Stopped at the breakpoint {} in round {round}. Continue with --from {}.",
-            key(&breakpoint["key"]),
+            key(&breakpoint.key),
             round + 1
         )),
-        None if breakpoint.is_null() => {}
         None => lines.push(format!(
             "The breakpoint {} was not reached.",
-            key(&breakpoint["key"])
+            key(&breakpoint.key)
         )),
     }
     lines
 }
 
-fn result(line: &Value) -> String {
-    match (string(&line["result"]), line["reason"].as_str()) {
-        ("notComparable", Some(name)) => format!("not comparable ({})", reason(name)),
-        ("notComparable", None) => "not comparable".to_owned(),
-        ("different", _) => "DIFFERENT".to_owned(),
-        (other, _) => other.to_owned(),
+fn result(result: &Comparison, why: Option<&NotComparable>) -> String {
+    match (result, why) {
+        (Comparison::NotComparable, Some(why)) => format!("not comparable ({})", reason(why)),
+        (Comparison::NotComparable, None) => "not comparable".to_owned(),
+        (Comparison::Different, _) => "DIFFERENT".to_owned(),
+        (other, _) => other.to_string(),
     }
 }
 
-fn reason(name: &str) -> &str {
-    match name {
-        "pruned" => "inputs were pruned",
-        "otherLogic" => "decided by another version of the controllers",
-        "noConfiguration" => "the controllers' configuration is not in the history",
-        "noDigest" => "no digest, and not every write has an event",
-        other => other,
+fn reason(why: &NotComparable) -> &str {
+    match why {
+        NotComparable::Pruned => "inputs were pruned",
+        NotComparable::OtherLogic => "decided by another version of the controllers",
+        NotComparable::NoConfiguration => "the controllers' configuration is not in the history",
+        NotComparable::NoDigest => "no digest, and not every write has an event",
+        NotComparable::Other(other) => other,
     }
 }
 
@@ -201,12 +189,4 @@ fn indented_yaml(value: &Value, indent: usize) -> Result<Vec<String>> {
         .lines()
         .map(|line| format!("{:indent$}{line}", ""))
         .collect())
-}
-
-fn string(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
-}
-
-fn items(value: &Value) -> &[Value] {
-    value.as_array().map_or(&[], Vec::as_slice)
 }

@@ -10,8 +10,8 @@ use eventstore::{Key, Object, View};
 use history::archive::{Archive, Moment, keyring};
 use history::restore::backup_objects::{self, Selection};
 use history::restore::upload::{MAX_BYTES, MAX_OBJECTS};
-use serde_json::{Value, json};
-use types::json::items;
+use protocol::{Encryption, RestoreRequest, UploadSource, UploadedObject};
+use serde_json::value::to_raw_value;
 
 use super::from_backup::Flags;
 use crate::cli::backup::size;
@@ -22,21 +22,21 @@ use client::rest::Client;
 const REQUEST_BYTES: usize = 4_096;
 const ENTRY_BYTES: usize = 32;
 
-/// `request` names the scope and the moment, as for `POST /reckon/v1/restore`. `pki`: where to look for a key file.
+/// `request` names the scope and the moment, which is empty for the backup's end. `pki`: where to look for a key file.
 pub async fn add_objects(
-    request: &mut Value,
+    request: &mut RestoreRequest,
     url: &str,
     flags: &Flags,
     client: &Client,
     pki: &[PathBuf],
 ) -> Result<()> {
-    let field = |name: &str| request[name].as_str();
-    let namespace = field("namespace").unwrap_or_default();
-    let selection = match (field("resource"), field("name")) {
+    let at = Some(request.at.as_str()).filter(|at| !at.is_empty());
+    let namespace = request.namespace.as_deref().unwrap_or_default();
+    let selection = match (request.resource.as_deref(), request.name.as_deref()) {
         (Some(resource), Some(name)) => Selection::Object(Key::new(resource, namespace, name)),
         _ => Selection::Namespace(namespace.to_owned()),
     };
-    let (archive, moment) = (Archive::open(url)?, Moment::parse(field("at"))?);
+    let (archive, moment) = (Archive::open(url)?, Moment::parse(at)?);
     let folder = tempfile::Builder::new()
         .prefix("reckon-restore-")
         .permissions(PermissionsExt::from_mode(0o700))
@@ -76,11 +76,18 @@ pub async fn add_objects(
             size(MAX_BYTES as u64)
         );
     }
-    let entries = objects.iter();
-    let entries = entries.map(|it| json!({"resource": &*it.key.resource, "object": it.to_value()}));
-    request["objects"] = entries.collect();
-    request["at"] = json!(revision.to_string());
-    request["source"] = json!({"url": url, "cluster": cluster});
+    let entries = objects.iter().map(|object| {
+        Ok(UploadedObject {
+            resource: object.key.resource.to_string(),
+            object: to_raw_value(&object.to_value())?,
+        })
+    });
+    request.objects = Some(entries.collect::<Result<_>>()?);
+    request.at = revision.to_string();
+    request.source = Some(UploadSource {
+        url: url.to_owned(),
+        cluster,
+    });
     Ok(())
 }
 
@@ -90,10 +97,10 @@ async fn has_foreign_secrets(client: &Client, objects: &[Arc<Object>]) -> Result
     if needed.is_empty() {
         return Ok(false);
     }
-    let status = client.get("/reckon/v1/encryption").await;
+    let status = client.read::<Encryption>("/reckon/v1/encryption").await;
     let status = status.context("failed to ask the cluster for the keys that it has")?;
-    let known = items(&status["generationIds"]);
+    let known = status.generation_ids.unwrap_or_default();
     Ok(needed
         .iter()
-        .any(|id| !known.contains(&json!(format!("{id:016x}")))))
+        .any(|id| !known.contains(&format!("{id:016x}"))))
 }

@@ -3,9 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use http::Method;
-use serde_json::json;
+use anyhow::Result;
+use protocol::{NewToken, TokenRequest, TokenRole};
 use server::Config;
 
 use crate::{address, files};
@@ -58,15 +57,13 @@ pub fn start(config: &Config) -> Result<()> {
 }
 
 async fn create(client: &Client, data_dir: &Path) -> Result<()> {
-    for role in ["agent", "server"] {
-        let asked = json!({ "role": role });
-        let created = client
-            .ask(Method::POST, "/reckon/v1/tokens", &asked)
-            .await?;
-        let token = created["token"]
-            .as_str()
-            .context("the response contains no token")?;
-        let path = data_dir.join(format!("{role}-token"));
+    for role in [TokenRole::Agent, TokenRole::Server] {
+        let asked = TokenRequest {
+            role,
+            ttl_seconds: None,
+        };
+        let NewToken { token, .. } = client.post("/reckon/v1/tokens", &asked).await?;
+        let path = data_dir.join(format!("{}-token", role.name()));
         files::replace(&path, format!("{token}\n").as_bytes(), 0o600, |_| Ok(()))?;
     }
     files::replace(&marker(data_dir), b"", 0o644, |_| Ok(()))

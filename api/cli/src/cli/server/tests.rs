@@ -5,7 +5,6 @@ use std::path::Path;
 
 use ::security::authority::{SERVERS_GROUP, ends_s};
 use clap::Parser;
-use http::Method;
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, Issuer, KeyPair};
 use serde_json::json;
 use server::Config;
@@ -95,9 +94,9 @@ async fn a_server_that_joined_gets_a_new_certificate_when_it_starts() {
         sleep(Duration::from_millis(100)).await;
     }
     let asked = json!({ "name": "server-2", "address": "127.0.0.1:1" });
-    let added = admin.ask(Method::POST, "/reckon/v1/members", &asked);
+    let added = admin.post::<protocol::NewMember>("/reckon/v1/members", &asked);
     let added = added.await.unwrap();
-    let token = added["token"].as_str().unwrap();
+    let token = &added.token;
     configured(&["--data-dir", &second, "--join", &url, "--token", token]).await;
 
     let own = join::files(Path::new(&second));

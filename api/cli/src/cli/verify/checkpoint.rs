@@ -7,8 +7,9 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, anyhow, bail};
 use base64::{Engine, engine::general_purpose::STANDARD};
 use history::archive::{Archive, Chains, select_cluster};
-use security::checkpoint::{ChainPage, Checkpoint, Proof, Recomputed};
-use serde_json::{Value, json};
+use protocol::{ChainPage, Checkpoint};
+use security::checkpoint::{Proof, Recomputed, verify};
+use serde::Serialize;
 use uuid::Uuid;
 
 use crate::cli::progress::Progress;
@@ -41,6 +42,28 @@ pub struct Trusted {
     signer: String,
 }
 
+/// Whether a checkpoint holds for one copy of history.
+#[derive(Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Report {
+    pub ok: bool,
+    revision: u64,
+    time: String,
+    signer: String,
+    #[serde(flatten)]
+    finding: Finding,
+    /// For a backup: the resources whose contents were pruned.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    without_objects: Option<Vec<String>>,
+}
+
+#[derive(Serialize)]
+#[serde(untagged)]
+enum Finding {
+    Proven { first: u64, events: u64 },
+    Failed { error: String },
+}
+
 impl Flags {
     /// None without `--checkpoint`.
     pub fn read(&self, connection: &Connection) -> Result<Option<Trusted>> {
@@ -53,7 +76,7 @@ impl Flags {
             Some(path) => read(path)?,
             None => ca_of(connection).context("failed to find the cluster's CA; use --ca")?,
         };
-        let signer = checkpoint.verify(ca.as_bytes());
+        let signer = verify(&checkpoint, ca.as_bytes());
         let signer = signer.map_err(|why| anyhow!("{} is not valid: {why}", path.display()))?;
         Ok(Some(Trusted { checkpoint, signer }))
     }
@@ -76,12 +99,11 @@ fn ca_of(connection: &Connection) -> Result<String> {
 
 impl Trusted {
     /// The server only supplies the events.
-    pub async fn against_server(&self, server: &Server) -> Result<Value, RequestError> {
+    pub async fn against_server(&self, server: &Server) -> Result<Report, RequestError> {
         let mut chain = Recomputed::default();
         let proof = loop {
             let path = format!("/reckon/v1/chain?after={}", chain.revision);
-            let page = serde_json::from_value::<ChainPage>(server.get(&path).await?);
-            let page = page.map_err(|error| server.invalid_response(error))?;
+            let page: ChainPage = server.read(&path).await?;
             match chain.add(&page, self.checkpoint.revision) {
                 Ok(true) => {}
                 added => break added.and_then(|_| chain.prove(&self.checkpoint)),
@@ -102,15 +124,17 @@ impl Trusted {
             report = self.load(url, flags.cluster.unwrap_or(self.checkpoint.cluster)) => report?,
             () = stop => return Ok(ExitCode::from(INTERRUPTED)),
         };
-        if report["ok"] != true && connection.output.is_none() {
-            bail!("{}", report["error"].as_str().unwrap_or_default());
+        if let Finding::Failed { error } = &report.finding
+            && connection.output.is_none()
+        {
+            bail!("{error}");
         }
         output::print(connection.output, &report, || text("backup", &report))?;
-        Ok(ExitCode::from(u8::from(report["ok"] != true)))
+        Ok(ExitCode::from(u8::from(!report.ok)))
     }
 
     /// Loading recomputes the chain, and checks each object against the hash in its event.
-    async fn load(&self, url: &str, cluster: Uuid) -> Result<Value> {
+    async fn load(&self, url: &str, cluster: Uuid) -> Result<Report> {
         let (archive, progress) = (Archive::open(url)?, Progress::start("Scanning the backup"));
         let chains = Chains::of(&archive, select_cluster(&archive, Some(cluster)).await?).await?;
         let folder = tempfile::Builder::new()
@@ -127,43 +151,46 @@ impl Trusted {
         };
         let proof = proof.check(&self.checkpoint, loaded.view.revision, loaded.view.digest);
         let mut report = self.report(proof);
-        report["withoutObjects"] = json!(without);
+        report.without_objects = Some(without.iter().map(ToString::to_string).collect());
         Ok(report)
     }
 
-    fn report(&self, proof: Result<Proof, String>) -> Value {
-        let Checkpoint { revision, time, .. } = &self.checkpoint;
-        let mut report =
-            json!({"ok": proof.is_ok(), "revision": revision, "time": time, "signer": self.signer});
-        match proof {
-            Ok(proof) => {
-                (report["first"], report["events"]) = (json!(proof.first), json!(proof.events))
-            }
-            Err(error) => report["error"] = json!(error),
+    fn report(&self, proof: Result<Proof, String>) -> Report {
+        Report {
+            ok: proof.is_ok(),
+            revision: self.checkpoint.revision,
+            time: self.checkpoint.time.clone(),
+            signer: self.signer.clone(),
+            finding: match proof {
+                Ok(Proof { first, events }) => Finding::Proven { first, events },
+                Err(error) => Finding::Failed { error },
+            },
+            without_objects: None,
         }
-        report
     }
 }
 
 /// What is proven of one copy of history, and what is not.
-pub fn text(source: &str, report: &Value) -> String {
-    let plain = |value: &Value| output::escape(value.as_str().unwrap_or_default());
-    if report["ok"] != true {
-        let why = plain(&report["error"]);
-        return format!("{source}: the checkpoint does not hold: {why}\n");
-    }
+pub fn text(source: &str, report: &Report) -> String {
+    let first = match &report.finding {
+        Finding::Proven { first, .. } => *first,
+        Finding::Failed { error } => {
+            let why = output::escape(error);
+            return format!("{source}: the checkpoint does not hold: {why}\n");
+        }
+    };
     let mut text = format!(
         "{source}: revisions {} to {} are unchanged since {} signed the checkpoint at {}\n",
-        report["first"],
-        report["revision"],
-        plain(&report["signer"]),
-        plain(&report["time"])
+        first,
+        report.revision,
+        output::escape(&report.signer),
+        output::escape(&report.time)
     );
-    if let Some(first @ 2..) = report["first"].as_u64() {
+    if first > 1 {
         text += &format!("{source}: not proven, because pruned: all before revision {first}\n");
     }
-    let without = report["withoutObjects"].as_array().into_iter().flatten();
-    let without = Vec::from_iter(without.map(plain)).join(", ");
+    let without = report.without_objects.as_deref().unwrap_or_default();
+    let without = output::escape(&without.join(", "));
     if !without.is_empty() {
         text += &format!("{source}: not proven, because pruned: the contents of {without}\n");
     }

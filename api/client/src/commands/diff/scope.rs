@@ -1,7 +1,8 @@
 //! `reckon diff` for a kind, a namespace or the cluster. The server compares the objects, and masks Secrets.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use protocol::{DiffPage, Difference, Received};
+use serde_json::json;
 
 use super::{Args, Moments, render};
 use crate::commands::event_text;
@@ -35,20 +36,20 @@ pub async fn run(
     let format = args.connection.output;
     let (mut token, mut collected, mut count) = (String::new(), Vec::new(), 0);
     let (from, to) = loop {
-        let mut page = client
-            .get(&format!("{path}&continue={}", escape(&token)))
+        let page: DiffPage<Received<Difference>> = client
+            .read(&format!("{path}&continue={}", escape(&token)))
             .await?;
-        let (from, to) = (page["from"].take(), page["to"].take());
-        for item in page["items"].as_array_mut().into_iter().flatten() {
+        let (from, to) = (page.from, page.to);
+        for mut item in page.items {
             count += 1;
             match format {
-                Some(_) => collected.push(item.take()),
-                None if args.summary => output::write(&summary(item))?,
-                None => print_diff(item, [&from, &to])?,
+                Some(_) => collected.push(item),
+                None if args.summary => output::write(&summary(&item))?,
+                None => print_diff(&mut item, [from, to])?,
             }
         }
-        match page["continue"].as_str() {
-            Some(next) => next.clone_into(&mut token),
+        match page.token {
+            Some(next) => token = next,
             None => break (from, to),
         }
     };
@@ -61,15 +62,12 @@ pub async fn run(
     output::print(format, &answer, String::new)
 }
 
-fn summary(item: &Value) -> String {
-    let change = item["change"].as_str().unwrap_or_default();
-    format!("{change:<9}   {}\n", event_text::key(&item["key"]))
+fn summary(item: &Difference) -> String {
+    format!("{:<9}   {}\n", item.change, event_text::key(&item.key))
 }
 
-fn print_diff(item: &mut Value, revisions: [&Value; 2]) -> Result<()> {
-    let key = event_text::key(&item["key"]);
+fn print_diff(item: &mut Difference, revisions: [u64; 2]) -> Result<()> {
+    let key = event_text::key(&item.key);
     let names = revisions.map(|revision| format!("{key} at {revision}"));
-    let [before, mut after] =
-        ["before", "after"].map(|side| Some(item[side].take()).filter(Value::is_object));
-    render::print(&render::diff(&before, &mut after, &names)?)
+    render::print(&render::diff(&item.before, &mut item.after, &names)?)
 }

@@ -6,6 +6,7 @@ use std::io::{self, Write};
 use std::net::SocketAddr;
 
 use eventstore::Time;
+use protocol::{Actor, ActorKind, Change, ChangeType, Key};
 use serde_json::{Value, json};
 use types::audit::{Event as AuditEvent, Level as AuditLevel};
 
@@ -14,38 +15,40 @@ use super::writer::{JsonLines, Writer};
 pub struct AuditLog<W>(pub JsonLines<W>);
 
 impl<W: Write> Writer for AuditLog<W> {
-    fn write(&mut self, change: &Value) -> io::Result<()> {
-        self.0.write(&event(change))
+    type Change = Change;
+
+    fn write(&mut self, change: Change) -> io::Result<()> {
+        self.0.line(&event(&change))
     }
 
-    fn finish(self: Box<Self>) -> io::Result<()> {
-        Box::new(self.0).finish()
+    fn finish(self) -> io::Result<()> {
+        self.0.finish()
     }
 }
 
-fn event(change: &Value) -> Value {
-    let actor = &change["actor"];
+fn event(change: &Change) -> Value {
+    let actor = &change.event.actor;
     let (verb, subresource) = request(change);
     let (user, impersonated) = users(actor);
-    let time = Time::parse(text(&change["time"])).map(Time::micro);
-    let address = text(&actor["address"]).parse::<SocketAddr>().ok();
-    let is_created = verb == "create" || change["change"] == "created";
+    let time = Time::parse(&change.event.time).map(Time::micro);
+    let address = text(&actor.address).parse::<SocketAddr>().ok();
+    let is_created = verb == "create" || change.change == Some(ChangeType::Created);
     let time = time.unwrap_or_default();
     let event = AuditEvent {
-        level: match change["object"].is_object() {
+        level: match change.object.is_some() {
             true => AuditLevel::RequestResponse,
             false => AuditLevel::Metadata,
         },
-        audit_id: text(&change["id"]).to_owned(),
+        audit_id: change.event.id.clone(),
         request_uri: uri(change, verb, subresource),
         verb: verb.to_owned(),
         user,
         impersonated_user: impersonated,
         source_ips: address.map(|address| vec![address.ip().to_canonical().to_string()]),
-        user_agent: text(&actor["client"]).to_owned(),
+        user_agent: text(&actor.client).to_owned(),
         object_ref: json!(object_reference(change, subresource)),
         response_status: json!({"metadata": {}, "code": if is_created { 201 } else { 200 }}),
-        response_object: change["object"].clone(),
+        response_object: change.object.clone().unwrap_or_default(),
         request_received_timestamp: time.clone(),
         stage_timestamp: time,
         annotations: annotations(change),
@@ -55,9 +58,12 @@ fn event(change: &Value) -> Value {
 }
 
 /// The verb and subresource of the request that makes such a change in Kubernetes.
-fn request(change: &Value) -> (&str, &'static str) {
-    let (verb, is_user) = (text(&change["verb"]), change["actor"]["kind"] == "user");
-    match (text(&change["intent"]), verb) {
+fn request(change: &Change) -> (&str, &'static str) {
+    let (verb, is_user) = (
+        text(&change.verb),
+        change.event.actor.kind == ActorKind::User,
+    );
+    match (change.event.intent.as_str(), verb) {
         ("Patch" | "Apply", _) => ("patch", ""),
         ("Update", _) if is_user && verb == "delete" => ("update", ""),
         ("DeleteCollection", _) => ("deletecollection", ""),
@@ -70,81 +76,92 @@ fn request(change: &Value) -> (&str, &'static str) {
 }
 
 /// `user` is who authenticated, and `impersonatedUser` whom they acted as. History has the groups of the latter only.
-fn users(actor: &Value) -> (Value, Value) {
-    let name = text(&actor["name"]);
-    let user = match text(&actor["kind"]) {
-        "user" => json!({"username": name, "groups": actor["groups"]}),
-        "agent" => json!({"username": format!("system:node:{name}"), "groups": ["system:nodes"]}),
-        "server" => json!({"username": "system:apiserver"}),
+fn users(actor: &Actor) -> (Value, Value) {
+    let name = &actor.name;
+    let user = match actor.kind {
+        ActorKind::User => json!({"username": name, "groups": actor.groups}),
+        ActorKind::Agent => {
+            json!({"username": format!("system:node:{name}"), "groups": ["system:nodes"]})
+        }
+        ActorKind::Server => json!({"username": "system:apiserver"}),
         _ => json!({"username": format!("system:controller:{name}")}),
     };
-    match actor["impersonator"].as_str() {
+    match actor.impersonator() {
         Some(impersonator) => (json!({"username": impersonator}), user),
         None => (user, Value::Null),
     }
 }
 
-/// The group, version and plural of the changed object. None if no API object changed.
-fn resource(change: &Value) -> Option<(&str, &str, &str)> {
-    let resource = change["key"]["resource"].as_str()?;
-    let (group, plural) = resource.split_once('/').unwrap_or(("", resource));
-    let version = text(&change["object"]["apiVersion"]).rsplit('/').next()?;
-    Some((group, version, plural))
+/// The key, group, version and plural of the changed object. None if no API object changed.
+fn resource(change: &Change) -> Option<(&Key, &str, &str, &str)> {
+    let key = change.key.as_ref()?;
+    let (group, plural) = key.resource.split_once('/').unwrap_or(("", &key.resource));
+    let api_version = change
+        .object
+        .as_ref()
+        .and_then(|object| object["apiVersion"].as_str());
+    let version = api_version.unwrap_or_default().rsplit('/').next()?;
+    Some((key, group, version, plural))
 }
 
-fn uri(change: &Value, verb: &str, subresource: &str) -> String {
-    let Some((group, version, plural)) = resource(change) else {
+fn uri(change: &Change, verb: &str, subresource: &str) -> String {
+    let Some((key, group, version, plural)) = resource(change) else {
         return "/reckon/v1".to_owned();
     };
-    let (namespace, name) = (&change["key"]["namespace"], &change["key"]["name"]);
+    let (namespace, name) = (key.namespace.as_str(), key.name.as_str());
     let is_collection = matches!(verb, "create" | "deletecollection") && subresource.is_empty();
     let segments = [
         if group.is_empty() { "api" } else { "apis" },
         group,
         version,
-        if namespace == "" { "" } else { "namespaces" },
-        text(namespace),
+        if namespace.is_empty() {
+            ""
+        } else {
+            "namespaces"
+        },
+        namespace,
         plural,
-        if is_collection { "" } else { text(name) },
+        if is_collection { "" } else { name },
         subresource,
     ];
     let segments = segments.into_iter().filter(|segment| !segment.is_empty());
     segments.flat_map(|segment| ["/", segment]).collect()
 }
 
-fn object_reference(change: &Value, subresource: &str) -> Option<Value> {
-    let (group, version, plural) = resource(change)?;
+fn object_reference(change: &Change, subresource: &str) -> Option<Value> {
+    let (key, group, version, plural) = resource(change)?;
     Some(json!({
         "resource": plural,
-        "namespace": change["key"]["namespace"],
-        "name": change["key"]["name"],
-        "uid": change["uid"],
+        "namespace": key.namespace,
+        "name": key.name,
+        "uid": change.uid,
         "apiGroup": group,
         "apiVersion": version,
-        "resourceVersion": change["changeRevision"].to_string(),
+        "resourceVersion": change.change_revision.to_string(),
         "subresource": subresource,
     }))
 }
 
-fn annotations(change: &Value) -> Value {
-    let deleter = &change["deletedBy"]["actor"];
-    let happened = change["key"].is_null().then_some(&change["happened"]);
+fn annotations(change: &Change) -> Value {
+    let deleter = change.deleted_by.as_ref().map(|deletion| &deletion.actor);
+    let happened = change.key.is_none().then_some(&change.event.happened);
     json!({
-        "reckon.dev/revision": change["changeRevision"].to_string(),
-        "reckon.dev/intent": change["intentText"],
+        "reckon.dev/revision": change.change_revision.to_string(),
+        "reckon.dev/intent": change.event.intent_text,
         "reckon.dev/happened": happened,
-        "reckon.dev/deleted-by": deleter["name"],
-        "reckon.dev/deleted-by-impersonator": deleter["impersonator"],
+        "reckon.dev/deleted-by": deleter.map(|actor| &actor.name),
+        "reckon.dev/deleted-by-impersonator": deleter.and_then(Actor::impersonator),
     })
 }
 
-fn text(value: &Value) -> &str {
-    value.as_str().unwrap_or_default()
+fn text(value: &Option<String>) -> &str {
+    value.as_deref().unwrap_or_default()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::message;
 
     #[test]
     fn the_request_is_derived_from_the_intent() {
@@ -165,17 +182,17 @@ mod tests {
             ("server", "Bootstrap", "create", "system:apiserver", "create", ALL, ""),
         ];
         for (actor, intent, verb, user, request, path, subresource) in rows {
-            let event = event(&json!({
-                "actor": {"kind": actor, "name": "x"}, "intent": intent, "verb": verb, "object": {"apiVersion": "apps/v1"},
+            let event = event(&message(json!({
+                "revision": 1, "actor": {"kind": actor, "name": "x"}, "intent": intent, "verb": verb, "object": {"apiVersion": "apps/v1"},
                 "key": {"resource": "apps/deployments", "namespace": "shop", "name": "web"},
-            }));
+            })));
             let found = [
                 &event["user"]["username"],
                 &event["verb"],
                 &event["requestURI"],
             ];
             assert_eq!(
-                found.map(text),
+                found.map(types::json::text),
                 [user, request, &format!("{path}{subresource}")]
             );
         }

@@ -12,54 +12,52 @@ use parquet::errors::ParquetError;
 use parquet::file::properties::{EnabledStatistics, WriterProperties};
 use parquet::file::writer::SerializedFileWriter;
 use parquet::schema::parser::parse_message_type;
-use serde_json::Value;
+use protocol::{Change, to_json};
 
 use super::writer::Writer;
 
 /// A row group is written once its values take this much memory.
 const ROW_GROUP_BYTES: usize = 16 << 20;
 
+/// A column's type, with the function that reads it from a change.
 #[derive(Clone, Copy)]
 enum Type {
-    Integer,
-    Timestamp,
-    Text,
-    Json,
+    Integer(fn(&Change) -> Option<u64>),
+    Timestamp(fn(&Change) -> Option<Time>),
+    Text(fn(&Change) -> Option<&str>),
+    Json(fn(&Change) -> Option<String>),
 }
 
-/// The name, the type, and a JSON pointer into the change. A missing value is null, and so is an empty text.
-const COLUMNS: [(&str, Type, &str); 27] = [
-    ("revision", Type::Integer, "/revision"),
-    ("change_revision", Type::Integer, "/changeRevision"),
-    ("time", Type::Timestamp, "/time"),
-    ("id", Type::Text, "/id"),
-    ("actor_kind", Type::Text, "/actor/kind"),
-    ("actor", Type::Text, "/actor/name"),
-    ("actor_groups", Type::Json, "/actor/groups"),
-    ("impersonator", Type::Text, "/actor/impersonator"),
-    ("client", Type::Text, "/actor/client"),
-    ("address", Type::Text, "/actor/address"),
-    ("verb", Type::Text, "/verb"),
-    ("intent", Type::Text, "/intent"),
-    ("intent_text", Type::Text, "/intentText"),
-    ("happened", Type::Text, "/happened"),
-    ("cause_revision", Type::Integer, "/cause/revision"),
-    ("resource", Type::Text, "/key/resource"),
-    ("api_version", Type::Text, "/apiVersion"),
-    ("kind", Type::Text, "/kind"),
-    ("namespace", Type::Text, "/key/namespace"),
-    ("name", Type::Text, "/key/name"),
-    ("uid", Type::Text, "/uid"),
-    ("change", Type::Text, "/change"),
-    ("deleted_by", Type::Text, "/deletedBy/actor/name"),
-    (
-        "deleted_by_impersonator",
-        Type::Text,
-        "/deletedBy/actor/impersonator",
-    ),
-    ("deleted_by_revision", Type::Integer, "/deletedBy/revision"),
-    ("diff", Type::Json, "/diff"),
-    ("object", Type::Json, "/object"),
+/// A missing value is null, and so is an empty text.
+#[rustfmt::skip]
+const COLUMNS: [(&str, Type); 27] = [
+    ("revision", Type::Integer(|it| Some(it.event.revision))),
+    ("change_revision", Type::Integer(|it| Some(it.change_revision))),
+    ("time", Type::Timestamp(|it| Time::parse(&it.event.time))),
+    ("id", Type::Text(|it| Some(&it.event.id))),
+    ("actor_kind", Type::Text(|it| Some(it.event.actor.kind.as_str()))),
+    ("actor", Type::Text(|it| Some(&it.event.actor.name))),
+    ("actor_groups", Type::Json(|it| it.event.actor.groups.as_ref().map(to_json))),
+    ("impersonator", Type::Text(|it| it.event.actor.impersonator())),
+    ("client", Type::Text(|it| it.event.actor.client.as_deref())),
+    ("address", Type::Text(|it| it.event.actor.address.as_deref())),
+    ("verb", Type::Text(|it| it.verb.as_deref())),
+    ("intent", Type::Text(|it| Some(&it.event.intent))),
+    ("intent_text", Type::Text(|it| Some(&it.event.intent_text))),
+    ("happened", Type::Text(|it| Some(&it.event.happened))),
+    ("cause_revision", Type::Integer(|it| Some(it.event.cause.revision))),
+    ("resource", Type::Text(|it| Some(&it.key.as_ref()?.resource))),
+    ("api_version", Type::Text(|it| it.api_version.as_ref()?.as_deref())),
+    ("kind", Type::Text(|it| it.kind.as_ref()?.as_deref())),
+    ("namespace", Type::Text(|it| Some(&it.key.as_ref()?.namespace))),
+    ("name", Type::Text(|it| Some(&it.key.as_ref()?.name))),
+    ("uid", Type::Text(|it| it.uid.as_deref())),
+    ("change", Type::Text(|it| Some(it.change.as_ref()?.as_str()))),
+    ("deleted_by", Type::Text(|it| Some(&it.deleted_by.as_ref()?.actor.name))),
+    ("deleted_by_impersonator", Type::Text(|it| it.deleted_by.as_ref()?.actor.impersonator())),
+    ("deleted_by_revision", Type::Integer(|it| Some(it.deleted_by.as_ref()?.revision))),
+    ("diff", Type::Json(|it| it.diff.as_ref().map(to_json))),
+    ("object", Type::Json(|it| it.object.as_ref().map(to_json))),
 ];
 
 /// One column of the current row group. Only the list for its type has values.
@@ -73,15 +71,15 @@ struct Column {
 
 impl Column {
     /// Returns the memory that the value takes.
-    fn push(&mut self, of_type: Type, value: &Value) -> usize {
+    fn push(&mut self, of_type: Type, change: &Change) -> usize {
         let (number, text) = match of_type {
-            Type::Integer => (value.as_i64(), None),
-            Type::Timestamp => (value.as_str().and_then(Time::parse).map(Time::ms), None),
-            Type::Text => {
-                let text = value.as_str().filter(|text| !text.is_empty());
+            Type::Integer(read) => (read(change).and_then(|it| it.try_into().ok()), None),
+            Type::Timestamp(read) => (read(change).map(Time::ms), None),
+            Type::Text(read) => {
+                let text = read(change).filter(|text| !text.is_empty());
                 (None, text.map(str::to_owned))
             }
-            Type::Json => (None, (!value.is_null()).then(|| value.to_string())),
+            Type::Json(read) => (None, read(change)),
         };
         let is_defined = number.is_some() || text.is_some();
         let bytes = size_of::<ByteArray>() + text.as_ref().map_or(0, String::capacity);
@@ -101,11 +99,11 @@ pub struct Parquet<W: Write> {
 
 impl<W: Write + Send> Parquet<W> {
     pub fn new(output: W) -> Result<Self, ParquetError> {
-        let fields = COLUMNS.map(|(name, of_type, _)| match of_type {
-            Type::Integer => format!("optional int64 {name};"),
-            Type::Timestamp => format!("optional int64 {name} (TIMESTAMP(MILLIS,true));"),
-            Type::Text => format!("optional binary {name} (STRING);"),
-            Type::Json => format!("optional binary {name} (JSON);"),
+        let fields = COLUMNS.map(|(name, of_type)| match of_type {
+            Type::Integer(_) => format!("optional int64 {name};"),
+            Type::Timestamp(_) => format!("optional int64 {name} (TIMESTAMP(MILLIS,true));"),
+            Type::Text(_) => format!("optional binary {name} (STRING);"),
+            Type::Json(_) => format!("optional binary {name} (JSON);"),
         });
         let schema = parse_message_type(&format!("message change {{ {} }}", fields.join(" ")))?;
         // Indexes of pages would stay in memory until the footer is written.
@@ -126,16 +124,15 @@ impl<W: Write + Send> Parquet<W> {
             return Ok(());
         }
         let mut group = self.file.next_row_group()?;
-        for (column, (_, of_type, _)) in std::mem::take(&mut self.columns).into_iter().zip(COLUMNS)
-        {
+        for (column, (_, of_type)) in std::mem::take(&mut self.columns).into_iter().zip(COLUMNS) {
             let mut writer = group.next_column()?.expect("the schema has every column");
             let levels = Some(&column.definition_levels[..]);
             match of_type {
-                Type::Integer | Type::Timestamp => {
+                Type::Integer(_) | Type::Timestamp(_) => {
                     let numbers = writer.typed::<Int64Type>();
                     numbers.write_batch(&column.numbers, levels, None)?
                 }
-                Type::Text | Type::Json => {
+                Type::Text(_) | Type::Json(_) => {
                     let texts = writer.typed::<ByteArrayType>();
                     texts.write_batch(&column.texts, levels, None)?
                 }
@@ -147,10 +144,11 @@ impl<W: Write + Send> Parquet<W> {
 }
 
 impl<W: Write + Send> Writer for Parquet<W> {
-    fn write(&mut self, change: &Value) -> io::Result<()> {
-        for (column, (_, of_type, pointer)) in self.columns.iter_mut().zip(COLUMNS) {
-            let value = change.pointer(pointer).unwrap_or(&Value::Null);
-            self.buffered_bytes += column.push(of_type, value);
+    type Change = Change;
+
+    fn write(&mut self, change: Change) -> io::Result<()> {
+        for (column, (_, of_type)) in self.columns.iter_mut().zip(COLUMNS) {
+            self.buffered_bytes += column.push(of_type, &change);
         }
         if self.buffered_bytes >= ROW_GROUP_BYTES {
             self.write_row_group().map_err(io_error)?;
@@ -158,7 +156,7 @@ impl<W: Write + Send> Writer for Parquet<W> {
         Ok(())
     }
 
-    fn finish(mut self: Box<Self>) -> io::Result<()> {
+    fn finish(mut self) -> io::Result<()> {
         self.write_row_group().map_err(io_error)?;
         self.file.close().map(drop).map_err(io_error)
     }
@@ -185,11 +183,11 @@ mod tests {
     #[test]
     fn row_groups_are_bounded_and_written_as_they_fill() {
         let file = tempfile::NamedTempFile::new().unwrap();
-        let mut writer = Box::new(Parquet::new(file.reopen().unwrap()).unwrap());
+        let mut writer = Parquet::new(file.reopen().unwrap()).unwrap();
         let large = "x".repeat(1 << 20);
         for revision in 0..20 {
             let change = json!({"revision": revision, "time": "1970-01-01T00:00:01.5Z", "intentText": large});
-            writer.write(&change).unwrap();
+            writer.write(crate::commands::message(change)).unwrap();
             assert!(writer.buffered_bytes < ROW_GROUP_BYTES);
         }
         assert_eq!(writer.file.flushed_row_groups().len(), 1);
@@ -203,16 +201,14 @@ mod tests {
         );
         let last = reader.get_row_iter(None).unwrap().last().unwrap().unwrap();
         assert_eq!(last.get_long(0).unwrap(), 19);
-        assert!(last.get_long(1).is_err(), "a missing value is null");
+        assert!(last.get_long(24).is_err(), "a missing value is null");
         assert_eq!(last.get_timestamp_millis(2).unwrap(), 1_500);
     }
 
     #[test]
     fn an_export_without_changes_is_a_valid_file() {
         let mut bytes = Vec::new();
-        Box::new(Parquet::new(&mut bytes).unwrap())
-            .finish()
-            .unwrap();
+        Parquet::new(&mut bytes).unwrap().finish().unwrap();
         let reader = SerializedFileReader::new(bytes::Bytes::from(bytes)).unwrap();
         let file = reader.metadata().file_metadata();
         assert_eq!(file.num_rows(), 0);

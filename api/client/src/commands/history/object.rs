@@ -1,7 +1,7 @@
 //! Reads one object's history from `/reckon/v1/history`, which neither folds nor masks, and which servers of every release have.
 
 use http::StatusCode;
-use serde_json::Value;
+use protocol::{Change, HistoryPage, Received};
 
 use crate::commands::resource::Target;
 use crate::rest::{Client, RequestError};
@@ -15,13 +15,13 @@ pub async fn list(
     target: &Target,
     limit: usize,
     before: Option<u64>,
-) -> Result<(Vec<Value>, Option<u64>), RequestError> {
+) -> Result<(Vec<Received<Change>>, Option<u64>), RequestError> {
     let page = async |size: usize, before: Option<u64>| {
         let mut path = format!("/reckon/v1/history?{}&limit={size}", target.query());
         if let Some(before) = before {
             path.push_str(&format!("&before={before}"));
         }
-        client.get(&path).await
+        client.read(&path).await
     };
     newest(limit, before, page).await
 }
@@ -31,29 +31,24 @@ pub async fn list(
 async fn newest(
     most: usize,
     before: Option<u64>,
-    mut page: impl AsyncFnMut(usize, Option<u64>) -> Result<Value, RequestError>,
-) -> Result<(Vec<Value>, Option<u64>), RequestError> {
-    let revision = |item: &Value| item["revision"].as_u64().unwrap_or_default();
-    let mut items: Vec<Value> = Vec::new();
+    mut page: impl AsyncFnMut(usize, Option<u64>) -> Result<HistoryPage<Received<Change>>, RequestError>,
+) -> Result<(Vec<Received<Change>>, Option<u64>), RequestError> {
+    let revision = |item: &Change| item.event.revision;
+    let mut items: Vec<Received<Change>> = Vec::new();
     let mut from = before;
     let older = loop {
         let size = PAGE.min(most - items.len());
-        let mut answer = match page(size, from).await {
+        let found = match page(size, from).await {
             // History begins at the horizon, right behind which the last page ended.
             Err(RequestError::Rejected { code, .. })
                 if code == StatusCode::GONE && from != before =>
             {
                 break None;
             }
-            answer => answer?,
-        };
-        let Some(Value::Array(found)) = answer.get_mut("items").map(Value::take) else {
-            break None;
+            answer => answer?.items,
         };
         let is_last = found.len() < size;
-        from = found
-            .last()
-            .and_then(|item| item["changeRevision"].as_u64());
+        from = found.last().map(|item| item.change_revision);
         let found = found.into_iter();
         items.extend(found.filter(|item| before.is_none_or(|before| revision(item) < before)));
         if is_last {
@@ -71,7 +66,7 @@ async fn newest(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     const MOST: usize = 10_000;
 
@@ -98,10 +93,7 @@ mod tests {
                 page_of(older.rev().take(size).map(change).collect())
             }));
             let (items, more) = listed.unwrap();
-            let numbers: Vec<u64> = items
-                .iter()
-                .map(|item| item["changeRevision"].as_u64().unwrap())
-                .collect();
+            let numbers: Vec<u64> = items.iter().map(|item| item.change_revision).collect();
             assert_eq!(numbers, expected.collect::<Vec<_>>());
             assert_eq!(more, older, "{count}, {most}, {before:?}");
         }
@@ -111,12 +103,13 @@ mod tests {
     }
 
     /// As of a server whose history does not begin with the first event.
-    fn page_of(items: Vec<Value>) -> Result<Value, RequestError> {
+    fn page_of(items: Vec<Value>) -> Result<HistoryPage<Received<Change>>, RequestError> {
         if !items.is_empty() {
-            return Ok(json!({ "items": items }));
+            return Ok(crate::commands::message(json!({ "items": items })));
         }
         Err(RequestError::Rejected {
             code: StatusCode::GONE,
+            cause: None,
             reason: "Expired".to_string(),
             message: "whatever happened to it lies before the horizon".to_string(),
         })

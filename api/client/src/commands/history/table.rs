@@ -2,10 +2,9 @@
 //!
 //! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
 
-use serde_json::Value;
+use protocol::{Actor, Change, ChangeType, FieldChange, Folded, Received};
 
-use crate::commands::event_text::{actor, changes, field, intent, mutations, time};
-use crate::commands::search::Folded;
+use crate::commands::event_text::{actor, changes, field, intent, mutations};
 use crate::output::escape;
 
 const GAP: &str = "   ";
@@ -60,7 +59,7 @@ impl Table {
     }
 
     /// The lines for these changes, after the header if they are the first.
-    pub fn rows(&mut self, items: &[Value]) -> String {
+    pub fn rows(&mut self, items: &[Received<Change>]) -> String {
         let header = [
             "REVISION",
             "TIME",
@@ -149,64 +148,66 @@ fn stacked(row: &[String], width: usize) -> String {
     lines.map(|line| line + "\n").collect()
 }
 
-fn cells(item: &Value) -> [String; 7] {
-    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-    let key = &item["key"];
-    let object = match (item["kind"].as_str(), key["resource"].as_str()) {
-        (Some(kind), _) => format!("{}/{}", kind.to_lowercase(), text(&key["name"])),
-        (None, Some(resource)) => format!("{resource}/{}", text(&key["name"])),
-        (None, None) => String::new(),
+fn cells(item: &Change) -> [String; 7] {
+    let object = match (&item.key, &item.kind) {
+        (Some(key), Some(Some(kind))) => format!("{}/{}", kind.to_lowercase(), key.name),
+        (Some(key), _) => format!("{}/{}", key.resource, key.name),
+        (None, _) => String::new(),
     };
+    let namespace = item.key.as_ref().map(|key| key.namespace.clone());
     [
-        item["revision"].to_string(),
-        time(item),
+        item.event.revision.to_string(),
+        // With milliseconds, so that the time names this event when it is pasted into `--at`.
+        item.event.time.clone(),
         who(item),
-        text(&key["namespace"]),
+        namespace.unwrap_or_default(),
         object,
-        intent(item),
-        [vec![what(item)], mutations(item)].concat().join("; "),
+        intent(&item.event),
+        [vec![what(item)], mutations(&item.mutations)]
+            .concat()
+            .join("; "),
     ]
     .map(|cell| escape(&cell))
 }
 
 /// `admin by kubectl`, or `admin via namespace-controller` for a deletion that admin's own led to.
-fn who(item: &Value) -> String {
-    let Some(mut user) = item["deletedBy"].get("actor").cloned() else {
-        return actor(&item["actor"]);
+fn who(item: &Change) -> String {
+    let Some(deletion) = &item.deleted_by else {
+        return actor(&item.event.actor);
     };
-    user["client"] = Value::Null;
-    let executor = item["actor"]["name"].as_str().unwrap_or_default();
-    format!("{} via {executor}", actor(&user))
+    let user = Actor {
+        client: None,
+        ..deletion.actor.clone()
+    };
+    format!("{} via {}", actor(&user), item.event.actor.name)
 }
 
-fn what(item: &Value) -> String {
-    let Some(change) = item["change"].as_str() else {
-        return item["happened"].as_str().unwrap_or_default().to_owned();
+fn what(item: &Change) -> String {
+    let Some(change) = &item.change else {
+        return item.event.happened.clone();
     };
-    let mut diff = item["diff"].as_array().cloned().unwrap_or_default();
-    if item["verb"] == "delete" {
-        let state = if change == "updated" {
-            "terminating"
-        } else {
-            change
+    let mut diff = item.diff.clone().unwrap_or_default();
+    if item.verb.as_deref() == Some("delete") {
+        let state = match change {
+            ChangeType::Updated => &ChangeType::Terminating,
+            other => other,
         };
-        let with = &item["deletedBy"]["key"];
-        return match (with["resource"].as_str(), with["name"].as_str()) {
-            (Some(resource), Some(name)) if *with != item["key"] => {
-                format!("{state} with {resource}/{name}")
+        return match item.deleted_by.as_ref().map(|deletion| &deletion.key) {
+            Some(with) if Some(with) != item.key.as_ref() => {
+                format!("{state} with {}/{}", with.resource, with.name)
             }
-            _ => state.to_owned(),
+            _ => state.to_string(),
         };
     }
     // A search for a field gives its first value.
-    if let ("created", Some(first)) = (change, diff.first()) {
+    if let (ChangeType::Created, Some(first)) = (change, diff.first()) {
         return format!("created; {}", field(first));
     }
-    let is_incidental = |line: &Value| INCIDENTAL.iter().any(|path| line["path"] == *path);
+    let is_incidental = |line: &FieldChange| INCIDENTAL.contains(&line.path.as_str());
     if !diff.iter().all(is_incidental) {
         diff.retain(|line| !is_incidental(line));
     }
-    changes(&serde_json::json!({"change": change, "diff": diff}))
+    changes(change, &diff)
 }
 
 /// An upper bound: from the first block with wide characters on, all but Latin letters, punctuation and arrows count as two columns.
@@ -257,7 +258,7 @@ mod tests {
     use super::*;
     use serde_json::json;
 
-    fn items() -> [Value; 2] {
+    fn items() -> [Received<Change>; 2] {
         let bob =
             json!({"kind": "user", "name": "bob", "impersonator": "admin", "client": "kubectl/v1"});
         let key = json!({"resource": "configmaps", "namespace": "shop", "name": "a"});
@@ -271,6 +272,7 @@ mod tests {
             json!({"revision": 9, "time": "T", "actor": {"kind": "reconciler", "name": "gc"}, "intent": "Collect", "kind": "ConfigMap",
                 "key": key, "verb": "delete", "change": "deleted", "deletedBy": deleted_by}),
         ]
+        .map(crate::commands::message)
     }
 
     #[test]
@@ -285,7 +287,8 @@ REVISION   TIME   ACTOR                     OBJECT        INTENT    CHANGE
     shop   configmap/a   Collect
     deleted with namespaces/shop
 ";
-        let rows = |scope, width, items: &[Value]| Table::new(scope, Some(width)).rows(items);
+        let rows =
+            |scope, width, items: &[Received<Change>]| Table::new(scope, Some(width)).rows(items);
         assert_eq!(rows(Scope::Namespace, 100, &items()), table);
         assert_eq!(rows(Scope::Cluster, 36, &items()[1..]), stacked);
     }

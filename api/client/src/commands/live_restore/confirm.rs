@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write, stderr, stdin};
 
 use anyhow::{Context, Result, bail};
-use serde_json::{Value, json};
+use protocol::{ChangeType, RestoreRequest, RestoreResult};
 
-use super::list;
 use super::stream::Restore;
 use crate::commands::event_text::key;
 use crate::output;
@@ -20,13 +19,13 @@ pub fn is_interactive() -> bool {
 }
 
 /// True if the restore deletes nothing, or the operator has agreed to each deletion. Pins `request` to the revision that was shown.
-pub async fn deletions(client: &Client, request: &mut Value) -> Result<bool> {
+pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<bool> {
     let mut agreed = BTreeSet::new();
     for question in 0.. {
         let mut dry_run = request.clone();
-        dry_run["dryRun"] = json!(true);
+        dry_run.dry_run = true;
         let plan = Restore::new(dry_run).run(client).await?;
-        request["at"] = json!(plan["at"].to_string());
+        request.at = plan.at.to_string();
         let mut lines = deleted(&plan);
         lines.retain(|line| !agreed.contains(line));
         if lines.is_empty() {
@@ -43,7 +42,7 @@ pub async fn deletions(client: &Client, request: &mut Value) -> Result<bool> {
         };
         output::eprint_line(&format!(
             "Restoring revision {} deletes {which}:\n  {}",
-            plan["at"],
+            plan.at,
             lines.join("\n  ")
         ));
         if !ask().await? {
@@ -55,19 +54,19 @@ pub async fn deletions(client: &Client, request: &mut Value) -> Result<bool> {
 }
 
 /// One line for each object that the plan deletes.
-fn deleted(plan: &Value) -> Vec<String> {
-    let keys = |change: &'static str| {
-        let items = list(&plan["items"]).iter();
+fn deleted(plan: &RestoreResult) -> Vec<String> {
+    let keys = |change: ChangeType| {
+        let items = plan.items.iter().flatten();
         items
-            .filter(move |item| item["change"] == change)
-            .map(|item| key(&item["key"]))
+            .filter(move |item| item.change == change)
+            .map(|item| key(&item.key))
     };
-    let created: BTreeSet<String> = keys("created").collect();
+    let created: BTreeSet<String> = keys(ChangeType::Created).collect();
     let line = |key: String| match created.contains(&key) {
         true => format!("{key} (replaced by its past version)"),
         false => key,
     };
-    keys("deleted").map(line).collect()
+    keys(ChangeType::Deleted).map(line).collect()
 }
 
 /// Reads on a thread of its own, so that Ctrl-C is noticed meanwhile.

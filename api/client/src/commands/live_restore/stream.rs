@@ -5,7 +5,9 @@ use std::time::Duration;
 use anyhow::{Context, Result};
 use http::{Method, StatusCode};
 use indicatif::{ProgressBar, ProgressStyle};
-use serde_json::{Value, json};
+use protocol::{
+    Received, RestoreItem, RestoreLine, RestoreProgress, RestoreRequest, RestoreResult, to_json,
+};
 use tokio::time::sleep;
 
 use crate::commands::resource::escape;
@@ -16,32 +18,34 @@ use crate::rest::{Client, Lines, RequestError, Server};
 const ROUNDS_MAX: usize = 30;
 const PAUSE: Duration = Duration::from_secs(1);
 
+type Item = Received<RestoreItem>;
+
 /// What is known of it so far.
 pub struct Restore {
-    asked: Value,
+    asked: RestoreRequest,
     /// A server has been asked, and what it did about it is not known.
     is_asked: bool,
     /// The last line.
-    told: Value,
-    items: Vec<Value>,
+    progress: Option<RestoreProgress<Item>>,
+    items: Vec<Item>,
     bar: ProgressBar,
 }
 
 impl Restore {
-    pub fn new(asked: Value) -> Self {
+    pub fn new(asked: RestoreRequest) -> Self {
         let style = ProgressStyle::with_template("{bar:30} {pos} of {len} objects");
         let style = style.unwrap_or_else(|_| ProgressStyle::default_bar());
         Self {
             asked,
             is_asked: false,
-            told: Value::Null,
+            progress: None,
             items: Vec::new(),
             bar: ProgressBar::new(0).with_style(style),
         }
     }
 
     /// The answer, once all is done.
-    pub async fn run(&mut self, client: &Client) -> Result<Value> {
+    pub async fn run(&mut self, client: &Client) -> Result<Received<RestoreResult>> {
         let mut rounds = 0;
         loop {
             let mut earlier_error = None;
@@ -77,30 +81,27 @@ impl Restore {
 
     /// What is done and how to go on, for who reads nothing else of it.
     pub fn so_far(&self) -> String {
-        let id = self.told["id"].as_str().unwrap_or_default();
-        let revisions: Vec<String> = self.revisions().iter().map(Value::to_string).collect();
-        let done = match (self.has_begun(), &revisions[..]) {
-            _ if self.asked["dryRun"] == true => return "nothing was changed".to_owned(),
-            (false, _) if self.is_asked => {
+        let progress = match &self.progress {
+            Some(progress) if !self.asked.dry_run => progress,
+            None if self.is_asked && !self.asked.dry_run => {
                 return "the restore may be in progress or complete. Run the same command to resume it"
                     .to_owned();
             }
-            (false, _) => return "nothing was changed".to_owned(),
-            (true, []) => "nothing has been restored yet".to_owned(),
-            (true, some) => format!(
-                "{} of {} objects were restored, in revision {}",
-                self.told["done"],
-                self.told["of"],
-                some.join(", ")
-            ),
+            _ => return "nothing was changed".to_owned(),
+        };
+        let RestoreProgress { id, done, of, .. } = progress;
+        let revisions = Vec::from_iter(progress.revisions.iter().map(u64::to_string)).join(", ");
+        let done = match revisions.is_empty() {
+            true => "nothing has been restored yet".to_owned(),
+            false => format!("{done} of {of} objects were restored, in revision {revisions}"),
         };
         format!(
             "{done}; the step in progress may still complete (check with 'reckon history --id {id}'). Run the same command to resume"
         )
     }
 
-    fn announce_wait(&self, keys: &[Value]) {
-        let first = keys.first().and_then(Value::as_str).unwrap_or_default();
+    fn announce_wait(&self, keys: &[String]) {
+        let first = keys.first().map_or("", String::as_str);
         let objects = match keys.len() {
             0 | 1 => output::escape(first),
             count => format!("{} and {} more", output::escape(first), count - 1),
@@ -110,13 +111,11 @@ impl Restore {
     }
 
     fn has_begun(&self) -> bool {
-        !self.told.is_null()
+        self.progress.is_some()
     }
 
-    fn revisions(&self) -> &[Value] {
-        self.told["revisions"]
-            .as_array()
-            .map_or(&[][..], Vec::as_slice)
+    fn revisions(&self) -> &[u64] {
+        self.progress.as_ref().map_or(&[], |it| &it.revisions)
     }
 
     /// Whether another server, or the same one a moment later, may do what this one did not.
@@ -135,18 +134,18 @@ impl Restore {
         }
     }
 
-    async fn listen(&mut self, server: &Server) -> Result<Value, RequestError> {
-        if self.has_begun() {
-            self.asked["id"] = self.told["id"].clone();
+    async fn listen(&mut self, server: &Server) -> Result<Received<RestoreResult>, RequestError> {
+        if let Some(progress) = &self.progress {
+            self.asked.id = Some(progress.id);
         }
-        let path = match self.asked["objects"].is_array() {
+        let path = match self.asked.objects.is_some() {
             true => "/reckon/v1/restore/upload?lines=true",
             false => "/reckon/v1/restore?lines=true",
         };
         // The server authorizes the request by its query, before it reads the body.
-        let namespace = escape(self.asked["namespace"].as_str().unwrap_or_default());
+        let namespace = escape(self.asked.namespace.as_deref().unwrap_or_default());
         let path = format!("{path}&namespace={namespace}");
-        let body = self.asked.to_string().into();
+        let body = to_json(&self.asked).into();
         let was_asked = std::mem::replace(&mut self.is_asked, true);
         let answer = server.exchange(Method::POST, &path, body).await;
         let answer = answer.inspect_err(|failure| {
@@ -159,32 +158,29 @@ impl Restore {
         })?;
         let mut lines = Lines::new(server, answer);
         let mut is_first = true;
-        while let Some(mut line) = lines.next().await? {
-            if line["error"].is_object() {
-                let status = &line["error"];
-                let code = status["code"].as_u64().unwrap_or_default();
-                let code = StatusCode::from_u16(code as u16);
-                let code = code.unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                return Err(RequestError::from_status(code, status, &[]));
-            }
+        while let Some(mut line) = lines.next::<Received<RestoreLine<Item>>>().await? {
+            let mut progress = match &mut *line {
+                RestoreLine::Progress(progress) => std::mem::take(progress),
+                RestoreLine::Failed { error } => return Err(RequestError::from_stream(error)),
+                RestoreLine::Done(_) => {
+                    let result = line.with_items(&self.items);
+                    return result.map_err(|error| server.invalid_response(error));
+                }
+            };
             if std::mem::take(&mut is_first) {
                 // It tells all that was done before, too.
                 self.items.clear();
             }
-            if let Value::Array(items) = line["items"].take() {
-                self.items.extend(items);
+            self.items.append(&mut progress.items);
+            self.bar.set_length(progress.of as u64);
+            self.bar.set_position(progress.done as u64);
+            let was_waiting = self.progress.iter().any(|it| it.waiting_for.is_some());
+            if let Some(keys) = &progress.waiting_for
+                && !was_waiting
+            {
+                self.announce_wait(keys);
             }
-            if line["left"].is_array() {
-                line["items"] = json!(std::mem::take(&mut self.items));
-                return Ok(line);
-            }
-            self.bar.set_length(line["of"].as_u64().unwrap_or_default());
-            self.bar
-                .set_position(line["done"].as_u64().unwrap_or_default());
-            if line["waitingFor"].is_array() && !self.told["waitingFor"].is_array() {
-                self.announce_wait(super::list(&line["waitingFor"]));
-            }
-            self.told = line;
+            self.progress = Some(progress);
         }
         Err(server.invalid_response("the stream ended before the restore finished"))
     }
@@ -193,6 +189,7 @@ impl Restore {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     #[test]
     fn who_stops_it_is_told_what_may_have_been_done() {
@@ -201,7 +198,10 @@ mod tests {
             (true, true, "nothing was changed"),
             (true, false, "may be in progress or complete"),
         ] {
-            let mut restore = Restore::new(json!({ "dryRun": dry_run }));
+            let mut restore = Restore::new(RestoreRequest {
+                dry_run,
+                ..RestoreRequest::default()
+            });
             restore.is_asked = is_asked;
             let said = restore.so_far();
             assert!(said.contains(says), "{is_asked} {dry_run}: {said}");
@@ -213,9 +213,9 @@ mod tests {
         let refused = |code: u16| {
             RequestError::from_status(StatusCode::from_u16(code).unwrap(), &json!({}), &[])
         };
-        for told in [Value::Null, json!({ "done": 0 })] {
-            let mut restore = Restore::new(json!({}));
-            restore.told = told;
+        for progress in [None, Some(RestoreProgress::default())] {
+            let mut restore = Restore::new(RestoreRequest::default());
+            restore.progress = progress;
             for (code, expected) in [
                 // No leader, or behind the moment that was asked for: another need not be.
                 (503, true),
@@ -225,7 +225,7 @@ mod tests {
                 (409, false),
             ] {
                 let goes_on = restore.may_go_on(&refused(code));
-                assert_eq!(goes_on, expected, "{code} after {}", restore.told);
+                assert_eq!(goes_on, expected, "{code} after {:?}", restore.progress);
             }
         }
     }

@@ -1,25 +1,24 @@
 //! The result of a live restore as text. Users' text is escaped, so that an object cannot forge a line.
 
+use protocol::{ChangeType, FieldChange, RestoreItem, RestoreResult};
 use serde_json::Value;
 
-use super::list;
 use crate::commands::event_text::{changes, key};
 use crate::output::escape;
 
-pub fn render(answer: &Value) -> String {
-    let is_dry_run = answer["dryRun"] == true;
-    let (items, left) = (list(&answer["items"]), list(&answer["left"]));
-    let warnings = list(&answer["warnings"]);
+pub fn render(answer: &RestoreResult) -> String {
+    let is_dry_run = answer.dry_run;
+    let items = answer.items.as_deref().unwrap_or_default();
+    let (left, warnings) = (&answer.left[..], &answer.warnings[..]);
     let mut lines: Vec<String> = items.iter().map(|it| item(it, is_dry_run)).collect();
     for (notes, label) in [(warnings, "warning"), (left, "skipped")] {
         for note in notes {
-            let part = |field: &str| escape(note[field].as_str().unwrap_or_default());
-            lines.push(format!("{} {label}: {}", part("key"), part("why")));
+            lines.push(escape(&format!("{} {label}: {}", note.key, note.why)));
         }
     }
-    let at = match answer["source"].is_object() {
-        true => format!("{} of the backup", answer["at"]),
-        false => answer["at"].to_string(),
+    let at = match answer.source.is_some() {
+        true => format!("{} of the backup", answer.at),
+        false => answer.at.to_string(),
     };
     if lines.is_empty() {
         lines.push(format!(
@@ -28,7 +27,7 @@ pub fn render(answer: &Value) -> String {
     } else if items.is_empty() && left.is_empty() {
         lines.push("Nothing else to restore.".to_owned());
     } else if !items.is_empty() && !is_dry_run {
-        let revisions = list(&answer["revisions"]).iter().map(Value::to_string);
+        let revisions = answer.revisions.iter().map(u64::to_string);
         let revisions = revisions.collect::<Vec<_>>().join(", ");
         let restored = match left {
             [] => "Restored",
@@ -38,16 +37,16 @@ pub fn render(answer: &Value) -> String {
             "{restored} to revision {at}; written as revision {revisions}."
         ));
     }
-    if answer["onlyReadable"] == true {
+    if answer.only_readable {
         lines.push("Only the kinds of objects that you may list were compared.".to_owned());
     }
     lines.join("\n") + "\n"
 }
 
 /// The error for a restore that skipped objects. A dry run only lists them.
-pub fn failure(answer: &Value) -> Option<String> {
-    let skipped = match list(&answer["left"]).len() {
-        _ if answer["dryRun"] == true => return None,
+pub fn failure(answer: &RestoreResult) -> Option<String> {
+    let skipped = match answer.left.len() {
+        _ if answer.dry_run => return None,
         0 => return None,
         1 => "1 object was".to_owned(),
         count => format!("{count} objects were"),
@@ -57,31 +56,31 @@ pub fn failure(answer: &Value) -> Option<String> {
     ))
 }
 
-fn item(item: &Value, is_dry_run: bool) -> String {
-    let key = key(&item["key"]);
-    let verb = match item["change"].as_str() {
-        Some("created") => "recreated",
-        Some("deleted") => "deleted",
+fn item(item: &RestoreItem, is_dry_run: bool) -> String {
+    let key = key(&item.key);
+    let verb = match item.change {
+        ChangeType::Created => "recreated",
+        ChangeType::Deleted => "deleted",
         _ => "reverted",
     };
-    match (is_dry_run, item["change"] == "updated") {
+    match (is_dry_run, item.change == ChangeType::Updated) {
         (true, _) => format!("{key} would be {verb}{}", full_diff(item)),
-        (false, true) => format!("{key} {verb}: {}", changes(item)),
+        (false, true) => format!("{key} {verb}: {}", changes(&item.change, &item.diff)),
         (false, false) => format!("{key} {verb}"),
     }
 }
 
 /// Every field that would change: a single one after the colon, or several below it.
-fn full_diff(item: &Value) -> String {
-    if item["diffLeftOut"] == true {
+fn full_diff(item: &RestoreItem) -> String {
+    if item.diff_left_out {
         return " (diff omitted because of its size: use --dry-run on this object alone to see it)"
             .to_owned();
     }
-    let is_update = item["change"] == "updated";
-    let line = |line: &Value| {
-        let path = line["path"].as_str().unwrap_or_default();
+    let is_update = item.change == ChangeType::Updated;
+    let line = |line: &FieldChange| {
+        let path = &line.path;
         let value = |value: &Value| value.as_str().map_or(value.to_string(), str::to_owned);
-        escape(&match (&line["from"], &line["to"], is_update) {
+        escape(&match (&line.from, &line.to, is_update) {
             (Value::Null, to, false) => format!("+ {path}: {}", value(to)),
             (from, Value::Null, false) => format!("- {path}: {}", value(from)),
             (Value::Null, to, true) => format!("{path}: (none) → {}", value(to)),
@@ -89,7 +88,7 @@ fn full_diff(item: &Value) -> String {
             (from, to, _) => format!("{path}: {} → {}", value(from), value(to)),
         })
     };
-    let lines: Vec<String> = list(&item["diff"]).iter().map(line).collect();
+    let lines: Vec<String> = item.diff.iter().map(line).collect();
     match (&lines[..], is_update) {
         ([], _) => String::new(),
         ([one], true) => format!(": {one}"),
@@ -100,6 +99,7 @@ fn full_diff(item: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::message;
     use serde_json::json;
 
     #[test]
@@ -125,7 +125,7 @@ mod tests {
              data: {{\"a\":\"1\"}}\nconfigmaps/shop/f would be recreated (diff omitted because of its size: use --dry-run on this \
              object alone to see it)\nconfigmaps/shop/e skipped: its owner is not there\n"
         );
-        assert_eq!(render(&answer), expected);
+        assert_eq!(render(&message(&answer)), expected);
     }
 
     #[test]
@@ -163,10 +163,14 @@ mod tests {
         ];
         for (items, warnings, left, expected) in rows {
             let mut answer = json!({"at": 120, "revisions": [130], "items": items, "warnings": warnings, "left": left});
-            assert_eq!(render(&answer), expected, "{answer}");
-            assert_eq!(failure(&answer).is_some(), *left != none, "{answer}");
+            assert_eq!(render(&message(&answer)), expected, "{answer}");
+            assert_eq!(
+                failure(&message(&answer)).is_some(),
+                *left != none,
+                "{answer}"
+            );
             answer["dryRun"] = json!(true);
-            assert_eq!(failure(&answer), None, "{answer}");
+            assert_eq!(failure(&message(&answer)), None, "{answer}");
         }
     }
 }

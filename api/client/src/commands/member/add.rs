@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use http::Method;
-use serde_json::{Value, json};
+use protocol::{MemberRequest, NewMember, Received};
 
 use super::{Connection, server_message};
 use crate::address::{DEFAULT_PORT, wildcard_for};
@@ -38,49 +37,46 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let body = json!({
-        "name": args.name, "address": args.address, "promote": args.promote, "ttlSeconds": args.ttl,
-    });
+    let body = MemberRequest {
+        name: args.name,
+        address: args.address,
+        promote: args.promote,
+        ttl_seconds: Some(args.ttl),
+    };
     let client = args.connection.client()?;
-    let added = client
-        .ask(Method::POST, "/reckon/v1/members", &body)
+    let added: Received<NewMember> = client
+        .post("/reckon/v1/members", &body)
         .await
         .map_err(server_message)?;
     output::print(args.connection.output, &added, || text(&added))?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(added: &Value) -> String {
-    let shown = |field: &str| added[field].as_str().unwrap_or("-").to_string();
-    let texts = |field: &str| -> Vec<&str> {
-        let texts = added[field].as_array().into_iter().flatten();
-        texts.filter_map(Value::as_str).collect()
-    };
-    let servers = texts("servers");
-    let flags = texts("flags");
+fn text(added: &NewMember) -> String {
+    let flags = added.flags.as_deref().unwrap_or_default();
     let like: String = flags
         .iter()
         .map(|flag| format!(" \\\n      {}", shell_quote(flag)))
         .collect();
-    let (name, address) = (shown("name"), shown("address"));
+    let (name, address) = (&added.name, &added.address);
     let port = address
         .rsplit_once(':')
         .and_then(|(_, port)| port.parse().ok());
-    let listen = SocketAddr::new(wildcard_for(&address), port.unwrap_or(DEFAULT_PORT));
+    let listen = SocketAddr::new(wildcard_for(address), port.unwrap_or(DEFAULT_PORT));
     let listen = shell_quote(&listen.to_string());
     let mut text = format!(
         "{name} is invited as member {}. On its machine, with an empty data directory, run:\n\n  reckon server --data-dir \
          /var/lib/reckon --listen {listen} \\\n      --join {} \\\n      --token {}{like}\n\nThe token is valid until {}.",
-        added["id"],
-        shell_quote(&servers.join(",")),
-        shown("token"),
-        shown("expires"),
+        added.id,
+        shell_quote(&added.servers.join(",")),
+        added.token,
+        added.expires,
     );
-    text.push_str(match added["promote"].as_bool() {
-        Some(true) => " The server becomes a voter once it has caught up.\n",
-        _ => " Once the server has caught up, run:\n\n  reckon member promote ",
+    text.push_str(match added.promote {
+        true => " The server becomes a voter once it has caught up.\n",
+        false => " Once the server has caught up, run:\n\n  reckon member promote ",
     });
-    if added["promote"] != true {
+    if !added.promote {
         text.push_str(&format!("{name}\n"));
     }
     if flags.iter().any(|flag| flag.starts_with("--archive=")) {
@@ -88,7 +84,7 @@ fn text(added: &Value) -> String {
             "\nThe leader writes the archive, so the new server also needs the archive's credentials in its environment.\n",
         );
     }
-    if added["signs"] == false {
+    if !added.signs {
         text.push_str(
             "\nThe server that handled this request cannot sign certificates, because it has no --ca-key. If no other server\nhas it, \
              issue a certificate for the new server yourself (CN=its name, O=system:reckon:servers, valid for\nits address), and pass \
@@ -101,21 +97,24 @@ fn text(added: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::commands::message;
+    use serde_json::{Value, json};
 
     #[test]
     fn a_member_with_an_ipv6_address_listens_on_ipv6() {
-        let said = text(&json!({"address": "[fd00::4]:7000", "servers": ["https://[fd00::1]:1"]}));
+        let added = json!({"address": "[fd00::4]:7000", "servers": ["https://[fd00::1]:1"]});
+        let said = text(&message(added));
         assert!(said.contains(" --join 'https://[fd00::1]:1' "), "{said}");
         assert!(said.contains(" --listen '[::]:7000' "), "{said}");
     }
 
     #[test]
     fn the_command_has_what_makes_it_like_the_others() {
-        let added = |flags: Value| {
-            json!({
+        let added = |flags: Value| -> NewMember {
+            message(json!({
                 "id": 4, "name": "server-4", "address": "h:7000", "promote": true, "token": "4.x.y", "expires": "soon",
                 "servers": ["https://a:1", "https://b:1"], "signs": true, "flags": flags,
-            })
+            }))
         };
         let said = text(&added(json!([
             "--archive=s3://b/r",

@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Result, bail};
-use serde_json::{Value, json};
+use protocol::{Change, HistoryPage, Received};
+use serde_json::json;
 
 use super::super::history;
 use super::super::resource::escape;
@@ -26,14 +27,14 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let path = format!("/reckon/v1/members/{}/history", escape(&args.name));
-    let answer = args
+    let answer: HistoryPage<Received<Change>> = args
         .connection
         .client()?
-        .get(&path)
+        .read(&path)
         .await
         .map_err(server_message)?;
-    let mut items = answer["items"].as_array().cloned().unwrap_or_default();
-    items.sort_by_key(|item: &Value| item["revision"].as_u64());
+    let mut items = answer.items;
+    items.sort_by_key(|item| item.event.revision);
     if items.is_empty() {
         bail!("no membership changes are recorded for {}", args.name);
     }

@@ -3,6 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use protocol::{MemberList, Received};
 
 use super::{Connection, server_message, text};
 use crate::output;
@@ -21,10 +22,10 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let members = args
+    let members: Received<MemberList> = args
         .connection
         .client()?
-        .get("/reckon/v1/members")
+        .read("/reckon/v1/members")
         .await
         .map_err(server_message)?;
     output::print(args.connection.output, &members, || text(&members))?;

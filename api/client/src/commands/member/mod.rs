@@ -12,10 +12,10 @@ use std::process::ExitCode;
 use anyhow::Result;
 use clap::Subcommand;
 use http::Method;
-use serde_json::Value;
+use protocol::{Member, MemberList, Received, TransferRequest};
 
 use crate::connection::Connection;
-use crate::output::{self, table};
+use crate::output::{self, cell, table};
 use crate::rest::RequestError;
 
 #[derive(clap::Args)]
@@ -61,12 +61,18 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// Has an act done, which is answered with the list of the members as it is then.
-async fn act(connection: &Connection, path: &str, body: &Value, done: &str) -> Result<ExitCode> {
-    let members = connection
-        .client()?
-        .ask(Method::POST, path, body)
-        .await
-        .map_err(server_message)?;
+async fn act(
+    connection: &Connection,
+    path: &str,
+    body: Option<&TransferRequest>,
+    done: &str,
+) -> Result<ExitCode> {
+    let client = connection.client()?;
+    let members = match body {
+        Some(body) => client.post(path, body).await,
+        None => client.ask(Method::POST, path).await,
+    };
+    let members: Received<MemberList> = members.map_err(server_message)?;
     output::print(connection.output, &members, || {
         format!("{done}\n\n{}", text(&members))
     })?;
@@ -81,13 +87,8 @@ pub(super) fn server_message(failure: RequestError) -> anyhow::Error {
     }
 }
 
-fn text(answer: &Value) -> String {
-    let rows = answer["members"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .map(row)
-        .collect();
+fn text(answer: &MemberList) -> String {
+    let rows = answer.members.iter().map(row).collect();
     table(
         &[
             "ID",
@@ -102,26 +103,28 @@ fn text(answer: &Value) -> String {
     )
 }
 
-fn row(member: &Value) -> Vec<String> {
-    let text = |field: &str| match &member[field] {
-        Value::Null => "-".to_string(),
-        Value::Bool(yes) => if *yes { "yes" } else { "no" }.to_string(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    ["id", "name", "role", "address", "answers", "lag", "expires"]
-        .map(text)
-        .to_vec()
+fn row(member: &Member) -> Vec<String> {
+    vec![
+        member.id.to_string(),
+        member.name.clone(),
+        member.role.to_string(),
+        member.address.clone(),
+        cell(&member.answers.map(|yes| if yes { "yes" } else { "no" })),
+        cell(&member.lag),
+        cell(&member.expires.clone().flatten()),
+    ]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
+    use serde_json::{Value, json};
 
     #[test]
     fn a_member_and_one_that_is_invited() {
-        let check = |member: Value, expected: [&str; 7]| assert_eq!(row(&member), expected);
+        let check = |member: Value, expected: [&str; 7]| {
+            assert_eq!(row(&crate::commands::message(member)), expected)
+        };
         check(
             json!({ "id": 1, "name": "server-1", "role": "leader", "address": "h:1", "answers": true, "lag": 0 }),
             ["1", "server-1", "leader", "h:1", "yes", "0", "-"],

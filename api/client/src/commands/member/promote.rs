@@ -3,7 +3,6 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde_json::json;
 
 use super::super::resource::escape;
 use super::{Connection, act};
@@ -24,5 +23,5 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let path = format!("/reckon/v1/members/{}/promote", escape(&args.name));
     let done = format!("{} is now a voter.", args.name);
-    act(&args.connection, &path, &json!({}), &done).await
+    act(&args.connection, &path, None, &done).await
 }

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde_json::json;
+use protocol::TransferRequest;
 
 use super::{Connection, act};
 
@@ -20,10 +20,13 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let body = match &args.name {
-        Some(name) => json!({ "to": name }),
-        None => json!({}),
-    };
+    let body = TransferRequest { to: args.name };
     let path = "/reckon/v1/members/transfer-leader";
-    act(&args.connection, path, &body, "Leadership transferred.").await
+    act(
+        &args.connection,
+        path,
+        Some(&body),
+        "Leadership transferred.",
+    )
+    .await
 }

@@ -4,8 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Result, anyhow};
 use http::{Method, StatusCode};
+use protocol::{Change, ChangePage, FollowLine, Received};
 
-use super::{MAX_PAGE, Page, Search};
+use super::{MAX_PAGE, Search};
 use crate::commands::resource::escape;
 use crate::rest::{Lines, RequestError, Server};
 
@@ -24,7 +25,7 @@ impl Search<'_> {
     pub async fn follow(
         &self,
         revision: u64,
-        show: &mut dyn FnMut(Page) -> Result<()>,
+        show: &mut dyn FnMut(ChangePage<Received<Change>>) -> Result<()>,
     ) -> Result<()> {
         let mut position = Position {
             parameter: format!("since={}", revision + 1),
@@ -46,7 +47,7 @@ impl Search<'_> {
         &self,
         server: &Server,
         position: &mut Position,
-        show: &mut dyn FnMut(Page) -> Result<()>,
+        show: &mut dyn FnMut(ChangePage<Received<Change>>) -> Result<()>,
     ) -> Result<RequestError> {
         let path = format!(
             "/reckon/v1/changes?follow=true&limit={MAX_PAGE}&{}{}",
@@ -57,17 +58,14 @@ impl Search<'_> {
             Err(failure) => return Ok(failure),
         };
         loop {
-            let line = match lines.next().await {
-                Ok(Some(line)) => line,
+            let page = match lines.next().await {
+                Ok(Some(FollowLine::Page(page))) => page,
+                Ok(Some(FollowLine::Error(status))) => {
+                    return Ok(RequestError::from_stream(&status));
+                }
                 Ok(None) => return Ok(server.unreachable(true, "the stream ended")),
                 Err(failure) => return Ok(failure),
             };
-            if line["kind"] == "Status" {
-                let code = serde_json::from_value(line["code"].clone()).unwrap_or_default();
-                let code = StatusCode::from_u16(code).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR);
-                return Ok(RequestError::from_status(code, &line, b""));
-            }
-            let page = Page::from_json(line)?;
             let token = page.token.as_deref().unwrap_or_default();
             position.parameter = format!("continue={}", escape(token));
             position.failures = 0;

@@ -3,6 +3,7 @@
 //! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
 
 use crate::audit::diff::diff_at;
+use protocol::FieldChange;
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::below;
@@ -32,7 +33,7 @@ impl FieldPath {
     }
 
     /// The differences at and below this field. An absent version is null.
-    pub fn diff(&self, before: &Value, after: &Value) -> Vec<Value> {
+    pub fn diff(&self, before: &Value, after: &Value) -> Vec<FieldChange> {
         let mut lines = Vec::new();
         walk(&self.0, "", before, after, &mut lines);
         lines
@@ -84,7 +85,7 @@ fn bracket(text: &str) -> Option<(Step, &str)> {
     }
 }
 
-fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut Vec<Value>) {
+fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut Vec<FieldChange>) {
     let Some((step, rest)) = steps.split_first() else {
         lines.extend(diff_at(path, before, after));
         return;

@@ -12,6 +12,7 @@ use bytes::Bytes;
 use futures::{StreamExt, stream};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
+use protocol::{FollowLine, to_line};
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout_at};
 use types::error::StatusError;
@@ -28,13 +29,13 @@ pub(super) fn stream(call: &RequestContext, search: Search, first: Page) -> Repl
         Some(match next_page(&call, &search, rest).await {
             Ok(page) => {
                 let state = (call, search, page.rest);
-                (page.into_json(), Some(state))
+                (FollowLine::Page(page.into_answer()), Some(state))
             }
-            Err(error) => (error.to_value(), None),
+            Err(error) => (FollowLine::Error(error.to_value()), None),
         })
     });
-    let lines = stream::iter([first.into_json()]).chain(later);
-    let lines = lines.map(|line| Ok(Frame::data(Bytes::from(format!("{line}\n")))));
+    let lines = stream::iter([FollowLine::Page(first.into_answer())]).chain(later);
+    let lines = lines.map(|line| Ok(Frame::data(Bytes::from(to_line(&line)))));
     Reply::stream("application/json", StreamBody::new(lines).boxed_unsync())
 }
 

@@ -29,5 +29,5 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     if search.follow {
         return Ok(follow::stream(call, search, page));
     }
-    Ok(Reply::json(200, &page.into_json()))
+    Ok(Reply::json(200, &page.into_answer()))
 }

@@ -6,34 +6,13 @@ use super::verb::Verb;
 use crate::audit::query::{kind, number};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
+use protocol::routes::SEARCH;
 use seams::Order;
 use types::error::StatusError;
 use types::selector::LabelSelector;
 
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1_000;
-/// A misspelled filter is refused, because ignoring it would answer another question.
-const PARAMETERS: &[&str] = &[
-    "resource",
-    "namespace",
-    "name",
-    "since",
-    "until",
-    "before",
-    "user",
-    "verb",
-    "labelSelector",
-    "field",
-    "unfold",
-    "showSecrets",
-    "objects",
-    "order",
-    "limit",
-    "continue",
-    "follow",
-    "timeout",
-    "pretty",
-];
 
 pub(super) struct Search {
     pub filter: Filter,
@@ -49,10 +28,12 @@ pub(super) struct Search {
 impl Search {
     pub fn parse(call: &RequestContext) -> Result<Self, StatusError> {
         let query = &call.query;
-        if let Some(unknown) = query.names().find(|name| !PARAMETERS.contains(name)) {
+        // A misspelled filter is refused, because ignoring it would answer another question.
+        let known = Vec::from_iter(SEARCH.iter().map(|parameter| parameter.name));
+        if let Some(unknown) = query.names().find(|name| !known.contains(name)) {
             return Err(StatusError::bad_request(format!(
                 "unknown parameter {unknown:?}; the parameters are {}",
-                PARAMETERS.join(", ")
+                known.join(", ")
             )));
         }
         let follow = query.flag("follow");

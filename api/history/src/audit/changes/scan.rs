@@ -16,8 +16,9 @@ use apiserver::response::past_error;
 use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
+use protocol::{Change, ChangePage, Folded};
 use seams::{Order, blocking};
-use serde_json::{Value, json};
+use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
 
@@ -32,9 +33,8 @@ const BATCH_BYTES: usize = 64 << 10;
 const MAX_ATTEMPTS: usize = 3;
 
 pub(super) struct Page {
-    items: Vec<Value>,
-    folded_status_updates: u64,
-    folded_other: u64,
+    items: Vec<Change>,
+    folded: Folded,
     /// What the next page scans.
     pub rest: Revisions,
     follow: bool,
@@ -45,19 +45,18 @@ pub(super) struct Page {
 
 impl Page {
     pub fn is_empty(&self) -> bool {
-        self.items.is_empty() && self.folded_status_updates + self.folded_other == 0
+        self.items.is_empty() && self.folded == Folded::default()
     }
 
-    pub fn into_json(self) -> Value {
+    pub fn into_answer(self) -> ChangePage {
         let continues = self.follow || !self.rest.is_empty();
-        let mut page = json!({
-            "revision": self.revision,
-            "horizon": self.horizon,
-            "continue": continues.then(|| self.rest.token()),
-            "folded": {"statusUpdates": self.folded_status_updates, "other": self.folded_other},
-        });
-        page["items"] = Value::Array(self.items);
-        page
+        ChangePage {
+            revision: self.revision,
+            horizon: self.horizon,
+            token: continues.then(|| self.rest.token()),
+            folded: self.folded,
+            items: self.items,
+        }
     }
 }
 
@@ -91,8 +90,7 @@ pub(super) fn page(
             cost: 0,
             page: Page {
                 items: Vec::new(),
-                folded_status_updates: 0,
-                folded_other: 0,
+                folded: Folded::default(),
                 rest: revisions,
                 follow: search.follow,
                 revision: revisions.to,
@@ -220,8 +218,8 @@ impl Scan<'_> {
             return Ok(());
         }
         match fold {
-            Some(Fold::StatusUpdate) => self.page.folded_status_updates += 1,
-            Some(Fold::Other) => self.page.folded_other += 1,
+            Some(Fold::StatusUpdate) => self.page.folded.status_updates += 1,
+            Some(Fold::Other) => self.page.folded.other += 1,
             None => {
                 let diff = field_diff.or_else(|| is_update.then(|| full_diff(&before, &after)));
                 let deleted_by = match verb {
@@ -238,8 +236,8 @@ impl Scan<'_> {
                     object: search.objects.then_some(last_version),
                     deleted_by,
                 };
-                let mut item = item.into_json(self.viewer, search.show_secrets);
-                mutations::add(self.store, event, &mut item)?;
+                let mut item = item.into_change(self.viewer, search.show_secrets);
+                item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
                 self.page.items.push(item);
             }
         }

@@ -9,6 +9,7 @@ use crate::restore::owners;
 use crate::restore::step::{Action, Step};
 use admission::write::Overlay;
 use eventstore::Key;
+use protocol::FieldChange;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, text};
@@ -37,7 +38,7 @@ impl<'a> Doomed<'a> {
         };
         for step in steps {
             let key = &step.key;
-            let in_spec = |line: &Value| text(&line["path"]).starts_with("spec");
+            let in_spec = |line: &FieldChange| line.path.starts_with("spec");
             if step.action == Action::Delete {
                 doomed.deleted.insert(key);
                 continue;

@@ -3,7 +3,7 @@
 //! A hidden claim ties the name to the key. It lets the same key ask again, and reserves the name until the agent has registered its Node.
 //! From then on the Node holds the name, and deleting the Node frees it.
 
-use super::super::tokens::{self, Role};
+use super::super::tokens;
 use super::super::{certificates, servers};
 use super::forbidden;
 use crate::members::Settings;
@@ -11,23 +11,17 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
 use apiserver::server_write;
 use eventstore::{Intent, Key, Time, View};
+use protocol::{JoinedNode, JoiningNode, TokenRole};
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use security::authority::{NODE_USER_PREFIX, NODES_GROUP};
 use serde::{Deserialize, Serialize};
-use serde_json::json;
 use types::error::StatusError;
 
 /// Hidden from the API.
 const CLAIMS: &str = "~node-names";
 /// How long a name stays reserved for an agent that never registers.
 const RESERVED_MS: i64 = 10 * 60_000;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Candidate {
-    name: String,
-}
 
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -44,7 +38,7 @@ pub(super) async fn admit(
     settings: &Settings,
     token: &str,
     certificate_request: &str,
-    Candidate { name }: &Candidate,
+    JoiningNode { name }: &JoiningNode,
 ) -> Result<Reply, StatusError> {
     if let Some(why) = types::names::subdomain(name).first() {
         return Err(StatusError::bad_request(format!(
@@ -61,7 +55,7 @@ pub(super) async fn admit(
         Key::new("nodes", "", name.as_str()),
     );
     server_write::hidden(replica, &mut call.request(), call.deadline, |view| {
-        let token = tokens::verify(view, token, Role::Agent, replica.now())?;
+        let token = tokens::verify(view, token, TokenRole::Agent, replica.now())?;
         certificates::ensure_unrevoked(settings, view, &key)?;
         let claim = view
             .get(&claim_key)
@@ -87,10 +81,11 @@ pub(super) async fn admit(
     let signed = signer
         .sign_client(certificate_request, &user, &groups, now, u64::MAX)
         .map_err(certificates::invalid_request)?;
-    let answer = json!({
-        "certificate": signed.certificate_pem, "authority": settings.ca_pem(),
-        "servers": servers(replica),
-    });
+    let answer = JoinedNode {
+        certificate: signed.certificate_pem,
+        authority: settings.ca_pem(),
+        servers: servers(replica),
+    };
     Ok(Reply::json(200, &answer))
 }
 

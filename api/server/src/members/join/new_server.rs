@@ -3,33 +3,24 @@
 //! The answer includes the authority's private key, so that the new server can admit others after the first one is lost, and the key
 //! file of the Secrets.
 
-use super::super::tokens::{self, Role};
+use super::super::tokens;
 use super::super::{certificates, ensure_available, next_id, validate_address, validate_name};
 use super::{forbidden, join_response, sign, wait_until_member};
 use crate::members::{Settings, write};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use eventstore::{Actor, Cause, Intent};
+use protocol::{JoiningServer, TokenRole};
 use replica::membership::record::{self, Invitation, Joined, Record, Wanted};
 use security::authority;
-use serde::Deserialize;
-use serde_json::json;
 use types::error::StatusError;
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Candidate {
-    name: String,
-    /// `host:port`
-    address: String,
-}
 
 pub(super) async fn admit(
     call: &RequestContext,
     settings: &Settings,
     token: &str,
     certificate_request: &str,
-    Candidate { name, address }: &Candidate,
+    JoiningServer { name, address }: &JoiningServer,
 ) -> Result<Reply, StatusError> {
     validate_name(name)?;
     validate_address(address)?;
@@ -49,7 +40,7 @@ pub(super) async fn admit(
     let mut request = replica.request(actor, Cause::default());
     let mut admitted = None;
     write::member(replica, &mut request, intent, call.deadline, |view| {
-        let token = tokens::verify(view, token, Role::Server, replica.now())?;
+        let token = tokens::verify(view, token, TokenRole::Server, replica.now())?;
         certificates::ensure_unrevoked(settings, view, &key.to_string())?;
         // The same key asks again when an answer was lost, but not with an id that another disk has used.
         admitted = record::all(view).into_iter().find(|record| {
@@ -81,8 +72,8 @@ pub(super) async fn admit(
     let signed = sign(call, settings, certificate_request, &record)?;
     wait_until_member(call, record.id).await?;
     let mut answer = join_response(call, settings, &record, Some(signed));
-    answer["authorityKey"] = json!(signer.key_pem());
-    answer["secretsKey"] = json!(settings.secrets_key());
-    answer["flags"] = json!(settings.flags);
+    answer.authority_key = Some(signer.key_pem());
+    answer.secrets_key = Some(settings.secrets_key());
+    answer.flags = Some(settings.flags.clone());
     Ok(Reply::json(200, &answer))
 }

@@ -3,7 +3,8 @@
 use std::fs::{self, File};
 use std::process::{Child, Command};
 
-use apiserver::filters::own_routes::{Needs, PREFIX, ROUTES};
+use apiserver::filters::own_routes::{Needs, ROUTES};
+use protocol::routes::PREFIX;
 use serde_json::{Value, json};
 
 use super::{Teams, assert_no_leak};
@@ -107,7 +108,7 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
             &format!("namespace=shop&from={start}"),
         ),
         "resource" => with(&["resource=zb", "resource=deploy"], "namespace=shop"),
-        "revision" => vec![String::new()],
+        "revision" | "openapi.json" => vec![String::new()],
         "restore" => {
             let bodies = [
                 json!({"at": past.to_string(), "dryRun": true, "namespace": "shop"}),

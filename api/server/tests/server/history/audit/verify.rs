@@ -15,7 +15,7 @@ async fn it_ends_with_whoever_waits_for_it() {
     let server = server().await;
     let (sender, receiver) = mpsc::channel(LINES_MAX);
     let found = check(server.replica(), &sender).unwrap();
-    assert_eq!(found["ok"], true, "{found}");
+    assert!(found.ok, "{found:?}");
     drop(receiver);
     assert_eq!(check(server.replica(), &sender), None);
     // And with its server.

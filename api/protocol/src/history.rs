@@ -1,0 +1,210 @@
+//! Lists of changes and events, and the outcome of a request.
+
+use crate::open_enum::open_enum;
+use crate::{Actor, ChangeType, FieldChange, Key, LogEvent, Mutation, Received, json};
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::Value;
+
+/// An event's change of one object. A search also lists events that changed no object, which have no `key`.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Change {
+    /// The event.
+    #[serde(flatten)]
+    pub event: LogEvent,
+    /// The revision of this change within its event.
+    pub change_revision: u64,
+    /// In a search: `create`, `update`, `patch` or `delete`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub verb: Option<String>,
+    /// The changed object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub key: Option<Key>,
+    /// In a search: the object's API version. Null if its resource is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub api_version: Option<Option<String>>,
+    /// In a search: the object's kind. Null if its resource is unknown.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kind: Option<Option<String>>,
+    /// In a search: the object's uid.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub uid: Option<String>,
+    /// What happened to the object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub change: Option<ChangeType>,
+    /// The fields that an update changed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diff: Option<Vec<FieldChange>>,
+    /// In a search: the user's deletion that led to this one.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub deleted_by: Option<Deletion>,
+    /// With `objects=true`: the object after the change, or before its removal.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[serde(deserialize_with = "json::optional")]
+    pub object: Option<Value>,
+    /// The changes that admission made to the request's object.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub mutations: Vec<Mutation>,
+}
+
+/// A user's deletion of an object, its owner or its namespace.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Deletion {
+    /// The event's revision.
+    pub revision: u64,
+    /// In RFC 3339.
+    pub time: String,
+    /// The user.
+    pub actor: Actor,
+    /// The object that the user deleted.
+    pub key: Key,
+}
+
+/// One object's changes.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct HistoryPage<T = Change> {
+    /// Newest first.
+    pub items: Vec<T>,
+}
+
+/// A page of a search. It may be empty and still be followed by others.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ChangePage<T = Change> {
+    /// The newest revision of the searched range.
+    pub revision: u64,
+    /// The oldest retained revision; 0 if nothing was pruned.
+    pub horizon: u64,
+    /// The `continue` parameter of the next page. Null on the last one.
+    #[serde(rename = "continue")]
+    pub token: Option<String>,
+    /// The matches that are counted instead of listed.
+    pub folded: Folded,
+    /// In the requested order.
+    pub items: Vec<T>,
+}
+
+/// Counts of controllers' routine changes.
+#[derive(Clone, Debug, Default, Copy, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Folded {
+    /// Changes of a status.
+    pub status_updates: u64,
+    /// All others.
+    pub other: u64,
+}
+
+impl Folded {
+    /// Adds another page's counts.
+    pub fn add(&mut self, more: Self) {
+        self.status_updates += more.status_updates;
+        self.other += more.other;
+    }
+}
+
+/// A line of a search with `follow=true`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum FollowLine<T = Change> {
+    /// The next matches. An empty page is a heartbeat.
+    Page(ChangePage<T>),
+    /// The Kubernetes `Status` that ends the stream.
+    Error(Value),
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for FollowLine<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Tag {
+            kind: Option<String>,
+        }
+        let line = Received::<Tag>::deserialize(from)?;
+        match line.kind.as_deref() {
+            Some("Status") => line.parse().map(Self::Error),
+            _ => line.parse().map(Self::Page),
+        }
+    }
+}
+
+/// A range of the log.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct EventPage {
+    /// Oldest first.
+    pub items: Vec<RecordedEvent>,
+    /// The cluster's revision.
+    pub revision: u64,
+}
+
+/// An event with its digest.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecordedEvent {
+    /// The event.
+    #[serde(flatten)]
+    pub event: LogEvent,
+    /// The digest of history up to and including it, in hexadecimal.
+    pub digest: String,
+    /// The changed objects, as `RESOURCE/NAMESPACE/NAME`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Vec<String>>,
+}
+
+open_enum! {
+    /// Whether the log applied a request.
+    Outcome {
+        Accepted = "accepted",
+        Rejected = "rejected",
+    }
+}
+
+/// What became of a request.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RequestOutcome {
+    /// Its Audit-Id.
+    pub id: String,
+    /// The number of its last attempt.
+    pub attempt: u32,
+    /// The outcome of that attempt.
+    pub outcome: Outcome,
+    /// If accepted: the event's first revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first: Option<u64>,
+    /// If accepted: the event's last revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// If rejected: the reason.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub why: Option<String>,
+    /// All events with this id.
+    pub revisions: Vec<u64>,
+}
+
+/// The cluster's position.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct Revision {
+    /// It includes every write that was acknowledged before the request.
+    pub revision: u64,
+}
+
+/// A resource that is or was served.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Resource {
+    /// Empty for the core group.
+    pub group: String,
+    /// A served version, if it has one.
+    pub version: String,
+    /// Such as `deployments`.
+    pub plural: String,
+    /// Such as `Deployment`.
+    pub kind: String,
+    /// Whether its objects are in namespaces.
+    pub namespaced: bool,
+}

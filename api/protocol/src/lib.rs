@@ -1,0 +1,44 @@
+//! Reckon's own API under `/reckon/v1/`: its requests, answers and routes, and the OpenAPI document that is generated from them.
+//!
+//! Releases talk to each other, so a field keeps its name, type and meaning. Answers tolerate unknown fields and values, and the absence
+//! of what an earlier release did not send. Requests omit unset fields, because servers refuse unknown ones. `Option<Option<_>>` is a
+//! field that is absent in some answers and null in others.
+
+#![warn(missing_docs)]
+
+mod apply;
+mod causes;
+mod compare;
+mod credentials;
+mod encryption;
+mod event;
+mod history;
+mod join;
+mod json;
+mod members;
+mod open_enum;
+pub mod openapi;
+mod replay;
+mod restore;
+mod retention;
+pub mod routes;
+mod status;
+#[cfg(test)]
+mod tests;
+mod verify;
+
+pub use apply::*;
+pub use causes::*;
+pub use compare::*;
+pub use credentials::*;
+pub use encryption::*;
+pub use event::*;
+pub use history::*;
+pub use join::*;
+pub use json::{Received, to_json, to_line};
+pub use members::*;
+pub use replay::*;
+pub use restore::*;
+pub use retention::*;
+pub use status::*;
+pub use verify::*;

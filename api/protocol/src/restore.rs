@@ -1,0 +1,185 @@
+//! A restore into a running cluster.
+
+use crate::{Backup, ChangeType, FieldChange, Key, Received};
+use schemars::JsonSchema;
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde::{Deserialize, Deserializer, Serialize};
+use serde_json::value::RawValue;
+use serde_json::{Map, Value};
+use std::ops::Not;
+use uuid::Uuid;
+
+/// What to restore. Without a namespace or a name, it is the whole cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RestoreRequest {
+    /// A revision or an RFC 3339 time. For an upload, the backup's revision.
+    pub at: String,
+    /// The namespace to restore, or that of the named object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub namespace: Option<String>,
+    /// The named object's resource, such as `apps/deployments`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resource: Option<String>,
+    /// The name of the one object to restore.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// Reports the changes without making them.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub dry_run: bool,
+    /// Lets the reclaim policies delete the data of volumes whose claims the restore removes.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub delete_volume_data: bool,
+    /// How long to wait for terminating objects. The default is the maximum, 30.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub wait_seconds: Option<u64>,
+    /// The id of an interrupted restore to resume.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub id: Option<Uuid>,
+    /// For an upload: where the objects come from.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<UploadSource>,
+    /// For an upload: the past objects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub objects: Option<Vec<UploadedObject>>,
+}
+
+/// The backup that a client has read.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UploadSource {
+    /// Its location.
+    pub url: String,
+    /// The id of the cluster that wrote it.
+    #[schemars(with = "String")]
+    pub cluster: Uuid,
+}
+
+/// An object from a backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UploadedObject {
+    /// Such as `apps/deployments`.
+    pub resource: String,
+    /// The object as it was stored.
+    #[schemars(with = "Value")]
+    pub object: Box<RawValue>,
+}
+
+/// A finished restore.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreResult {
+    /// The Audit-Id of its events.
+    #[schemars(with = "String")]
+    pub id: Uuid,
+    /// The revision that was restored.
+    pub at: u64,
+    /// Whether nothing was written.
+    pub dry_run: bool,
+    /// The events that it wrote.
+    pub revisions: Vec<u64>,
+    /// The objects that it could not restore.
+    pub left: Vec<RestoreNote>,
+    /// How often it planned.
+    pub plans: usize,
+    /// The objects that differ from the past by design.
+    pub warnings: Vec<RestoreNote>,
+    /// Only the kinds that the caller may list were compared.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub only_readable: bool,
+    /// The backup of an upload.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source: Option<Backup>,
+    /// The changed objects. With `lines=true`, they are in the earlier lines instead.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub items: Option<Vec<RestoreItem>>,
+}
+
+/// An object that a restore changed.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreItem {
+    /// The object.
+    pub key: Key,
+    /// What the restore did to it.
+    pub change: ChangeType,
+    /// The changed fields. For a creation or deletion, the top-level fields.
+    pub diff: Vec<FieldChange>,
+    /// The diff is empty because the answer grew too large.
+    #[serde(skip_serializing_if = "Not::not")]
+    pub diff_left_out: bool,
+}
+
+/// An object that is not as it was.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreNote {
+    /// The object, as `RESOURCE/NAMESPACE/NAME`.
+    pub key: String,
+    /// The reason, for people.
+    pub why: String,
+}
+
+/// A restore in progress.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct RestoreProgress<T = RestoreItem> {
+    /// The id with which it can be resumed.
+    #[schemars(with = "String")]
+    pub id: Uuid,
+    /// The revision that is being restored.
+    pub at: u64,
+    /// The number of objects restored so far.
+    pub done: usize,
+    /// The number of objects planned so far.
+    pub of: usize,
+    /// The events written so far.
+    pub revisions: Vec<u64>,
+    /// The objects changed since the previous line.
+    pub items: Vec<T>,
+    /// The objects whose deletion must finish first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub waiting_for: Option<Vec<String>>,
+}
+
+/// A line of a restore with `lines=true`.
+#[derive(Debug, Serialize, JsonSchema)]
+#[serde(untagged)]
+pub enum RestoreLine<T = RestoreItem> {
+    /// Sent at the start and after each event.
+    Progress(RestoreProgress<T>),
+    /// The restore has finished.
+    Done(RestoreResult),
+    /// The restore has failed.
+    Failed {
+        /// A Kubernetes `Status`.
+        error: Value,
+    },
+}
+
+impl<'de, T: DeserializeOwned> Deserialize<'de> for RestoreLine<T> {
+    fn deserialize<D: Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
+        #[derive(Deserialize)]
+        struct Tag {
+            error: Option<Value>,
+            left: Option<IgnoredAny>,
+        }
+        let mut line = Received::<Tag>::deserialize(from)?;
+        match (line.error.take(), line.left) {
+            (Some(error), _) => Ok(Self::Failed { error }),
+            (None, Some(_)) => line.parse().map(Self::Done),
+            (None, None) => line.parse().map(Self::Progress),
+        }
+    }
+}
+
+impl<T: Serialize> Received<RestoreLine<T>> {
+    /// Joins a stream's last line and the items of the earlier ones into the answer that the route gives without `lines=true`.
+    pub fn with_items(&self, items: &[T]) -> serde_json::Result<Received<RestoreResult>> {
+        let mut fields = self.parse::<Map<String, Value>, serde_json::Error>()?;
+        fields.insert("items".to_owned(), serde_json::to_value(items)?);
+        serde_json::from_value(fields.into())
+    }
+}

@@ -1,0 +1,106 @@
+//! A server's own state.
+
+use crate::EncryptionSummary;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// One server's state. It answers without a leader too.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Status {
+    /// The server's name.
+    pub name: String,
+    /// Its member id.
+    pub id: u64,
+    /// The leader's name, if it knows one.
+    pub leader: Option<String>,
+    /// Its Raft term.
+    pub term: u64,
+    /// `leader`, `follower`, `candidate`, `learner` or `stopped`.
+    pub role: String,
+    /// The last revision that it has applied.
+    pub revision: u64,
+    /// The last log index that it has applied.
+    pub applied: u64,
+    /// The digest of its history, in hexadecimal.
+    pub digest: String,
+    /// The log's clock, in RFC 3339.
+    pub clock: String,
+    /// Why it serves no requests.
+    pub fault: Option<String>,
+    /// Whether its history has diverged from the majority's.
+    pub fenced: bool,
+    /// Problems that do not keep it from serving.
+    pub warnings: Vec<String>,
+    /// The members that it knows.
+    pub members: Vec<Peer>,
+    /// The oldest retained revision; 0 if nothing was pruned.
+    pub horizon: u64,
+    /// The same for the resources that have a horizon of their own.
+    pub horizons: BTreeMap<String, u64>,
+    /// The log format version.
+    pub level: u32,
+    /// The cluster's id.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub cluster: Option<Uuid>,
+    /// The encryption of Secrets. Absent before 0.2.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub secrets: Option<EncryptionSummary>,
+    /// Present with `--archive`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub archive: Option<ArchiveStatus>,
+    /// The program that it runs.
+    #[serde(flatten)]
+    pub build: Build,
+}
+
+/// The program that a server runs.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Build {
+    /// The program's version. Absent if unknown, as for a server before 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<String>,
+    /// The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub commit: Option<String>,
+}
+
+/// A member, as one server knows it.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Peer {
+    /// Its member id.
+    pub id: u64,
+    /// Its name.
+    pub name: String,
+    /// Its `host:port`.
+    pub address: String,
+    /// False for a learner.
+    pub voter: bool,
+    /// Whether the leader has heard from it recently. Null unless the leader answers.
+    pub answers: Option<bool>,
+}
+
+/// The state of the continuous backup.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ArchiveStatus {
+    /// Its location.
+    pub url: String,
+    /// The last archived revision, if it is known.
+    pub revision: Option<u64>,
+    /// The age in seconds of the oldest event that is not archived.
+    pub lag_s: u64,
+    /// The files that this server has written since it started.
+    pub files: u64,
+    /// Their size.
+    pub bytes: u64,
+    /// This server's failed attempts since it started.
+    pub failures: u64,
+    /// Why the last attempt failed.
+    pub error: Option<String>,
+}
