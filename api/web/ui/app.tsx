@@ -3,9 +3,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { type ComponentType, useEffect, useState } from "react";
 import { ApiError, codeOf, json, TABLE } from "./api/client";
+import type { Table } from "./api/kubernetes";
 import { queryClient, useGet } from "./api/queries";
 import { session, setToken, useToken } from "./api/session";
-import type { Table } from "./api/types";
 import { TextField } from "./components/fields";
 import { Link } from "./components/link";
 import { Slider } from "./components/slider";

@@ -1,6 +1,6 @@
 // The state of a pod, a node or a workload in a few words.
 
-import type { KubeObject } from "./types";
+import type { KubeObject } from "./kubernetes";
 
 export type Tone = "good" | "warn" | "bad" | "plain";
 

@@ -3,16 +3,11 @@
 import { useQuery } from "@tanstack/react-query";
 import { useParams } from "../state/location";
 import { ApiError, json, pathAt, segment } from "./client";
+import type { KubeObject, Owner } from "./kubernetes";
 import { caching, firstChange } from "./queries";
-import type { FieldChange, Key, KubeObject, Owner } from "./types";
+import type { FieldChange, Key, Resource } from "./types";
 
-export interface Kind {
-  group: string;
-  version: string;
-  plural: string;
-  kind: string;
-  namespaced: boolean;
-}
+export type Kind = Resource;
 
 interface Discovery {
   items: {

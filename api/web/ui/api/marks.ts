@@ -40,24 +40,24 @@ const NOISE = /^(Lease|EndpointSlice|Endpoints|IPAddress)$/;
 const WORKLOAD_KINDS = WORKLOADS.map(({ kind }) => kind);
 const OWNER_DEPTH_MAX = 4;
 
-function failureOf({ kind, object, intent, intentText, diff = [] }: Change): string | undefined {
+function failureOf({ kind, object, intent, intentText, diff }: Change): string | undefined {
   if (intent === "Evict") return intentText;
   if (!object || !kind) return undefined;
   if (kind === "Event") return `${object.reason}: ${object.message}`;
-  if (!diff.some(({ path }) => /^status($|\.(conditions|phase|(initC|c)ontainerStatuses))/.test(path))) return undefined;
+  if (!diff?.some(({ path }) => /^status($|\.(conditions|phase|(initC|c)ontainerStatuses))/.test(path))) return undefined;
   const health = kind === "Pod" ? podHealth(object) : kind === "Node" ? nodeHealth(object) : workloadHealth(kind, object);
   const isFailure = kind === "Pod" || kind === "Node" ? health.tone === "bad" : /failed/i.test(health.text);
   return isFailure ? health.text : undefined;
 }
 
 function classify(change: Change): [MarkType, string] {
-  const { kind, diff = [], intentText } = change;
-  if (diff.some(({ path, from, to }) => path.endsWith(".restartCount") && Number(to) > Number(from ?? 0))) {
+  const { kind, diff, intentText } = change;
+  if (diff?.some(({ path, from, to }) => path.endsWith(".restartCount") && Number(to) > Number(from ?? 0))) {
     return ["restart", "A container restarted"];
   }
   const failure = failureOf(change);
   if (failure) return ["failure", failure];
-  const changesTemplate = WORKLOAD_KINDS.includes(kind ?? "") && diff.some(({ path }) => path.startsWith("spec.template"));
+  const changesTemplate = WORKLOAD_KINDS.includes(kind ?? "") && diff?.some(({ path }) => path.startsWith("spec.template"));
   const addsRevision = change.change === "created" && (kind === "ReplicaSet" || kind === "ControllerRevision");
   return [changesTemplate || addsRevision ? "rollout" : "change", intentText];
 }

@@ -1,159 +1,2682 @@
-// The parts of the API's responses that the console reads. docs/audit.md, debugging.md and history.md describe Reckon's own.
+// Generated from api/protocol/openapi.json by 'npm run types'. Do not edit.
 
-export interface Key {
-  resource: string;
-  namespace: string;
-  name: string;
-}
+import type { KubeObject } from "./kubernetes";
 
+/**
+ * The author of an event.
+ */
 export interface Actor {
-  kind: "user" | "reconciler" | "agent" | "server";
+  /**
+   * Determines which of the other fields are present.
+   */
+  kind: ActorKind;
+  /**
+   * The name of the user, controller, node or server.
+   */
   name: string;
+  /**
+   * A user's groups.
+   */
+  groups?: string[] | null;
+  /**
+   * A user's User-Agent.
+   */
+  client?: string | null;
+  /**
+   * The `host:port` that a user's request came from.
+   */
+  address?: string | null;
+  /**
+   * The user who acted as this user. Null without impersonation.
+   */
   impersonator?: string | null;
-  client?: string;
-  address?: string;
+  /**
+   * The Raft term in which a reconciler decided.
+   */
+  term?: number | null;
+  /**
+   * The number of an agent's session.
+   */
+  epoch?: number | null;
 }
 
-export interface FieldChange {
-  path: string;
-  from?: unknown;
-  to?: unknown;
+/**
+ * The kind of an event's author.
+ */
+export type ActorKind = "user" | "reconciler" | "agent" | "server";
+
+/**
+ * An object of an apply.
+ */
+export interface AppliedObject {
+  /**
+   * Its document, as `FILE:LINE`.
+   */
+  source: string;
+  /**
+   * Empty for the core group.
+   */
+  group: string;
+  /**
+   * Such as `Deployment`.
+   */
+  kind: string;
+  /**
+   * Empty for a cluster-scoped object.
+   */
+  namespace: string;
+  /**
+   * The object's name.
+   */
+  name: string;
+  /**
+   * What the apply did to it.
+   */
+  result: ApplyEffect;
+  /**
+   * From validation and admission.
+   */
+  warnings: string[];
 }
 
-export interface LogEvent {
+/**
+ * What an apply did to an object.
+ */
+export type ApplyEffect = "created" | "configured" | "unchanged";
+
+/**
+ * The manifests to apply as one event.
+ */
+export interface ApplyRequest {
+  /**
+   * In any order.
+   */
+  files: Manifest[];
+}
+
+/**
+ * A successful apply.
+ */
+export interface ApplyResult {
+  /**
+   * Its event. Null for a dry run, and if nothing changed.
+   */
+  revision: number | null;
+  /**
+   * Whether it was a dry run.
+   */
+  dryRun: boolean;
+  /**
+   * In the order of their admission.
+   */
+  objects: AppliedObject[];
+}
+
+/**
+ * The state of the continuous backup.
+ */
+export interface ArchiveStatus {
+  /**
+   * Its location.
+   */
+  url: string;
+  /**
+   * The last archived revision, if it is known.
+   */
+  revision: number | null;
+  /**
+   * The age in seconds of the oldest event that is not archived.
+   */
+  lagS: number;
+  /**
+   * The files that this server has written since it started.
+   */
+  files: number;
+  /**
+   * Their size.
+   */
+  bytes: number;
+  /**
+   * This server's failed attempts since it started.
+   */
+  failures: number;
+  /**
+   * Why the last attempt failed.
+   */
+  error: string | null;
+}
+
+/**
+ * The cluster's certificate authority.
+ */
+export interface Authority {
+  /**
+   * The CA bundle, in PEM.
+   */
+  certificate: string;
+}
+
+/**
+ * The backup that a restore read.
+ */
+export interface Backup {
+  /**
+   * Its location, without credentials.
+   */
+  url: string;
+  /**
+   * The id of the cluster that wrote it.
+   */
+  cluster: string;
+}
+
+/**
+ * The event that bound a pod.
+ */
+export interface Bind {
+  /**
+   * The event's last revision, which identifies it.
+   */
   revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
   first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
   time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
   actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
   intent: string;
+  /**
+   * The operation with its details, for people.
+   */
   intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
   happened: string;
-  cause: { revision: number };
-  key?: Key;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * The scheduler's summary, if the caller may list nodes.
+   */
+  reason?: string | null;
 }
 
-export interface Change extends LogEvent {
-  changeRevision: number;
-  kind?: string | null;
-  change?: "created" | "updated" | "deleted";
-  diff?: FieldChange[];
-  deletedBy?: { actor: Actor };
-  object?: KubeObject;
-}
-
-export interface ChangePage {
-  items: Change[];
-  continue: string | null;
+/**
+ * For each field of an object, the event that gave it its value.
+ */
+export interface Blame {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The revision at which it was read.
+   */
   revision: number;
-  folded: { statusUpdates: number; other: number };
+  /**
+   * Whether every field has a revision.
+   */
+  complete: boolean;
+  /**
+   * The object's leaves.
+   */
+  fields: BlamedField[];
+  /**
+   * The events that the fields refer to, oldest first.
+   */
+  events: LogEvent[];
 }
 
+/**
+ * A field and its origin.
+ */
+export interface BlamedField {
+  /**
+   * Such as `spec.replicas`.
+   */
+  path: string;
+  /**
+   * Its value.
+   */
+  value: unknown;
+  /**
+   * The event that set it. Null if that was pruned, or is too many versions back.
+   */
+  revision: number | null;
+}
+
+/**
+ * The object at which a replay was to stop.
+ */
+export interface Breakpoint {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The round in which the replay stopped. Null if it did not.
+   */
+  round: number | null;
+}
+
+/**
+ * A node that fits a pod.
+ */
+export interface Candidate {
+  /**
+   * Its name.
+   */
+  node: string;
+  /**
+   * The weighted sum of its scores.
+   */
+  total: number;
+  /**
+   * Its score from each plugin.
+   */
+  scores: {
+    [k: string]: number;
+  };
+}
+
+/**
+ * The events that led to an event.
+ */
+export interface Cause {
+  /**
+   * The change that woke the controller or agent; 0 for none.
+   */
+  revision: number;
+  /**
+   * The round that decided the event; 0 for none.
+   */
+  round: number;
+}
+
+/**
+ * A user's key to sign.
+ */
+export interface CertificateRequest {
+  /**
+   * The user's name.
+   */
+  user: string;
+  /**
+   * The user's groups.
+   */
+  groups?: string[];
+  /**
+   * The certificate's lifetime, limited by the CA's.
+   */
+  ttlSeconds: number;
+  /**
+   * In PEM.
+   */
+  certificateRequest: string;
+}
+
+/**
+ * A chain of causes.
+ */
 export interface Chain {
-  chain: LogEvent[];
+  /**
+   * Each event is followed by its cause.
+   */
+  chain: Link[];
+  /**
+   * Whether the last event has no cause.
+   */
   complete: boolean;
+  /**
+   * The last event has a cause that the caller may not read.
+   */
+  forbidden?: boolean;
+  /**
+   * With `state=true`, and only in the outermost chain: the object's present state.
+   */
+  state?: ObjectState | null;
+}
+
+/**
+ * Events as the digest covers them.
+ */
+export interface ChainPage {
+  /**
+   * On the first page: the digest before the first event, in base64.
+   */
+  before: string;
+  /**
+   * The encoded events, in base64.
+   */
+  events: string[];
+}
+
+/**
+ * An event's change of one object. A search also lists events that changed no object, which have no `key`.
+ */
+export interface Change {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * The revision of this change within its event.
+   */
+  changeRevision: number;
+  /**
+   * In a search: `create`, `update`, `patch` or `delete`.
+   */
+  verb?: string | null;
+  /**
+   * The changed object.
+   */
+  key?: Key | null;
+  /**
+   * In a search: the object's API version. Null if its resource is unknown.
+   */
+  apiVersion?: string | null;
+  /**
+   * In a search: the object's kind. Null if its resource is unknown.
+   */
+  kind?: string | null;
+  /**
+   * In a search: the object's uid.
+   */
+  uid?: string | null;
+  /**
+   * What happened to the object.
+   */
+  change?: ChangeType | null;
+  /**
+   * The fields that an update changed.
+   */
+  diff?: FieldChange[] | null;
+  /**
+   * In a search: the user's deletion that led to this one.
+   */
+  deletedBy?: Deletion | null;
+  /**
+   * With `objects=true`: the object after the change, or before its removal.
+   */
+  object?: KubeObject;
+  /**
+   * The changes that admission made to the request's object.
+   */
+  mutations?: Mutation[];
+}
+
+/**
+ * A page of a search. It may be empty and still be followed by others.
+ */
+export interface ChangePage {
+  /**
+   * The newest revision of the searched range.
+   */
+  revision: number;
+  /**
+   * The oldest retained revision; 0 if nothing was pruned.
+   */
+  horizon: number;
+  /**
+   * The `continue` parameter of the next page. Null on the last one.
+   */
+  continue: string | null;
+  /**
+   * The matches that are counted instead of listed.
+   */
+  folded: Folded;
+  /**
+   * In the requested order.
+   */
+  items: Change[];
+}
+
+/**
+ * What happened to an object. Only effects are `terminating`, and only differences `recreated`.
+ */
+export type ChangeType = "created" | "updated" | "deleted" | "terminating" | "recreated";
+
+/**
+ * An object that an effect changed.
+ */
+export interface ChangedObject {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The revision of the change within its event.
+   */
+  changeRevision: number;
+  /**
+   * What happened to the object.
+   */
+  change: ChangeType;
+}
+
+/**
+ * A server's signed statement of the digest at a revision. Users keep these for years, so the fields are frozen.
+ */
+export interface Checkpoint {
+  /**
+   * The first line of the signed text.
+   */
+  format: string;
+  /**
+   * The cluster's id.
+   */
+  cluster: string;
+  /**
+   * The last revision that it covers.
+   */
+  revision: number;
+  /**
+   * The digest of history up to and including that revision, in hexadecimal.
+   */
+  digest: string;
+  /**
+   * When it was signed, in RFC 3339.
+   */
+  time: string;
+  /**
+   * The signature's algorithm, such as `ES256`.
+   */
+  algorithm: string;
+  /**
+   * In base64.
+   */
+  signature: string;
+  /**
+   * The server's certificate, then any intermediates, as DER in base64.
+   */
+  certificates: string[];
+}
+
+/**
+ * How a replayed round or decision compares with the recorded one.
+ */
+export type Comparison = "equal" | "different" | "notComparable";
+
+/**
+ * The bound that ended a search for effects.
+ */
+export type Cut = "limit" | "search";
+
+/**
+ * What a controller decided about one object.
+ */
+export interface Decision {
+  /**
+   * The revision of its round.
+   */
+  round: number;
+  /**
+   * The controller's name.
+   */
+  controller: string;
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * How it compares with the record.
+   */
+  result: Comparison;
+  /**
+   * The time that it saw, in RFC 3339.
+   */
+  clock: string;
+  /**
+   * The change that woke the controller.
+   */
+  wokenBy: Trigger | null;
+  /**
+   * The version of the object that it read.
+   */
+  objectRevision: number | null;
+  /**
+   * That version.
+   */
+  object: unknown;
+  /**
+   * The events that it proposed.
+   */
+  drafts: Draft[];
+  /**
+   * What it waits for.
+   */
+  waiting: string | null;
+  /**
+   * When it wants to run again, in RFC 3339.
+   */
+  requeueAt: string | null;
+}
+
+/**
+ * A join token or a token key that was deleted.
+ */
+export interface Deleted {
+  /**
+   * Its id.
+   */
+  id: string;
+}
+
+/**
+ * A user's deletion of an object, its owner or its namespace.
+ */
+export interface Deletion {
+  /**
+   * The event's revision.
+   */
+  revision: number;
+  /**
+   * In RFC 3339.
+   */
+  time: string;
+  /**
+   * The user.
+   */
+  actor: Actor;
+  /**
+   * The object that the user deleted.
+   */
+  key: Key;
+}
+
+/**
+ * A page of the objects that differ between two moments.
+ */
+export interface DiffPage {
+  /**
+   * The revision of the first moment.
+   */
+  from: number;
+  /**
+   * The revision of the second moment.
+   */
+  to: number;
+  /**
+   * In the order of their keys.
+   */
+  items: Difference[];
+  /**
+   * The `continue` parameter of the next page. Null on the last one.
+   */
+  continue: string | null;
+}
+
+/**
+ * An object that differs between two moments.
+ */
+export interface Difference {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * How it differs.
+   */
+  change: ChangeType;
+  /**
+   * The object at the first moment.
+   */
+  before: unknown;
+  /**
+   * The object at the second moment.
+   */
+  after: unknown;
+}
+
+/**
+ * An event that a decision proposed.
+ */
+export interface Draft {
+  /**
+   * The operation.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The conditions under which it applies.
+   */
+  expectations: Expectation[];
+  /**
+   * Its changes.
+   */
+  writes: Write[];
+}
+
+/**
+ * An event in a tree of effects.
+ */
+export interface Effect {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * Its first changes.
+   */
+  changes: ChangedObject[];
+  /**
+   * The number of all its changes that the caller may read.
+   */
+  changeCount: number;
+  /**
+   * Its distance from the root.
+   */
+  depth: number;
+  /**
+   * The revision of its cause. Null for the root.
+   */
+  parent: number | null;
+}
+
+/**
+ * The tree of events that an event caused.
+ */
+export interface Effects {
+  /**
+   * Depth first, starting with the event itself.
+   */
+  items: Effect[];
+  /**
+   * Null if all later history was searched.
+   */
+  cut: Cut | null;
+  /**
+   * The last revision that was searched.
+   */
+  searchedTo: number;
+  /**
+   * The cluster's revision.
+   */
+  revision: number;
+}
+
+/**
+ * The state of the encryption on all members.
+ */
+export interface Encryption {
+  /**
+   * Whether Secrets are encrypted.
+   */
+  state: EncryptionState;
+  /**
+   * The holder of the wrapping key.
+   */
+  provider?: KeyProvider | null;
+  /**
+   * The id of the wrapping key.
+   */
+  key?: string | null;
+  /**
+   * The number of Secrets.
+   */
+  secrets: number;
+  /**
+   * The number of Secrets that are not encrypted.
+   */
+  unencryptedSecrets: number;
+  /**
+   * The number of Secrets whose past was shredded.
+   */
+  shreddedNames: number;
+  /**
+   * The number of the present generation of keys.
+   */
+  generation?: number | null;
+  /**
+   * Each member's report.
+   */
+  members: MemberKeys[];
+  /**
+   * The generations in this server's keyring, in hexadecimal.
+   */
+  generationIds?: string[] | null;
+}
+
+/**
+ * Whether Secrets are encrypted.
+ */
+export type EncryptionState = "off" | "starting" | "on";
+
+/**
+ * Whether and how Secrets are encrypted.
+ */
+export interface EncryptionSummary {
+  /**
+   * Whether Secrets are encrypted.
+   */
+  state: EncryptionState;
+  /**
+   * The holder of the wrapping key.
+   */
+  provider?: KeyProvider | null;
+  /**
+   * The id of the wrapping key.
+   */
+  key?: string | null;
+}
+
+/**
+ * Whether a member has erased the shredded keys.
+ */
+export interface Erasure {
+  /**
+   * The member's name.
+   */
+  name: string;
+  /**
+   * If not, it erases them when it catches up.
+   */
+  erased: boolean;
+  /**
+   * Why it has not.
+   */
+  error?: string | null;
+}
+
+/**
+ * A range of the log.
+ */
+export interface EventPage {
+  /**
+   * Oldest first.
+   */
+  items: RecordedEvent[];
+  /**
+   * The cluster's revision.
+   */
+  revision: number;
+}
+
+/**
+ * A condition of a proposed event.
+ */
+export interface Expectation {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The state that the object must be in, for people.
+   */
+  is: string;
+}
+
+/**
+ * A field that differs between two versions of an object.
+ */
+export interface FieldChange {
+  /**
+   * Such as `spec.containers[0].image`.
+   */
+  path: string;
+  /**
+   * The old value; null if there was none.
+   */
+  from: unknown;
+  /**
+   * The new value; null if there is none.
+   */
+  to: unknown;
+}
+
+/**
+ * Counts of controllers' routine changes.
+ */
+export interface Folded {
+  /**
+   * Changes of a status.
+   */
+  statusUpdates: number;
+  /**
+   * All others.
+   */
+  other: number;
+}
+
+/**
+ * A line of a search with `follow=true`.
+ */
+export type FollowLine =
+  | ChangePage
+  | {
+      [k: string]: unknown;
+    };
+
+/**
+ * One object's changes.
+ */
+export interface HistoryPage {
+  /**
+   * Newest first.
+   */
+  items: Change[];
+}
+
+/**
+ * A hold.
+ */
+export interface Hold {
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * History is kept from this revision on.
+   */
+  revision: number;
+}
+
+/**
+ * All holds.
+ */
+export interface HoldList {
+  /**
+   * In the order of their names.
+   */
+  items: Hold[];
+  /**
+   * The oldest retained revision; 0 if nothing was pruned.
+   */
+  horizon: number;
+}
+
+/**
+ * A hold to set or to move.
+ */
+export interface HoldRequest {
+  /**
+   * Up to 253 letters, digits, `-`, `.` or `_`.
+   */
+  name: string;
+  /**
+   * A revision or an RFC 3339 time. The default for a new hold is the newest revision.
+   */
+  at?: string | null;
+}
+
+/**
+ * A machine's request to join, or a joined server's request for a new certificate.
+ */
+export interface JoinRequest {
+  /**
+   * Without it, the key of the certificate request identifies the caller, or else the connection's certificate.
+   */
+  token?: string | null;
+  /**
+   * In PEM.
+   */
+  certificateRequest?: string | null;
+  /**
+   * With a reusable server token: the new server.
+   */
+  server?: JoiningServer | null;
+  /**
+   * With an agent token: the new node.
+   */
+  node?: JoiningNode | null;
+}
+
+/**
+ * A node's credentials.
+ */
+export interface JoinedNode {
+  /**
+   * Its certificate, in PEM.
+   */
+  certificate: string;
+  /**
+   * The CA bundle, in PEM.
+   */
+  authority: string;
+  /**
+   * The servers to connect to.
+   */
+  servers: Voter[];
+}
+
+/**
+ * A server's identity in the cluster.
+ */
+export interface JoinedServer {
+  /**
+   * Its member id.
+   */
+  id: number;
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * Its `host:port`.
+   */
+  address: string;
+  /**
+   * The cluster's name in Raft.
+   */
+  cluster: string;
+  /**
+   * Its certificate in PEM, if it sent a request.
+   */
+  certificate: string | null;
+  /**
+   * The CA bundle, in PEM.
+   */
+  authority: string | null;
+  /**
+   * With a reusable token: the CA's private key, in PEM.
+   */
+  authorityKey?: string | null;
+  /**
+   * With a token: the key file of the Secrets. Null if the answering server has none.
+   */
+  secretsKey?: string | null;
+  /**
+   * With a reusable token: the answering server's cluster-wide flags.
+   */
+  flags?: string[] | null;
+}
+
+/**
+ * A node that joins.
+ */
+export interface JoiningNode {
+  /**
+   * The name of its Node.
+   */
+  name: string;
+}
+
+/**
+ * A server that joins with a reusable token.
+ */
+export interface JoiningServer {
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * The `host:port` at which the other servers reach it.
+   */
+  address: string;
+}
+
+/**
+ * An object's place in the cluster.
+ */
+export interface Key {
+  /**
+   * The plural, after its group if it has one: `pods`, `apps/deployments`.
+   */
+  resource: string;
+  /**
+   * Empty for a cluster-scoped object.
+   */
+  namespace: string;
+  /**
+   * The object's name.
+   */
+  name: string;
+}
+
+/**
+ * The holder of a wrapping key.
+ */
+export type KeyProvider = "keyFile" | "kms";
+
+/**
+ * An event in a chain of causes, with the relevant change if it has one.
+ */
+export interface Link {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * The changed object.
+   */
+  key?: Key | null;
+  /**
+   * The revision of the change within its event.
+   */
+  changeRevision?: number | null;
+  /**
+   * What happened to the object.
+   */
+  change?: ChangeType | null;
+  /**
+   * The fields that an update changed.
+   */
+  diff?: FieldChange[] | null;
+  /**
+   * The changes that admission made to the request's object.
+   */
+  mutations?: Mutation[];
+}
+
+/**
+ * An event, without the objects that it changed.
+ */
+export interface LogEvent {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+}
+
+/**
+ * A file of objects.
+ */
+export interface Manifest {
+  /**
+   * Its name, for messages.
+   */
+  name: string;
+  /**
+   * YAML documents or JSON.
+   */
+  text: string;
+}
+
+/**
+ * A member or an invited server.
+ */
+export interface Member {
+  /**
+   * Its member id, which is never reused.
+   */
+  id: number;
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * Its `host:port`.
+   */
+  address: string;
+  /**
+   * Its place in the cluster.
+   */
+  role: MemberRole;
+  /**
+   * For a member: whether the leader has heard from it recently.
+   */
+  answers?: boolean | null;
+  /**
+   * For a member: the number of log entries that it is behind the leader.
+   */
+  lag?: number | null;
+  /**
+   * For an invited server: when its token expires, in RFC 3339.
+   */
+  expires?: string | null;
+  /**
+   * The program's version. Absent if unknown, as for a server before 0.3.
+   */
+  version?: string | null;
+  /**
+   * The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.
+   */
+  commit?: string | null;
+}
+
+/**
+ * A member's report on its keys, which servers also send to each other. None of it is secret.
+ */
+export interface MemberKeys {
+  /**
+   * The member's name.
+   */
+  name: string;
+  /**
+   * Its keyring reflects the rotations and shreds up to this revision.
+   */
+  revision: number;
+  /**
+   * The wrapping key of its keyring's file.
+   */
+  keyInUse: string | null;
+  /**
+   * The wrapping key that it would use for a new generation.
+   */
+  newestKey: string | null;
+  /**
+   * The holder of that key.
+   */
+  newestProvider: KeyProvider | null;
+  /**
+   * Why it has no such key.
+   */
+  noNewestKey: string | null;
+  /**
+   * Why it cannot be asked, cannot use its keyring, or could not after a restart.
+   */
+  error: string | null;
+}
+
+/**
+ * The members as the leader knows them.
+ */
+export interface MemberList {
+  /**
+   * The leader's name.
+   */
+  leader: string | null;
+  /**
+   * The members, then the invited servers.
+   */
+  members: Member[];
+}
+
+/**
+ * A server to invite.
+ */
+export interface MemberRequest {
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * The `host:port` at which the other servers reach it.
+   */
+  address: string;
+  /**
+   * Makes it a voter once it has caught up.
+   */
+  promote?: boolean;
+  /**
+   * The lifetime of its token. The default is a day.
+   */
+  ttlSeconds?: number | null;
+}
+
+/**
+ * A server's place in the cluster.
+ */
+export type MemberRole = "leader" | "voter" | "learner" | "leaving" | "joining" | "invited";
+
+/**
+ * A change that admission made to an object.
+ */
+export interface Mutation {
+  /**
+   * Whether a webhook or a policy made it.
+   */
+  kind: MutatorKind;
+  /**
+   * The name of the webhook or policy.
+   */
+  name: string;
+  /**
+   * A webhook's configuration.
+   */
+  configuration?: string | null;
+  /**
+   * A policy's binding.
+   */
+  binding?: string | null;
+  /**
+   * The changed fields.
+   */
+  paths: string[];
+  /**
+   * The number of further changed fields.
+   */
+  omittedPaths?: number | null;
+}
+
+/**
+ * The kind of a mutating admission step.
+ */
+export type MutatorKind = "webhook" | "policy";
+
+/**
+ * A user's certificate, with all that a kubeconfig needs.
+ */
+export interface NewCertificate {
+  /**
+   * In PEM.
+   */
+  certificate: string;
+  /**
+   * In RFC 3339.
+   */
+  expires: string;
+  /**
+   * Its serial number, in hexadecimal.
+   */
+  serial: string;
+  /**
+   * The CA bundle, in PEM.
+   */
+  authority: string;
+  /**
+   * The servers to connect to.
+   */
+  servers: Voter[];
+}
+
+/**
+ * A hold that was set.
+ */
+export interface NewHold {
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * History is kept from this revision on.
+   */
+  revision: number;
+  /**
+   * The resources whose history starts later, each with its oldest revision.
+   */
+  horizons: {
+    [k: string]: number;
+  };
+}
+
+/**
+ * An invited server.
+ */
+export interface NewMember {
+  /**
+   * Its member id.
+   */
+  id: number;
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * Its `host:port`.
+   */
+  address: string;
+  /**
+   * Whether it becomes a voter once it has caught up.
+   */
+  promote: boolean;
+  /**
+   * The token with which it joins. It is shown only once.
+   */
+  token: string;
+  /**
+   * When the token expires, in RFC 3339.
+   */
+  expires: string;
+  /**
+   * The voters' URLs.
+   */
+  servers: string[];
+  /**
+   * Whether the answering server can sign certificates.
+   */
+  signs: boolean;
+  /**
+   * The answering server's cluster-wide flags.
+   */
+  flags: string[] | null;
+}
+
+/**
+ * A revocation that was made.
+ */
+export interface NewRevocation {
+  /**
+   * The revoked name or serial number.
+   */
+  target: string;
+  /**
+   * When it was revoked, in RFC 3339.
+   */
+  revoked: string;
+  /**
+   * The user who revoked it.
+   */
+  by: string;
+  /**
+   * That user's note.
+   */
+  reason: string;
+  /**
+   * The members that do not enforce it yet, and further steps.
+   */
+  warnings: string[];
+}
+
+/**
+ * A join token that was created.
+ */
+export interface NewToken {
+  /**
+   * The token's first part.
+   */
+  id: string;
+  /**
+   * `server` or `agent`.
+   */
+  role: string;
+  /**
+   * The user who created it.
+   */
+  createdBy: string;
+  /**
+   * In RFC 3339.
+   */
+  expires: string;
+  /**
+   * The whole token. It is shown only once.
+   */
+  token: string;
+  /**
+   * The servers to join through.
+   */
+  servers: Voter[];
+  /**
+   * The answering server's cluster-wide flags.
+   */
+  flags: string[];
+}
+
+/**
+ * Says that a backup has all events.
+ */
+export interface NoEvents {
+  /**
+   * The revision that was asked for.
+   */
+  after: number;
+  /**
+   * Always 0.
+   */
+  events: number;
+}
+
+/**
+ * Says that a backup needs no base or keyring.
+ */
+export interface NoFile {
+  /**
+   * Always false.
+   */
+  needed: boolean;
+}
+
+/**
+ * Why the scheduler's filters and scores cannot be shown.
+ */
+export type NoTrace = "pruned" | "otherLogic" | "notReproduced" | "timedOut" | "notScheduled" | "forbidden";
+
+/**
+ * Why a round cannot be compared.
+ */
+export type NotComparable = "pruned" | "otherLogic" | "noConfiguration" | "noDigest";
+
+/**
+ * The present state of an object.
+ */
+export interface ObjectState {
+  /**
+   * False once it has been removed.
+   */
+  exists: boolean;
+  /**
+   * The causes of its deletion.
+   */
+  deletion: Chain | null;
+  /**
+   * What it waits for.
+   */
+  waiting: WaitReason[];
+  /**
+   * For a pod that is bound or is being scheduled.
+   */
+  scheduling: Scheduling | null;
+  /**
+   * The causes of its autoscaler's last rescale.
+   */
+  autoscaling?: Chain | null;
+}
+
+/**
+ * Whether the log applied a request.
+ */
+export type Outcome = "accepted" | "rejected";
+
+/**
+ * A member, as one server knows it.
+ */
+export interface Peer {
+  /**
+   * Its member id.
+   */
+  id: number;
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * Its `host:port`.
+   */
+  address: string;
+  /**
+   * False for a learner.
+   */
+  voter: boolean;
+  /**
+   * Whether the leader has heard from it recently. Null unless the leader answers.
+   */
+  answers: boolean | null;
+}
+
+/**
+ * An event with its digest.
+ */
+export interface RecordedEvent {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * The digest of history up to and including it, in hexadecimal.
+   */
+  digest: string;
+  /**
+   * The changed objects, as `RESOURCE/NAMESPACE/NAME`.
+   */
+  keys?: string[] | null;
+}
+
+/**
+ * The nodes that a filter rejected for one reason.
+ */
+export interface Rejection {
+  /**
+   * The filter's name.
+   */
+  plugin: string;
+  /**
+   * Its message.
+   */
+  reason: string;
+  /**
+   * The number of nodes.
+   */
+  count: number;
+  /**
+   * The names of some of them.
+   */
+  nodes: string[];
+}
+
+/**
+ * A hold that was released.
+ */
+export interface ReleasedHold {
+  /**
+   * Its name.
+   */
+  name: string;
+}
+
+/**
+ * Why a replay stopped.
+ */
+export interface ReplayFailure {
+  /**
+   * The cause, for people.
+   */
+  message: string;
+}
+
+/**
+ * A line of a replay. The last one is a summary or an error.
+ */
+export type ReplayLine =
+  | (ReplayProgress & {
+      type: "progress";
+    })
+  | (Round & {
+      type: "round";
+    })
+  | (Decision & {
+      type: "decision";
+    })
+  | (ReplaySummary & {
+      type: "summary";
+    })
+  | (ReplayFailure & {
+      type: "error";
+    });
+
+/**
+ * How far a replay has come.
+ */
+export interface ReplayProgress {
+  /**
+   * The last round that was replayed.
+   */
+  revision: number;
+  /**
+   * The end of the range.
+   */
+  to: number;
+}
+
+/**
+ * The result of a replay.
+ */
+export interface ReplaySummary {
+  /**
+   * The first revision.
+   */
+  from: number;
+  /**
+   * The last revision.
+   */
+  to: number;
+  /**
+   * The number of rounds.
+   */
+  rounds: number;
+  /**
+   * The number of replayed decisions.
+   */
+  decisions: number;
+  /**
+   * The number of rounds that equal their record.
+   */
+  equal: number;
+  /**
+   * Of those, the rounds without a digest, which were compared by their events.
+   */
+  equalByEvents: number;
+  /**
+   * The number of rounds that differ.
+   */
+  different: number;
+  /**
+   * The number of rounds that cannot be compared.
+   */
+  notComparable: number;
+  /**
+   * Those rounds, by reason.
+   */
+  reasons: {
+    [k: string]: number;
+  };
+  /**
+   * The horizon, if the range starts before it.
+   */
+  prunedBefore: number | null;
+  /**
+   * The breakpoint, if one was set.
+   */
+  breakpoint: Breakpoint | null;
+  /**
+   * The replay's duration.
+   */
+  seconds: number;
+  /**
+   * Its speed.
+   */
+  roundsPerSecond: number;
+}
+
+/**
+ * What became of a request.
+ */
+export interface RequestOutcome {
+  /**
+   * Its Audit-Id.
+   */
+  id: string;
+  /**
+   * The number of its last attempt.
+   */
+  attempt: number;
+  /**
+   * The outcome of that attempt.
+   */
+  outcome: Outcome;
+  /**
+   * If accepted: the event's first revision.
+   */
+  first?: number | null;
+  /**
+   * If accepted: the event's last revision.
+   */
+  revision?: number | null;
+  /**
+   * If rejected: the reason.
+   */
+  why?: string | null;
+  /**
+   * All events with this id.
+   */
+  revisions: number[];
+}
+
+/**
+ * A resource that is or was served.
+ */
+export interface Resource {
+  /**
+   * Empty for the core group.
+   */
+  group: string;
+  /**
+   * A served version, if it has one.
+   */
+  version: string;
+  /**
+   * Such as `deployments`.
+   */
+  plural: string;
+  /**
+   * Such as `Deployment`.
+   */
+  kind: string;
+  /**
+   * Whether its objects are in namespaces.
+   */
+  namespaced: boolean;
+}
+
+/**
+ * An object that a restore changed.
+ */
+export interface RestoreItem {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * What the restore did to it.
+   */
+  change: ChangeType;
+  /**
+   * The changed fields. For a creation or deletion, the top-level fields.
+   */
+  diff: FieldChange[];
+  /**
+   * The diff is empty because the answer grew too large.
+   */
+  diffLeftOut?: boolean;
+}
+
+/**
+ * A line of a restore with `lines=true`.
+ */
+export type RestoreLine =
+  | RestoreProgress
+  | RestoreResult
+  | {
+      /**
+       * A Kubernetes `Status`.
+       */
+      error: unknown;
+    };
+
+/**
+ * An event's place in a restore.
+ */
+export interface RestoreLink {
+  /**
+   * The revision that was restored.
+   */
+  at: number;
+  /**
+   * The restore's previous event.
+   */
+  continues: number | null;
+  /**
+   * The restore's next event.
+   */
+  continuedIn: number | null;
+  /**
+   * The backup that the objects came from.
+   */
+  source?: Backup | null;
+}
+
+/**
+ * An object that is not as it was.
+ */
+export interface RestoreNote {
+  /**
+   * The object, as `RESOURCE/NAMESPACE/NAME`.
+   */
+  key: string;
+  /**
+   * The reason, for people.
+   */
+  why: string;
+}
+
+/**
+ * A restore in progress.
+ */
+export interface RestoreProgress {
+  /**
+   * The id with which it can be resumed.
+   */
+  id: string;
+  /**
+   * The revision that is being restored.
+   */
+  at: number;
+  /**
+   * The number of objects restored so far.
+   */
+  done: number;
+  /**
+   * The number of objects planned so far.
+   */
+  of: number;
+  /**
+   * The events written so far.
+   */
+  revisions: number[];
+  /**
+   * The objects changed since the previous line.
+   */
+  items: RestoreItem[];
+  /**
+   * The objects whose deletion must finish first.
+   */
+  waitingFor?: string[] | null;
+}
+
+/**
+ * What to restore. Without a namespace or a name, it is the whole cluster.
+ */
+export interface RestoreRequest {
+  /**
+   * A revision or an RFC 3339 time. For an upload, the backup's revision.
+   */
+  at: string;
+  /**
+   * The namespace to restore, or that of the named object.
+   */
+  namespace?: string | null;
+  /**
+   * The named object's resource, such as `apps/deployments`.
+   */
+  resource?: string | null;
+  /**
+   * The name of the one object to restore.
+   */
+  name?: string | null;
+  /**
+   * Reports the changes without making them.
+   */
+  dryRun?: boolean;
+  /**
+   * Lets the reclaim policies delete the data of volumes whose claims the restore removes.
+   */
+  deleteVolumeData?: boolean;
+  /**
+   * How long to wait for terminating objects. The default is the maximum, 30.
+   */
+  waitSeconds?: number | null;
+  /**
+   * The id of an interrupted restore to resume.
+   */
+  id?: string | null;
+  /**
+   * For an upload: where the objects come from.
+   */
+  source?: UploadSource | null;
+  /**
+   * For an upload: the past objects.
+   */
+  objects?: UploadedObject[] | null;
+}
+
+/**
+ * A finished restore.
+ */
+export interface RestoreResult {
+  /**
+   * The Audit-Id of its events.
+   */
+  id: string;
+  /**
+   * The revision that was restored.
+   */
+  at: number;
+  /**
+   * Whether nothing was written.
+   */
+  dryRun: boolean;
+  /**
+   * The events that it wrote.
+   */
+  revisions: number[];
+  /**
+   * The objects that it could not restore.
+   */
+  left: RestoreNote[];
+  /**
+   * How often it planned.
+   */
+  plans: number;
+  /**
+   * The objects that differ from the past by design.
+   */
+  warnings: RestoreNote[];
+  /**
+   * Only the kinds that the caller may list were compared.
+   */
+  onlyReadable?: boolean;
+  /**
+   * The backup of an upload.
+   */
+  source?: Backup | null;
+  /**
+   * The changed objects. With `lines=true`, they are in the earlier lines instead.
+   */
+  items?: RestoreItem[] | null;
+}
+
+/**
+ * The cluster's position.
+ */
+export interface Revision {
+  /**
+   * It includes every write that was acknowledged before the request.
+   */
+  revision: number;
+}
+
+/**
+ * A revocation.
+ */
+export interface Revocation {
+  /**
+   * The revoked name or serial number.
+   */
+  target: string;
+  /**
+   * When it was revoked, in RFC 3339.
+   */
+  revoked: string;
+  /**
+   * The user who revoked it.
+   */
+  by: string;
+  /**
+   * That user's note.
+   */
+  reason: string;
+}
+
+/**
+ * All revocations.
+ */
+export interface RevocationList {
+  /**
+   * Oldest first.
+   */
+  revocations: Revocation[];
+}
+
+/**
+ * Certificates to revoke.
+ */
+export interface RevocationRequest {
+  /**
+   * `user/NAME`, `node/NAME`, `server/NAME` or `serial/HEX`.
+   */
+  target: string;
+  /**
+   * A note for the list of revocations.
+   */
+  reason?: string;
+  /**
+   * Allows revoking the caller's or the administrator's certificate.
+   */
+  force?: boolean;
+}
+
+/**
+ * The result of a rotation.
+ */
+export interface RotatedTokenKeys {
+  /**
+   * The ids of the keys that no longer sign.
+   */
+  superseded: string[];
+}
+
+/**
+ * A replayed round.
+ */
+export interface Round {
+  /**
+   * The event that opened it.
+   */
+  revision: number;
+  /**
+   * The revision of the state that it read.
+   */
+  world: number;
+  /**
+   * The time that its decisions saw, in RFC 3339.
+   */
+  clock: string;
+  /**
+   * The number of its decisions that the caller may read.
+   */
+  decisions: number;
+  /**
+   * How it compares with the record.
+   */
+  result: Comparison;
+  /**
+   * Why it cannot be compared.
+   */
+  reason: NotComparable | null;
+  /**
+   * The digest of the recorded decisions.
+   */
+  recordedDigest: string | null;
+  /**
+   * The digest of the replayed decisions.
+   */
+  replayedDigest: string | null;
+}
+
+/**
+ * How a pod got its node, or why it has none.
+ */
+export interface Scheduling {
+  /**
+   * The pod's node.
+   */
+  node: string | null;
+  /**
+   * The event that bound it.
+   */
+  bind: Bind | null;
+  /**
+   * The scheduler's filters and scores.
+   */
+  trace: Trace | null;
+  /**
+   * Why there is no trace.
+   */
+  noTrace: NoTrace | null;
+}
+
+/**
+ * Where clients and agents reach the cluster.
+ */
+export interface ServerList {
+  /**
+   * The voters.
+   */
+  servers: Voter[];
+  /**
+   * The CA bundle, in PEM.
+   */
+  authority: string;
+}
+
+/**
+ * The result of a shred.
+ */
+export interface Shredded {
+  /**
+   * The Secret's namespace.
+   */
+  namespace: string;
+  /**
+   * The Secret's name.
+   */
+  name: string;
+  /**
+   * The revision of the shred.
+   */
+  revision: number;
+  /**
+   * Whether the Secret has a current version, which stays readable.
+   */
+  exists: boolean;
+  /**
+   * The number of versions that became unreadable.
+   */
+  shreddedVersions: number;
+  /**
+   * The number of versions that were never encrypted, and stay readable.
+   */
+  unencryptedVersions: number;
+  /**
+   * Each member's progress.
+   */
+  members: Erasure[];
+}
+
+/**
+ * One server's state. It answers without a leader too.
+ */
+export interface Status {
+  /**
+   * The server's name.
+   */
+  name: string;
+  /**
+   * Its member id.
+   */
+  id: number;
+  /**
+   * The leader's name, if it knows one.
+   */
+  leader: string | null;
+  /**
+   * Its Raft term.
+   */
+  term: number;
+  /**
+   * `leader`, `follower`, `candidate`, `learner` or `stopped`.
+   */
+  role: string;
+  /**
+   * The last revision that it has applied.
+   */
+  revision: number;
+  /**
+   * The last log index that it has applied.
+   */
+  applied: number;
+  /**
+   * The digest of its history, in hexadecimal.
+   */
+  digest: string;
+  /**
+   * The log's clock, in RFC 3339.
+   */
+  clock: string;
+  /**
+   * Why it serves no requests.
+   */
+  fault: string | null;
+  /**
+   * Whether its history has diverged from the majority's.
+   */
+  fenced: boolean;
+  /**
+   * Problems that do not keep it from serving.
+   */
+  warnings: string[];
+  /**
+   * The members that it knows.
+   */
+  members: Peer[];
+  /**
+   * The oldest retained revision; 0 if nothing was pruned.
+   */
+  horizon: number;
+  /**
+   * The same for the resources that have a horizon of their own.
+   */
+  horizons: {
+    [k: string]: number;
+  };
+  /**
+   * The log format version.
+   */
+  level: number;
+  /**
+   * The cluster's id.
+   */
+  cluster?: string | null;
+  /**
+   * The encryption of Secrets. Absent before 0.2.
+   */
+  secrets?: EncryptionSummary | null;
+  /**
+   * Present with `--archive`.
+   */
+  archive?: ArchiveStatus | null;
+  /**
+   * The program's version. Absent if unknown, as for a server before 0.3.
+   */
+  version?: string | null;
+  /**
+   * The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.
+   */
+  commit?: string | null;
+}
+
+/**
+ * A join token without its secret.
+ */
+export interface TokenInfo {
+  /**
+   * The token's first part.
+   */
+  id: string;
+  /**
+   * `server` or `agent`.
+   */
+  role: string;
+  /**
+   * The user who created it.
+   */
+  createdBy: string;
+  /**
+   * In RFC 3339.
+   */
+  expires: string;
+}
+
+/**
+ * A key that verifies service account tokens.
+ */
+export interface TokenKey {
+  /**
+   * Its id.
+   */
+  id: string;
+  /**
+   * The server that signs with it.
+   */
+  server: string;
+  /**
+   * Whether it still signs.
+   */
+  state: TokenKeyState;
+  /**
+   * In RFC 3339.
+   */
+  created: string;
+  /**
+   * When it was superseded, in RFC 3339.
+   */
+  superseded: string | null;
+}
+
+/**
+ * The keys that verify service account tokens.
+ */
+export interface TokenKeyList {
+  /**
+   * By server.
+   */
+  keys: TokenKey[];
+}
+
+/**
+ * Whether a key still signs tokens.
+ */
+export type TokenKeyState = "Signing" | "Superseded" | "ServerRemoved";
+
+/**
+ * The join tokens that have not expired.
+ */
+export interface TokenList {
+  /**
+   * In the order of their ids.
+   */
+  tokens: TokenInfo[];
+}
+
+/**
+ * A reusable join token to create.
+ */
+export interface TokenRequest {
+  /**
+   * The machines that it admits.
+   */
+  role: TokenRole;
+  /**
+   * Its lifetime, at most 30 days. The default is a day.
+   */
+  ttlSeconds?: number | null;
+}
+
+/**
+ * The machines that a token admits. The log stores these names.
+ */
+export type TokenRole = "server" | "agent";
+
+/**
+ * How the scheduler filtered and scored the nodes for a pod.
+ */
+export interface Trace {
+  /**
+   * The number of nodes.
+   */
+  nodes: number;
+  /**
+   * The number of nodes that passed all filters.
+   */
+  feasible: number;
+  /**
+   * The other nodes, by reason.
+   */
+  rejections: Rejection[];
+  /**
+   * The number of further reasons.
+   */
+  omittedRejections: number;
+  /**
+   * The weight of each scoring plugin.
+   */
+  weights: {
+    [k: string]: number;
+  };
+  /**
+   * The best nodes, best first.
+   */
+  candidates: Candidate[];
+}
+
+/**
+ * A transfer of leadership.
+ */
+export interface TransferRequest {
+  /**
+   * The new leader's name or id. The default is the most up-to-date voter.
+   */
+  to?: string | null;
+}
+
+/**
+ * The change that woke a controller.
+ */
+export interface Trigger {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision?: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first?: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time?: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id?: string;
+  /**
+   * Its author.
+   */
+  actor?: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent?: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText?: string;
+  /**
+   * The events that led to it.
+   */
+  cause?: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened?: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * The revision of the change.
+   */
+  changeRevision: number;
+  /**
+   * The changed object.
+   */
+  key?: Key | null;
+  /**
+   * The caller may not read the event.
+   */
   forbidden?: boolean;
 }
 
-export interface Condition {
-  type: string;
-  status: string;
-  reason?: string;
-  message?: string;
+/**
+ * The backup that a client has read.
+ */
+export interface UploadSource {
+  /**
+   * Its location.
+   */
+  url: string;
+  /**
+   * The id of the cluster that wrote it.
+   */
+  cluster: string;
 }
 
-export interface Owner {
-  apiVersion: string;
-  kind: string;
+/**
+ * An object from a backup.
+ */
+export interface UploadedObject {
+  /**
+   * Such as `apps/deployments`.
+   */
+  resource: string;
+  /**
+   * The object as it was stored.
+   */
+  object: unknown;
+}
+
+/**
+ * The result of a server's check of its history.
+ */
+export interface Verification {
+  /**
+   * Whether all digests are correct.
+   */
+  ok: boolean;
+  /**
+   * On success: the number of checked events.
+   */
+  events?: number | null;
+  /**
+   * On success: the number of checked object versions.
+   */
+  versions?: number | null;
+  /**
+   * The last revision, or the faulty one. Null if the store could not be read.
+   */
+  revision: number | null;
+  /**
+   * On success: the digest at that revision.
+   */
+  digest?: string | null;
+  /**
+   * On failure: the fault.
+   */
+  what?: string | null;
+}
+
+/**
+ * A line of a verification.
+ */
+export type VerifyLine =
+  | Verification
+  | {
+      /**
+       * The last checked revision.
+       */
+      revision: number;
+      /**
+       * The revision at which the check ends.
+       */
+      of: number;
+    };
+
+/**
+ * A voting server.
+ */
+export interface Voter {
+  /**
+   * Its name.
+   */
   name: string;
-  uid: string;
-  controller?: boolean;
+  /**
+   * Its `https://host:port`.
+   */
+  url: string;
 }
 
-export interface Metadata {
-  name: string;
-  namespace?: string;
-  uid: string;
-  creationTimestamp?: string;
-  deletionTimestamp?: string;
-  labels?: Record<string, string>;
-  annotations?: Record<string, string>;
-  ownerReferences?: Owner[];
-  managedFields?: unknown;
+/**
+ * Something that an object waits for.
+ */
+export interface WaitReason {
+  /**
+   * The controller or agent that reports it.
+   */
+  actor: Actor | null;
+  /**
+   * A name such as `Finalizers`.
+   */
+  reason: string;
+  /**
+   * The details, for people.
+   */
+  message: string;
 }
 
-export type Resources = Record<string, string | undefined>;
-
-export interface PodSpec {
-  nodeName?: string;
-  containers?: Container[];
-  initContainers?: Container[];
-  ephemeralContainers?: Container[];
+/**
+ * A change that a decision proposed. Only a decision's first writes have their content.
+ */
+export interface Write {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The kind of write.
+   */
+  operation: WriteOperation;
+  /**
+   * A new object.
+   */
+  object?: unknown;
+  /**
+   * The changes to an existing object.
+   */
+  diff?: FieldChange[] | null;
 }
 
-export interface Container {
-  name: string;
-  image?: string;
-  resources?: { requests?: Resources };
-}
-
-interface ContainerStatus {
-  ready?: boolean;
-  restartCount?: number;
-  state?: { waiting?: { reason?: string }; terminated?: { reason?: string; exitCode?: number } };
-}
-
-export interface Selector {
-  matchLabels?: Record<string, string>;
-  matchExpressions?: { key: string; operator: string; values?: string[] }[];
-}
-
-/** Any object. The optional fields are those of pods, nodes, workloads and Events. */
-export interface KubeObject {
-  kind?: string;
-  metadata: Metadata;
-  spec?: PodSpec & {
-    replicas?: number;
-    completions?: number;
-    selector?: Selector;
-    template?: { spec?: PodSpec };
-    jobTemplate?: { spec?: { template?: { spec?: PodSpec } } };
-    schedule?: string;
-    suspend?: boolean;
-    unschedulable?: boolean;
-  };
-  status?: {
-    phase?: string;
-    reason?: string;
-    conditions?: Condition[];
-    containerStatuses?: ContainerStatus[];
-    initContainerStatuses?: ContainerStatus[];
-    replicas?: number;
-    readyReplicas?: number;
-    updatedReplicas?: number;
-    desiredNumberScheduled?: number;
-    updatedNumberScheduled?: number;
-    numberReady?: number;
-    succeeded?: number;
-    allocatable?: Resources;
-  };
-  usage?: Resources;
-  type?: string;
-  reason?: string;
-  message?: string;
-  count?: number;
-  lastTimestamp?: string | null;
-  eventTime?: string | null;
-  involvedObject?: { kind?: string; namespace?: string; name?: string };
-  source?: { host?: string };
-}
-
-export interface List {
-  items: KubeObject[];
-  metadata: { continue?: string };
-}
-
-export interface Table {
-  columnDefinitions: { name: string; priority: number; description: string }[];
-  rows: { cells: unknown[]; object?: { metadata: Metadata } }[] | null;
-  metadata: { continue?: string };
-}
+/**
+ * The kind of a controller's write. `record` writes a Kubernetes Event.
+ */
+export type WriteOperation = "create" | "update" | "status" | "scale" | "bind" | "finalize" | "delete" | "record";

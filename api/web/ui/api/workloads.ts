@@ -5,8 +5,8 @@ import { useParams } from "../state/location";
 import { codeOf, json, pathAt } from "./client";
 import { type Health, workloadHealth } from "./health";
 import { controllerOf, type Kind, pathOf, WORKLOADS } from "./kinds";
+import type { KubeObject, List } from "./kubernetes";
 import { caching } from "./queries";
-import type { KubeObject, List } from "./types";
 
 export interface Workload {
   kind: Kind;

@@ -8,8 +8,8 @@ import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
 import { type Column, DataTable } from "./table";
 
-function summary({ change, diff = [], happened }: Change): string {
-  const paths = diff
+function summary({ change, diff, happened }: Change): string {
+  const paths = (diff ?? [])
     .map(({ path }) => path)
     .filter((path) => !/^metadata\.(resourceVersion|managedFields|generation)/.test(path));
   return visible(change === "updated" && paths.length > 0 ? paths.join(", ") : (change ?? happened));

@@ -2,8 +2,8 @@
 
 import { healthOf } from "../api/health";
 import { JOBS, type Kind, keyOf, PODS, pathOf, REPLICA_SETS } from "../api/kinds";
+import type { KubeObject, List, Selector } from "../api/kubernetes";
 import { useAt } from "../api/queries";
-import type { KubeObject, List, Selector } from "../api/types";
 import { imagesOf } from "../api/workloads";
 import { count } from "../format";
 import { Badge } from "./labels";

@@ -5,6 +5,7 @@ import type { Query } from "@tanstack/react-query";
 import { useEffect, useSyncExternalStore } from "react";
 import { codeOf, request } from "../api/client";
 import { queryClient } from "../api/queries";
+import type { Revision } from "../api/types";
 import { SECOND } from "../format";
 
 const POLL_MS = SECOND;
@@ -36,7 +37,8 @@ async function poll() {
     const response = await request("/reckon/v1/revision", { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
     const off = Date.parse(response.headers.get("Date") ?? "") - Date.now();
     if (!(Math.abs(off - skew) < SKEW_MIN_MS)) skew = Math.abs(off) >= SKEW_MIN_MS ? off : 0;
-    live = { revision: (await response.json()).revision, now: serverNow() };
+    const { revision }: Revision = await response.json();
+    live = { revision, now: serverNow() };
     void refresh(wasDisconnected);
   } catch (error) {
     const problem = codeOf(error) === undefined ? "the server does not answer in time" : (error as Error).message;

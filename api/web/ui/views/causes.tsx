@@ -5,7 +5,7 @@ import { stratify } from "d3-hierarchy";
 import { json, withQuery } from "../api/client";
 import { keyText } from "../api/kinds";
 import { caching } from "../api/queries";
-import type { Chain, Key, LogEvent } from "../api/types";
+import type { Chain, Effects, Key, LogEvent } from "../api/types";
 import { ChangePanel } from "../components/change-panel";
 import { CheckField } from "../components/fields";
 import { ActorName } from "../components/labels";
@@ -17,20 +17,15 @@ import { useRange } from "../state/range";
 const EFFECTS_MAX = 500;
 const [WIDTH, HEIGHT, GAP_X, GAP_Y] = [236, 68, 36, 12];
 
-interface Effect extends LogEvent {
-  parent: number | null;
-  changes: { key: Key }[];
-  changeCount: number;
-}
-
 interface Step extends LogEvent {
+  key?: Key | null;
   parent?: number;
   others?: number;
 }
 
 async function load(revision: string, signal: AbortSignal) {
   const url = withQuery("/reckon/v1/effects", { revision, limit: EFFECTS_MAX });
-  const { items, cut } = await json<{ items: Effect[]; cut: string | null }>(url, { signal });
+  const { items, cut } = await json<Effects>(url, { signal });
   const [root, key] = [items[0], items[0]?.changes[0]?.key];
   const hasCause = key && !!root?.cause.revision;
   const why = hasCause ? await json<Chain>(withQuery("/reckon/v1/why", { ...key, revision }), { signal }) : undefined;

@@ -4,7 +4,7 @@ import { useInfiniteQuery } from "@tanstack/react-query";
 import { useEffect, useState } from "react";
 import { json, withQuery } from "../api/client";
 import { caching } from "../api/queries";
-import type { Key } from "../api/types";
+import type { Difference, DiffPage } from "../api/types";
 import { SideBySide } from "../components/diff";
 import { CheckField, KindField, TextField } from "../components/fields";
 import { ChangeBadge } from "../components/labels";
@@ -15,20 +15,6 @@ import { setParams, useParams } from "../state/location";
 import { PRESENT } from "../state/range";
 
 const PAGE = 20;
-
-interface Difference {
-  key: Key;
-  change: string;
-  before: unknown;
-  after: unknown;
-}
-
-interface Page {
-  from: number;
-  to: number;
-  items: Difference[];
-  continue: string | null;
-}
 
 export function Diff() {
   const { at = "", from } = useParams();
@@ -63,7 +49,8 @@ function Differences({ from }: { from: string }) {
   const scope = { from, to: at, namespace, resource, name, observed: !!observed, limit: PAGE };
   const query = useInfiniteQuery({
     queryKey: ["diff", scope],
-    queryFn: ({ signal, pageParam }) => json<Page>(withQuery("/reckon/v1/diff", { ...scope, continue: pageParam }), { signal }),
+    queryFn: ({ signal, pageParam }) =>
+      json<DiffPage>(withQuery("/reckon/v1/diff", { ...scope, continue: pageParam }), { signal }),
     initialPageParam: "",
     getNextPageParam: (page) => page.continue,
     ...caching(!at),

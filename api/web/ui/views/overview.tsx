@@ -3,8 +3,9 @@
 import { useQuery } from "@tanstack/react-query";
 import { isUnwell, nodeHealth } from "../api/health";
 import { keyOf, NODES, pathOf } from "../api/kinds";
+import type { List } from "../api/kubernetes";
 import { caching, searchChanges, useAt, useGet } from "../api/queries";
-import type { List } from "../api/types";
+import type { MemberList, Status } from "../api/types";
 import { useWorkloads } from "../api/workloads";
 import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
@@ -17,17 +18,6 @@ import { useRange } from "../state/range";
 
 const UNWELL_MAX = 5;
 const ACTS = 10;
-
-interface Members {
-  members: { id: number; name: string; address: string; role: string; answers?: boolean; lag?: number | null }[];
-}
-
-interface Status {
-  name: string;
-  term: number;
-  warnings: string[];
-  archive?: { url: string; revision: number | null; lagS: number; error: string | null };
-}
 
 export function Overview() {
   const status = useGet<Status>("/reckon/v1/status", {}, true);
@@ -124,11 +114,17 @@ function ServersCard({ term }: { term?: number }) {
       <h2>
         Raft members <small>now{term !== undefined && `, term ${term}`}</small>
       </h2>
-      <Loaded query={useGet<Members>("/reckon/v1/members", {}, true)} what="members">
+      <Loaded query={useGet<MemberList>("/reckon/v1/members", {}, true)} what="members">
         {({ members }) =>
-          members.map(({ id, name, address, role, answers, lag }) => (
+          members.map(({ id, name, address, role, answers, lag, version, commit }) => (
             <p className="row" key={id}>
-              <span title={address}>{name}</span>
+              <span title={address}>
+                {name}
+                <br />
+                <small className="muted">
+                  {version ? `${version} (${commit?.slice(0, 12) ?? "commit unknown"})` : "version unknown"}
+                </small>
+              </span>
               {typeof lag === "number" && (
                 <span className="muted" title="Log entries behind the leader">
                   lag {lag}

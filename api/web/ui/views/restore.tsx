@@ -5,41 +5,33 @@ import { useRef } from "react";
 import { ApiError, request, withQuery } from "../api/client";
 import { keyText, masked } from "../api/kinds";
 import { caching, firstChange } from "../api/queries";
-import type { FieldChange, Key } from "../api/types";
+import type { RestoreItem, RestoreLine, RestoreRequest, RestoreResult } from "../api/types";
 import { FieldChanges } from "../components/diff";
 import { KindField, TextField } from "../components/fields";
 import { Badge, ChangeBadge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Failure, Loaded, Notice } from "../components/states";
-import { count, momentText } from "../format";
+import { count, momentText, visible } from "../format";
 import { setParams, useParams } from "../state/location";
 import { PRESENT } from "../state/range";
 
 const ITEMS_MAX = 200;
 
-interface Scope {
-  namespace?: string;
-  resource?: string;
-  name?: string;
-}
-
-interface Report {
-  at: number;
-  revisions: number[];
-  items: { key: Key; change: string; diff?: FieldChange[] }[];
-  left: { key: Key; why: string }[];
-  warnings?: { key: Key; why: string }[];
-  onlyReadable?: boolean;
-}
+type Scope = { [Field in keyof Pick<RestoreRequest, "namespace" | "resource" | "name">]: string };
+type Report = RestoreResult & { items: RestoreItem[] };
 
 /** Asks for a stream of lines, which keeps the connection alive however long the restore takes. */
 async function restore(scope: Scope, at: string, dryRun: boolean, signal?: AbortSignal): Promise<Report> {
   const url = withQuery("/reckon/v1/restore", { namespace: scope.namespace, lines: true });
-  const text = await (await request(url, { body: { ...scope, at, dryRun }, signal })).text();
-  const lines = text.split("\n").flatMap((line) => (line.trim() ? [JSON.parse(line)] : []));
+  const text = await (await request(url, { body: { ...scope, at, dryRun } satisfies RestoreRequest, signal })).text();
+  const lines: RestoreLine[] = text.split("\n").flatMap((line) => (line.trim() ? [JSON.parse(line)] : []));
   const last = lines.at(-1);
-  if (!last?.left) throw new ApiError(last?.error?.code ?? 0, last?.error?.message ?? "the connection broke during the restore");
-  return { ...last, items: lines.flatMap((line) => line.items ?? []) };
+  if (last && "error" in last) {
+    const { code, message } = last.error as { code: number; message: string };
+    throw new ApiError(code, message);
+  }
+  if (!last || !("left" in last)) throw new ApiError(0, "the connection broke during the restore");
+  return { ...last, items: lines.flatMap((line) => ("done" in line ? line.items : [])) };
 }
 
 const scopeText = ({ namespace, resource, name }: Scope) =>
@@ -160,7 +152,7 @@ function Result({ scope, report }: { scope: Scope; report: Report }) {
   );
 }
 
-function Items({ report: { items, left, warnings = [], onlyReadable } }: { report: Report }) {
+function Items({ report: { items, left, warnings, onlyReadable } }: { report: Report }) {
   const remarks = [...left.map((it) => ({ ...it, label: "skipped" })), ...warnings.map((it) => ({ ...it, label: "warning" }))];
   // Deletions come first, so that the limit never hides one behind lesser changes.
   const sorted = items.toSorted((a, b) => Number(b.change === "deleted") - Number(a.change === "deleted"));
@@ -168,11 +160,11 @@ function Items({ report: { items, left, warnings = [], onlyReadable } }: { repor
     <>
       {onlyReadable && <p className="muted">Only the kinds that you may list were compared.</p>}
       {remarks.slice(0, ITEMS_MAX).map(({ key, why, label }) => (
-        <p className="card" key={`${key.resource}/${key.name}/${why}`}>
-          <Badge text={label} tone={label === "skipped" ? "bad" : "warn"} /> <ObjectLink of={key} />: {why}
+        <p className="card" key={`${key}/${why}`}>
+          <Badge text={label} tone={label === "skipped" ? "bad" : "warn"} /> {visible(`${key}: ${why}`)}
         </p>
       ))}
-      {sorted.slice(0, ITEMS_MAX).map(({ key, change, diff = [] }) => (
+      {sorted.slice(0, ITEMS_MAX).map(({ key, change, diff }) => (
         <section className="card" key={`${key.resource}/${key.name}/${change}`} aria-label={keyText(key)}>
           <h2>
             <ObjectLink of={key} /> <ChangeBadge change={change} />

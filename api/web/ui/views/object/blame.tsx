@@ -2,7 +2,7 @@
 
 import { useMemo } from "react";
 import { useGet } from "../../api/queries";
-import type { Key, LogEvent } from "../../api/types";
+import type { Blame as Answer, Key, LogEvent } from "../../api/types";
 import { ChangePanel } from "../../components/change-panel";
 import { valueText } from "../../components/diff";
 import { ActorName, actorText } from "../../components/labels";
@@ -10,11 +10,6 @@ import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";
 import { clock, visible } from "../../format";
 import { setParams, useParams } from "../../state/location";
-
-interface Answer {
-  fields: { path: string; value: unknown; revision: number | null }[];
-  events: LogEvent[];
-}
 
 interface Row {
   path: string;

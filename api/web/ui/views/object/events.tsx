@@ -2,8 +2,9 @@
 
 import { useMemo } from "react";
 import { EVENTS, type Kind, pathOf } from "../../api/kinds";
+import type { KubeObject, List } from "../../api/kubernetes";
 import { useAt } from "../../api/queries";
-import type { Key, KubeObject, List } from "../../api/types";
+import type { Key } from "../../api/types";
 import { Badge } from "../../components/labels";
 import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";

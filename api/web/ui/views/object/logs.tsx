@@ -3,7 +3,7 @@
 import { useEffect, useLayoutEffect, useRef, useState } from "react";
 import { request, withQuery } from "../../api/client";
 import { PODS, pathOf } from "../../api/kinds";
-import type { KubeObject } from "../../api/types";
+import type { KubeObject } from "../../api/kubernetes";
 import { CheckField, SelectField } from "../../components/fields";
 import { Failure, Notice } from "../../components/states";
 import { visible } from "../../format";

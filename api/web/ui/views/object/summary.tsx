@@ -3,8 +3,8 @@
 import { Fragment } from "react";
 import { podHealth } from "../../api/health";
 import { type Kind, keyOf, PODS, pathOf, resourceOf, useKinds } from "../../api/kinds";
+import type { KubeObject, List, Owner } from "../../api/kubernetes";
 import { useAt } from "../../api/queries";
-import type { KubeObject, List, Owner } from "../../api/types";
 import { imagesOf } from "../../api/workloads";
 import { Badge, Gauge } from "../../components/labels";
 import { ObjectLink } from "../../components/link";

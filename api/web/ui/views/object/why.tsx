@@ -2,34 +2,12 @@
 
 import { keyText } from "../../api/kinds";
 import { useGet } from "../../api/queries";
-import type { Chain, Key, LogEvent } from "../../api/types";
+import type { Chain, Key, Scheduling } from "../../api/types";
 import { ActorName, Badge } from "../../components/labels";
 import { Link } from "../../components/link";
 import { Loaded } from "../../components/states";
 import { clock, count, visible } from "../../format";
 import { useParams } from "../../state/location";
-
-interface Scheduling {
-  node: string | null;
-  bind: LogEvent | null;
-  noTrace?: string;
-  trace?: {
-    nodes: number;
-    feasible: number;
-    rejections: { plugin: string; reason: string; count: number; nodes: string[] }[];
-    weights: Record<string, number>;
-    candidates: { node: string; total: number; scores: Record<string, number> }[];
-  };
-}
-
-interface Answer extends Chain {
-  state: {
-    waiting: { reason: string; message: string }[];
-    deletion: Chain | null;
-    autoscaling?: Chain;
-    scheduling: Scheduling | null;
-  };
-}
 
 const NO_TRACE: Record<string, string> = {
   pruned: "retention has removed the state that the scheduler read",
@@ -43,13 +21,13 @@ const NO_TRACE: Record<string, string> = {
 export function Why({ of }: { of: Key }) {
   const { at } = useParams();
   // It takes a core of the server, so it does not follow the present.
-  const query = useGet<Answer>("/reckon/v1/why", { ...of, state: true }, false);
+  const query = useGet<Chain>("/reckon/v1/why", { ...of, state: true }, false);
   return (
     <Loaded query={query} what="the explanation">
       {({ state, ...created }) => (
         <div className="stack">
           {at && <p className="muted">This tab explains the object's latest state, wherever the slider is.</p>}
-          {state.waiting.length > 0 && (
+          {!!state?.waiting.length && (
             <section className="card">
               <h2>Waiting</h2>
               {state.waiting.map(({ reason, message }) => (
@@ -59,9 +37,9 @@ export function Why({ of }: { of: Key }) {
               ))}
             </section>
           )}
-          {state.scheduling && <Placement scheduling={state.scheduling} />}
-          {state.deletion && <Causes title="Why it was deleted" of={state.deletion} />}
-          {state.autoscaling && <Causes title="Why it was last scaled" of={state.autoscaling} />}
+          {state?.scheduling && <Placement scheduling={state.scheduling} />}
+          {state?.deletion && <Causes title="Why it was deleted" of={state.deletion} />}
+          {state?.autoscaling && <Causes title="Why it was last scaled" of={state.autoscaling} />}
           <Causes title="Why it exists" of={created} />
           <button type="button" disabled={query.isFetching} onClick={() => query.refetch()}>
             Explain again

@@ -1,6 +1,6 @@
 // An object as YAML.
 
-import type { KubeObject } from "../../api/types";
+import type { KubeObject } from "../../api/kubernetes";
 import { toYaml } from "../../components/diff";
 import { useParams } from "../../state/location";
 
