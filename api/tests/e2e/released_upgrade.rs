@@ -1,27 +1,59 @@
-//! A running cluster of the last release is upgraded one process at a time, and no pod restarts.
+//! A running cluster of each release is upgraded one process at a time, and no pod restarts. The own API answers as 0.2 did.
 
 use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::cluster::reckon;
+use crate::cluster::{alone, reckon};
 use crate::hosts::succeed;
 use crate::networked::{Networked, becomes, pod};
 use crate::wait;
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
-/// The highest log level that the release reads.
-const RELEASED_LEVEL: u64 = 2;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Release {
+    V0_1,
+    V0_2,
+}
+
+impl Release {
+    /// The highest log level that it reads.
+    fn level(self) -> u64 {
+        match self {
+            Self::V0_1 => 2,
+            Self::V0_2 => 5,
+        }
+    }
+}
 
 #[test]
-fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
-    let Ok(released) = std::env::var("RECKON_RELEASED") else {
-        eprintln!("skipped: RECKON_RELEASED names no program; 'make test-full' sets it");
-        return;
-    };
+fn every_field_of_the_own_api_is_as_in_0_2() {
+    let _alone = alone();
+    let check = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/own_api/check.py");
+    print!(
+        "{}",
+        succeed(Command::new("python3").args(["-B", check, reckon()]), "")
+    );
+}
+
+#[test]
+fn full_a_cluster_of_0_2_is_upgraded_one_process_at_a_time() {
+    let program = std::env::var("RECKON_RELEASED").expect("'make test-full' sets it");
+    upgrade(Release::V0_2, &program);
+}
+
+#[test]
+fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
+    let program = std::env::var("RECKON_RELEASED_0_1").expect("'make test-full' sets it");
+    upgrade(Release::V0_1, &program);
+}
+
+fn upgrade(release: Release, released: &str) {
     let cluster = Networked::new(&[SERVERS, NODES].concat());
-    let [a, b] = start_released(&cluster, &released);
+    let [a, b] = start_released(&cluster, release, released);
+    commands_work(&cluster, reckon());
     let (cidrs, containers) = (pod_cidrs(&cluster), containers(&cluster));
     assert_eq!(containers.len(), 3, "{containers:?}");
 
@@ -32,7 +64,8 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
         if name == "server-3" {
             // The leader considers raising the level every five seconds.
             std::thread::sleep(std::time::Duration::from_secs(7));
-            assert_eq!(level(&cluster), RELEASED_LEVEL);
+            assert_eq!(level(&cluster), release.level());
+            versions_become(&cluster, [true, true, false]);
         }
         cluster.hosts.host(name).stop("reckon", "TERM");
         if name.starts_with("server") {
@@ -41,6 +74,7 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
         } else {
             cluster.start_agent(name, reckon(), &[]);
         }
+        secret_is_shared(&cluster, release, name);
         // Both programs go on starting pods.
         for node in &NODES[..2] {
             cluster.run_pod(&pod(&format!("after-{name}-on-{node}"), node));
@@ -48,9 +82,13 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
         assert_eq!(self::containers(&cluster), containers, "after {name}");
     }
 
-    wait::until("the log level to rise", 60, || {
+    versions_become(&cluster, [true; 3]);
+    commands_work(&cluster, released);
+    wait::until("the newest log level", 60, || {
         let level = level(&cluster);
-        (level > RELEASED_LEVEL).then_some(()).ok_or(level)
+        (level == u64::from(eventstore::MAX_SUPPORTED_VERSION))
+            .then_some(())
+            .ok_or(level)
     });
     assert_eq!(pod_cidrs(&cluster), cidrs);
     let events = [
@@ -60,7 +98,11 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
         "--field-selector=reason=PodCIDRCollision",
     ];
     let names = "--output=jsonpath={.items[*].involvedObject.name}";
-    becomes("the nodes with a collision", "node-1 node-3", || {
+    let colliding = match release {
+        Release::V0_1 => "node-1 node-3",
+        Release::V0_2 => "",
+    };
+    becomes("the nodes with a collision", colliding, || {
         cluster.hosts.kubectl(&[&events[..], &[names]].concat())
     });
 
@@ -91,9 +133,16 @@ fn full_a_released_cluster_is_upgraded_one_process_at_a_time() {
     assert_eq!(self::containers(&cluster), containers);
 }
 
-/// Returns the addresses of the pods `a` on the first node and `b` on the second. The third node has the first one's pod CIDR, as two
-/// agents of the release can choose.
-fn start_released(cluster: &Networked, released: &str) -> [String; 2] {
+/// Returns the addresses of the pods `a` on the first node and `b` on the second. With 0.1, the third node has the first one's
+/// pod CIDR, as two of its agents can choose. With 0.2, Secrets are encrypted.
+fn start_released(cluster: &Networked, release: Release, released: &str) -> [String; 2] {
+    if release == Release::V0_2 {
+        let key = cluster.hosts.path("secrets.key");
+        succeed(
+            Command::new(released).args(["secrets", "new-key"]).arg(key),
+            "",
+        );
+    }
     for name in SERVERS {
         cluster.start_server(name, released);
     }
@@ -101,7 +150,9 @@ fn start_released(cluster: &Networked, released: &str) -> [String; 2] {
         cluster.start_agent(name, released, &[]);
         cluster.wait_for_node(name);
     }
-    cluster.write("node-3", "data/cni/subnet", &pod_cidrs(cluster)[0]);
+    if release == Release::V0_1 {
+        cluster.write("node-3", "data/cni/subnet", &pod_cidrs(cluster)[0]);
+    }
     cluster.start_agent("node-3", released, &[]);
     cluster.wait_for_node("node-3");
 
@@ -118,8 +169,10 @@ fn start_released(cluster: &Networked, released: &str) -> [String; 2] {
     a["spec"]["volumes"] = json!([{"name": "login", "secret": {"secretName": "login"}}]);
     a["spec"]["containers"][0]["volumeMounts"] = json!([{"name": "login", "mountPath": "/secret"}]);
     b["spec"]["containers"][0]["ports"] = json!([{"containerPort": 8080, "hostPort": 9090}]);
-    // The release ignored this field, and a new agent refuses to start such a pod.
-    c["spec"]["hostUsers"] = json!(false);
+    if release == Release::V0_1 {
+        // It ignored this field, and a new agent refuses to start such a pod.
+        c["spec"]["hostUsers"] = json!(false);
+    }
     cluster.run_pod(&c);
     let addresses = [cluster.run_pod(&a), cluster.run_pod(&b)];
     let expose = ["expose", "pod", "b", "--port=80", "--target-port=8080"];
@@ -157,13 +210,68 @@ fn containers(cluster: &Networked) -> Vec<Value> {
 
 /// The highest that any member has applied.
 fn level(cluster: &Networked) -> u64 {
-    let mut status = Command::new(reckon());
-    status.env("KUBECONFIG", cluster.hosts.kubeconfig());
-    let status = succeed(status.args(["status", "-o", "json"]), "");
-    let status: Value = serde_json::from_str(&status).unwrap();
+    let status = json_of(cluster, "status");
     let members = status["members"].as_array().unwrap().iter();
     members
         .filter_map(|member| member["level"].as_u64())
         .max()
         .unwrap()
+}
+
+fn command(cluster: &Networked, program: &str, line: &str) -> String {
+    let mut command = Command::new(program);
+    command.env("KUBECONFIG", cluster.hosts.kubeconfig());
+    succeed(command.args(line.split(' ')), "")
+}
+
+fn json_of(cluster: &Networked, line: &str) -> Value {
+    serde_json::from_str(&command(cluster, reckon(), &format!("{line} -o json"))).unwrap()
+}
+
+/// The commands of one release read the answers of another.
+fn commands_work(cluster: &Networked, program: &str) {
+    for (line, expected) in [
+        ("status", "leader"),
+        ("member list", "voter"),
+        ("history pod/a", "admin by kubectl"),
+        ("why pod/a", "pods/default/a"),
+        ("restore service/b --at 1 --dry-run", "services/default/b"),
+        ("hold upgrade --at 1", "revision 1"),
+        ("hold --list", "upgrade"),
+        ("verify", "server-3"),
+    ] {
+        let output = command(cluster, program, line);
+        assert!(output.contains(expected), "{program} {line}: {output}");
+    }
+}
+
+/// Only an upgraded server reports its version and commit.
+fn versions_become(cluster: &Networked, upgraded: [bool; 3]) {
+    let expected = upgraded.map(|is| json!([is.then_some(env!("CARGO_PKG_VERSION")), is]));
+    for line in ["status", "member list"] {
+        becomes(line, &json!(expected).to_string(), || {
+            let answer = json_of(cluster, line);
+            let members = answer["members"].as_array().unwrap().iter();
+            Value::from_iter(members.map(|it| json!([it["version"], it["commit"].is_string()])))
+                .to_string()
+        });
+    }
+}
+
+/// Every server reads the Secrets that the first and the last one write, whichever program each runs.
+fn secret_is_shared(cluster: &Networked, release: Release, step: &str) {
+    for writer in ["server-1", "server-3"] {
+        let name = format!("after-{step}-by-{writer}");
+        let create = format!("--context {writer} create secret generic {name} --from-literal=k=v");
+        cluster.hosts.kubectl(&Vec::from_iter(create.split(' ')));
+        for reader in SERVERS {
+            let get = format!("--context {reader} get secret {name} -o jsonpath={{.data.k}}");
+            assert_eq!(cluster.eventually(&Vec::from_iter(get.split(' '))), "dg==");
+        }
+    }
+    if release == Release::V0_2 {
+        let status = json_of(cluster, "secrets status");
+        assert_eq!(status["state"], "on", "{status}");
+        assert_eq!(status["unencryptedSecrets"], 0, "{status}");
+    }
 }

@@ -1,0 +1,121 @@
+"""A cluster on the released data, and a record of its answers in which values that vary between runs are replaced by their meaning."""
+
+import base64
+import contextlib
+import http.client
+import json
+import re
+import ssl
+import subprocess
+import time
+from collections.abc import Callable
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+# The released membership has this port.
+PORT = 27443
+REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "searchedTo", "round", "world", "at", "from", "to", "after"}
+
+
+class Session(contextlib.ExitStack):
+    def __init__(self, program: str, folder: Path) -> None:
+        super().__init__()
+        self.program, self.folder, self.started = program, folder, time.time()
+        self.last_released: int = json.loads((folder / "expected.json").read_text())["last"]
+        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        # Texts that differ in each run, with the names under which they are recorded.
+        self.aliases = {str(folder): "<folder>"}
+        self.records: list[tuple[str, Any, list[str]]] = []
+
+    def spawn(self, command: str, *flags: str) -> Path:
+        log = self.folder / f"{command}.out"
+        with log.open("w") as output:
+            process = subprocess.Popen([self.program, command, *flags], stdout=output, stderr=output)
+        self.callback(process.wait, 100)
+        self.callback(process.terminate)
+        return log
+
+    def start(self) -> None:
+        # The nodes have no agents and must stay ready. A busy machine must not cause an election.
+        flags = ["--agents=0", f"--api-port={PORT}", "--disk-reserve=104857600", "--node-grace=1h", "--election-timeout=1500ms"]
+        log = self.spawn("up", f"--data-dir={self.folder}", f"--archive=file://{self.folder}/archive", *flags)
+        said = until(log.read_text, lambda text: "ready: " in text or "error: " in text)
+        assert "ready: " in said, said
+        pems = re.findall(r"client-\w+-data: (\S+)", (self.folder / "admin.kubeconfig").read_text())
+        (self.folder / "admin.pem").write_bytes(b"".join(map(base64.b64decode, pems)))
+        self.tls.load_cert_chain(self.folder / "admin.pem")
+        self.tls.load_verify_locations(self.folder / "pki/ca.crt")
+        for name in ["ca.crt", "ca.key"]:
+            self.aliases[(self.folder / "pki" / name).read_text()] = f"<{name}>"
+
+    def send(self, request: str, body: Any = None, user: str = "") -> tuple[int, Any]:
+        """`request` is a method and a path, which is below /reckon/v1/ unless it is absolute. A stream gives a list of its lines."""
+        method, path = request.split()
+        headers = {"Content-Type": "application/json", "User-Agent": "check"} | ({"Impersonate-User": user} if user else {})
+        with contextlib.closing(http.client.HTTPSConnection("127.0.0.1", PORT, context=self.tls, timeout=90)) as connection:
+            connection.request(method, path if path[0] == "/" else f"/reckon/v1/{path}", None if body is None else json.dumps(body), headers)
+            response = connection.getresponse()
+            data = response.readline() if "follow=true" in path else response.read()
+        self.aliases[response.headers["Audit-Id"]] = f"<Audit-Id of {request.split('?')[0]}>"
+        if response.headers["Content-Type"] != "application/json":
+            return response.status, {"type": response.headers["Content-Type"], "magic": data[:8].hex()}
+        lines = [json.loads(line) for line in data.splitlines() if line]
+        # A replay reports its progress by the clock.
+        return response.status, [line for line in lines if line.get("type") != "progress"] if response.chunked else lines[0]
+
+    def do(self, request: str, body: Any = None) -> Any:
+        code, answer = self.send(request, body)
+        assert code < 300, f"{request}: {answer}"
+        return answer
+
+    def wait(self, request: str, is_ready: Callable[[Any], Any]) -> Any:
+        return until(lambda: self.send(request), lambda answer: answer[0] == 200 and is_ready(answer[1]))[1]
+
+    def record(self, request: str, body: Any = None, *, by_type: str = "", user: str = "", value: Any = "") -> Any:
+        """`value` fills a `{}` in the request. Of the fields in `by_type`, each `NAME` or `PARENT.NAME`, only the type is recorded."""
+        code, answer = self.send(request.format(value), body, user)
+        # An error's wording may improve.
+        self.records.append((request, {"code": code, "body": answer}, by_type.split() if code < 300 else ["message"]))
+        return answer
+
+    def answers(self) -> dict[str, Any]:
+        events = self.do(f"GET events?from={self.last_released + 1}&limit=1000")["items"]
+        writes = [event["first"] for event in events if event["actor"]["kind"] == "user"]
+
+        def stable(value: Any, path: str, by_type: list[str]) -> Any:
+            if any(path.endswith(f".{name}") for name in by_type) and not isinstance(value, list):
+                return f"<{type(value).__name__}>"
+            if isinstance(value, dict):
+                return {name: stable(inner, f"{path}.{name}", by_type) for name, inner in value.items()}
+            if isinstance(value, list):
+                return [stable(item, path, by_type) for item in value]
+            # The controllers write in between, so a new revision is named by the last write of the scenario that it includes.
+            if isinstance(value, int) and path.rpartition(".")[2] in REVISION_FIELDS and value > self.last_released:
+                return f"<revision as of write {sum(first <= value for first in writes)}>"
+            return self.stable_text(value) if isinstance(value, str) else value
+
+        answers = {}
+        for index, (request, answer, by_type) in enumerate(self.records):
+            repeats = sum(earlier[0] == request for earlier in self.records[:index])
+            answers[f"{request} #{repeats + 1}" if repeats else request] = stable(answer, "", by_type)
+        return answers
+
+    def stable_text(self, text: str) -> str:
+        for varying, alias in reversed(self.aliases.items()):
+            text = text.replace(varying, alias)
+        if text.startswith("-----BEGIN"):
+            return text.splitlines()[0]
+        if re.fullmatch(r"\d{4}-\d\d-\d\dT[\d:.]+Z", text):
+            hours = (datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() - self.started) / 3600
+            if hours > -0.1:
+                return f"<in {round(hours)} h, as {re.sub('[0-9]', '0', text)}>"
+        return text
+
+
+def until(look: Callable[[], Any], is_ready: Callable[[Any], Any]) -> Any:
+    deadline = time.monotonic() + 60
+    while not is_ready(seen := look()):
+        assert time.monotonic() < deadline, f"timed out at: {seen}"
+        time.sleep(0.2)
+    return seen
