@@ -1,4 +1,4 @@
-//! The agent with real containers: its own containerd, runc and CNI. Needs root and what `preflight` asks for; says that it is skipped otherwise.
+//! The agent with real containers: its own containerd, runc and CNI. Needs root and what `preflight` asks for.
 //! One test function after another would each start a containerd: this is one story instead, told in steps.
 
 #![allow(clippy::unwrap_used)] // A test's own helpers: a panic is their way to fail.
@@ -152,10 +152,7 @@ fn processes(dir: &Path) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn pods_run_in_real_containers() {
-    if let Err(error) = agent::preflight() {
-        eprintln!("skipped: {error}");
-        return;
-    }
+    agent::preflight().unwrap_or_else(|error| panic!("{error}"));
     let _ = tracing_subscriber::fmt()
         .with_env_filter("agent=debug")
         .with_test_writer()

@@ -20,12 +20,9 @@ pub struct Node {
     next_stream: u64,
 }
 
-/// Runs the test, or says why this machine cannot.
+/// Runs the test. It fails if this machine cannot run containers.
 pub async fn with_node(test: impl AsyncFnOnce(&mut Node)) {
-    if let Err(error) = agent::preflight() {
-        eprintln!("skipped: {error}");
-        return;
-    }
+    agent::preflight().unwrap_or_else(|error| panic!("{error}"));
     let _ = tracing_subscriber::fmt()
         .with_env_filter("agent=debug")
         .with_test_writer()

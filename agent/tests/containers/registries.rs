@@ -19,13 +19,8 @@ const UPSTREAM: &str = "127.0.0.1:5444";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn images_come_from_private_registries_and_mirrors() {
-    for program in ["docker-registry", "htpasswd"] {
-        if Command::new(program).arg("--help").output().is_err() {
-            eprintln!(
-                "skipped: {program} is missing: apt-get install docker-registry apache2-utils"
-            );
-            return;
-        }
+    if prerequisites::program("docker-registry").is_none() {
+        return;
     }
     with_node(async |node| {
         let _registry = Registry::start(&node.root.join("registry")).await;

@@ -309,24 +309,20 @@ mod tests {
     #[test]
     fn the_table_is_compiled_from_the_documents() {
         let home = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
-        let documents = home.join("../../../shared/kube-reference/openapi-v3");
-        if !documents.is_dir() {
-            println!("skipped: no {}", documents.display());
+        let Some(documents) = prerequisites::reference("kube-reference/openapi-v3") else {
             return;
-        }
+        };
         let run = std::process::Command::new("python3")
             .arg(home.join("src/schema/compile.py"))
             .arg(&documents)
             .arg("--check")
-            .output();
-        match run {
-            Err(error) => println!("skipped: no python3 ({error})"),
-            Ok(run) => assert!(
-                run.status.success(),
-                "{}{}",
-                String::from_utf8_lossy(&run.stdout),
-                String::from_utf8_lossy(&run.stderr)
-            ),
-        }
+            .output()
+            .unwrap();
+        assert!(
+            run.status.success(),
+            "{}{}",
+            String::from_utf8_lossy(&run.stdout),
+            String::from_utf8_lossy(&run.stderr)
+        );
     }
 }

@@ -81,7 +81,7 @@ fn agent_by_hand(cluster: &Cluster) -> Child {
         .map(|n| format!("https://127.0.0.1:{}", cluster.port + n))
         .collect();
     let log = std::fs::File::create(cluster.path("by-hand.log")).unwrap();
-    let mut command: Command = cluster.privileged(reckon());
+    let mut command = Command::new(reckon());
     command
         .args(["agent", "--name", "agent-1", "--server", &servers.join(",")])
         .arg("--data-dir")

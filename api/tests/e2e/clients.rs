@@ -16,26 +16,13 @@ fn helm_kube_rs_and_python_work() {
         flags: &[],
     });
     controller::reconciles_and_finalizes(&cluster);
-    if let Some(packages) = tool("RECKON_PYTHON_CLIENT", ".ci/python-client") {
-        python_client_writes_and_watches(&cluster, &packages);
+    if let Some(python) = prerequisites::program("python-client") {
+        python_client_writes_and_watches(&cluster, &python);
     }
-    if let Some(program) = tool("RECKON_HELM", ".ci/helm") {
+    if let Some(program) = prerequisites::program("helm") {
         helm::installs_upgrades_and_rolls_back(&cluster, &program);
     }
     cluster.stop();
-}
-
-/// The path that `script` printed into `variable`. CI may not skip a client.
-pub fn tool(variable: &str, script: &str) -> Option<String> {
-    let path = std::env::var(variable).ok().filter(|path| !path.is_empty());
-    if path.is_none() {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "{variable} is not set; see {script}"
-        );
-        eprintln!("skipped: {variable} is not set; see {script}");
-    }
-    path
 }
 
 fn fixture(name: &str) -> PathBuf {
@@ -44,13 +31,12 @@ fn fixture(name: &str) -> PathBuf {
         .join(name)
 }
 
-fn python_client_writes_and_watches(cluster: &Cluster, packages: &str) {
+fn python_client_writes_and_watches(cluster: &Cluster, python: &str) {
     let output = run(
-        Command::new("python3")
+        Command::new(python)
             .arg(fixture("python_client.py"))
             .arg(cluster.kubeconfig())
-            .arg(cluster.path("python-discovery.json"))
-            .env("PYTHONPATH", packages),
+            .arg(cluster.path("python-discovery.json")),
         "",
     );
     assert!(output.status.success(), "{}", said_by(&output));

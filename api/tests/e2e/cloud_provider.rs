@@ -179,7 +179,7 @@ fn initializes_and_routes(cluster: &Cluster, manager: &mut Manager) {
 
 fn adds_no_route_itself(cluster: &Cluster) {
     let output = |program: &str, arguments: &[&str]| {
-        let output = cluster.privileged(program).args(arguments).output();
+        let output = Command::new(program).args(arguments).output();
         String::from_utf8(output.unwrap().stdout).unwrap()
     };
     cluster.apply(REMOTE_NODE);
@@ -246,7 +246,7 @@ impl<'a> Agent<'a> {
     /// `run` becomes the value of a label.
     fn start(cluster: &'a Cluster, run: &str) -> Self {
         let log = std::fs::File::create(cluster.path(&format!("{run}.log"))).unwrap();
-        let mut command: Command = cluster.privileged(reckon());
+        let mut command = Command::new(reckon());
         command
             .args(["agent", "--name=agent-1", "--node-ip=192.0.2.1"])
             .args(["--cloud-provider=external", "--provider-id=mock://i-1"])

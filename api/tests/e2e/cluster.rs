@@ -13,7 +13,7 @@ use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, geteuid};
+use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -25,9 +25,6 @@ const READY_S: u64 = 180;
 const STOP_S: u64 = 100;
 /// Bytes of each log that are shown of a cluster whose test failed.
 const SHOWN_LOG: usize = 6_000;
-
-/// Has sudo pass on the disk reserve and the eviction thresholds that `.ci/isolated` sets.
-pub const KEEP_THRESHOLDS: &str = "--preserve-env=RECKON_DISK_RESERVE,RECKON_EVICTION_HARD";
 
 static MACHINE: Mutex<()> = Mutex::new(());
 static PROGRAM: LazyLock<String> = LazyLock::new(|| {
@@ -57,7 +54,6 @@ pub struct Options<'a> {
 pub struct Cluster {
     folder: TempDir,
     pub port: u16,
-    agents: u32,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
     up: Option<Child>,
@@ -110,7 +106,6 @@ impl Cluster {
         Self {
             folder,
             port,
-            agents: options.agents,
             arguments,
             environment: Vec::new(),
             up: None,
@@ -145,7 +140,7 @@ impl Cluster {
     }
 
     fn up_as(&mut self, how: impl FnOnce(&mut Command)) {
-        let mut command = self.privileged(reckon());
+        let mut command = Command::new(reckon());
         how(&mut command);
         command
             .args(&self.arguments)
@@ -292,13 +287,8 @@ impl Cluster {
     }
 
     pub fn signal(&self, pid: i32, signal: Signal) {
-        if kill(Pid::from_raw(pid), signal) == Err(nix::errno::Errno::EPERM) {
-            let number = (signal as i32).to_string();
-            let killed = Command::new("sudo")
-                .args(["-n", "kill", &format!("-{number}"), "--", &pid.to_string()])
-                .status();
-            assert!(killed.unwrap().success());
-        }
+        // The process may have ended already.
+        let _ = kill(Pid::from_raw(pid), signal);
     }
 
     /// SIGKILL to these members, one right after the other.
@@ -390,10 +380,9 @@ impl Cluster {
         self.stop_by(self.up_pid(), Signal::SIGTERM);
     }
 
-    /// Ctrl-C where `up_in_foreground` runs. Under sudo `up` alone gets it, for sudo would pass on what is not from a terminal.
+    /// Ctrl-C where `up_in_foreground` runs.
     pub fn interrupt(&mut self) {
-        let of_the_group = if geteuid().is_root() { -1 } else { 1 };
-        self.stop_by(of_the_group * self.up_pid(), Signal::SIGINT);
+        self.stop_by(-self.up_pid(), Signal::SIGINT);
     }
 
     fn stop_by(&mut self, pid: i32, signal: Signal) {
@@ -414,23 +403,12 @@ impl Cluster {
         end_of(&mut up, 10);
     }
 
-    /// `up` itself, not the sudo that it may run under.
     fn up_pid(&self) -> i32 {
         fs::read_to_string(self.path("up.lock"))
             .unwrap()
             .trim()
             .parse()
             .unwrap()
-    }
-
-    /// A command as root, if this cluster needs root and we are not.
-    pub fn privileged(&self, program: &str) -> Command {
-        if self.agents == 0 || geteuid().is_root() {
-            return Command::new(program);
-        }
-        let mut command = Command::new("sudo");
-        command.args(["-n", KEEP_THRESHOLDS, program]);
-        command
     }
 }
 
@@ -470,12 +448,6 @@ impl Drop for Cluster {
                 }
             }
         }
-        // What agents wrote is root's.
-        let _ = self
-            .privileged("rm")
-            .arg("-rf")
-            .arg(self.folder.path())
-            .status();
     }
 }
 

@@ -160,11 +160,10 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
         file("wrong", "other"),
         file("empty", "\n"),
     );
-    // The first release reads log level 2.
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--servers", "1", "--max-level", "2"],
+        flags: &["--servers", "1"],
     });
     cluster.kubectl(&["create", "configmap", "kept"]);
     let old_kubeconfig = file(
@@ -179,7 +178,6 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
     );
     cluster.reckon_json(&[&create[..], &["--passphrase-file", &right]].concat());
     cluster.stop();
-    released_program_restores(&url, &place.path().join("released"));
 
     let root = cluster.path("");
     for (data_dir, servers) in [(root.clone(), "3"), (root.join("server-1"), "1")] {
@@ -227,14 +225,31 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
 }
 
 /// The CA's files do not keep the released program from reading the history.
-fn released_program_restores(url: &str, data_dir: &Path) {
-    let Ok(released) = std::env::var("RECKON_RELEASED") else {
-        eprintln!(
-            "skipped the released program: RECKON_RELEASED names none; 'make test-full' sets it"
-        );
+#[test]
+fn full_release_0_1_restores_a_backup_that_has_the_ca() {
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;
     };
-    let data_dir = text(data_dir);
+    // 0.1 reads log level 2.
+    let cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers", "1", "--max-level", "2"],
+    });
+    let [backups, passphrase, data_dir] =
+        ["backups", "passphrase", "released"].map(|name| text(&cluster.path(name)));
+    let url = &format!("file://{backups}");
+    fs::write(&passphrase, "secret").unwrap();
+    cluster.kubectl(&["create", "configmap", "kept"]);
+    cluster.reckon_json(&[
+        "backup",
+        "create",
+        "--to",
+        url,
+        "--include-ca",
+        "--passphrase-file",
+        &passphrase,
+    ]);
     for command in [
         &["backup", "verify"][..],
         &["restore", "--data-dir", &data_dir],

@@ -4,8 +4,6 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use nix::unistd::geteuid;
-
 const BYTES: u64 = 400 << 20;
 
 /// Of 400 MiB. It goes when it is dropped, which must be before the folder that it lies in goes.
@@ -15,7 +13,7 @@ impl Disk {
     pub fn in_memory(at: PathBuf) -> Self {
         fs::create_dir_all(&at).unwrap();
         let options = format!("size={BYTES},mode=1777");
-        as_root(&["mount", "-t", "tmpfs", "-o", &options, "tmpfs"], &at);
+        run_on(&["mount", "-t", "tmpfs", "-o", &options, "tmpfs"], &at);
         Self(at)
     }
 
@@ -23,18 +21,18 @@ impl Disk {
     pub fn within(&self, at: PathBuf) -> Self {
         let image = self.0.join("image");
         File::create(&image).unwrap().set_len(BYTES).unwrap();
-        as_root(&["mkfs.ext4", "-q", "-m", "0"], &image);
+        run_on(&["mkfs.ext4", "-q", "-m", "0"], &image);
         fs::create_dir_all(&at).unwrap();
-        as_root(&["mount", "-o", "loop", image.to_str().unwrap()], &at);
+        run_on(&["mount", "-o", "loop", image.to_str().unwrap()], &at);
         let disk = Self(at);
-        as_root(&["rmdir"], &disk.0.join("lost+found"));
-        as_root(&["chmod", "1777"], &disk.0);
+        run_on(&["rmdir"], &disk.0.join("lost+found"));
+        run_on(&["chmod", "1777"], &disk.0);
         disk
     }
 
     /// Whoever writes to it waits, until this is dropped.
     pub fn freeze(&self) -> Frozen<'_> {
-        as_root(&["fsfreeze", "--freeze"], &self.0);
+        run_on(&["fsfreeze", "--freeze"], &self.0);
         Frozen(self)
     }
 }
@@ -42,7 +40,7 @@ impl Disk {
 impl Drop for Disk {
     /// Out of sight at once, and gone when the last file in it is closed.
     fn drop(&mut self) {
-        as_root(&["umount", "--lazy"], &self.0);
+        run_on(&["umount", "--lazy"], &self.0);
     }
 }
 
@@ -50,17 +48,11 @@ pub struct Frozen<'a>(&'a Disk);
 
 impl Drop for Frozen<'_> {
     fn drop(&mut self) {
-        as_root(&["fsfreeze", "--unfreeze"], &self.0.0);
+        run_on(&["fsfreeze", "--unfreeze"], &self.0.0);
     }
 }
 
-fn as_root(command: &[&str], path: &Path) {
-    let sudo: &[&str] = if geteuid().is_root() {
-        &[]
-    } else {
-        &["sudo", "-n"]
-    };
-    let words = [sudo, command].concat();
+fn run_on(words: &[&str], path: &Path) {
     let status = Command::new(words[0]).args(&words[1..]).arg(path).status();
     assert!(status.unwrap().success(), "{words:?} {}", path.display());
 }

@@ -3,6 +3,7 @@
 //! The agent's disk is a small tmpfs, and all but 400 MiB of the machine's memory is reserved, so the machine itself never runs low.
 
 use std::process::Child;
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
@@ -158,7 +159,7 @@ impl<'a> Agent<'a> {
         });
         let machine = agent::resources::host::Capacity::read(&cluster.path("agent-1"));
         let reserved = machine.memory_bytes.unsigned_abs() - PODS_MEMORY;
-        let mut command = cluster.privileged(reckon());
+        let mut command = Command::new(reckon());
         command
             .args(["agent", "--name=agent-1", "--pod-max-pids=40"])
             .arg(format!("--server=https://127.0.0.1:{}", cluster.port))

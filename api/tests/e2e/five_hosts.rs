@@ -13,7 +13,7 @@ use std::process::Command;
 use std::time::Instant;
 
 use crate::cluster::{reckon, run, said_by};
-use crate::hosts::{Hosts, shared, succeed};
+use crate::hosts::{Hosts, succeed};
 use crate::wait;
 use install::{AGENTS, PROCESS, SERVERS};
 use queries::{cluster_ip, containers, names, node_ports, pods, prints, remote_replica, text};
@@ -24,8 +24,7 @@ const FRONT_END: &str = "tier=frontend";
 
 #[test]
 fn the_guestbook_runs_on_five_hosts() {
-    let Some(manifest) = shared("manifests/guestbook/01-guestbook.yaml") else {
-        eprintln!("skipped: ../shared/manifests/guestbook is not beside the checkout");
+    let Some(manifest) = prerequisites::reference("manifests/guestbook/01-guestbook.yaml") else {
         return;
     };
     let started = Instant::now();

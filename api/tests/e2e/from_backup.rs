@@ -195,11 +195,10 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
     );
 }
 
-/// A new base leaves the archive readable by the last release, as long as the log's level is.
+/// A new base leaves the archive readable by 0.1, as long as the log's level is.
 #[test]
-fn full_the_last_release_reads_an_archive_with_a_new_base() {
-    let Ok(released) = std::env::var("RECKON_RELEASED") else {
-        eprintln!("skipped: RECKON_RELEASED names no program; 'make test-full' sets it");
+fn full_release_0_1_reads_an_archive_with_a_new_base() {
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;
     };
     let cluster = one_server(&["--max-level", "2"]);

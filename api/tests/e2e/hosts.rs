@@ -6,12 +6,11 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, Ipv6Addr};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::sync::{Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
-use nix::unistd::geteuid;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -45,7 +44,7 @@ pub struct Host {
 struct Daemon {
     command_line: Vec<String>,
     child: Child,
-    /// Differs from the child's under sudo.
+    /// As written to `NAME.pid`.
     pid: String,
 }
 
@@ -58,7 +57,7 @@ impl Hosts {
             folder: tempfile::Builder::new().prefix("hosts-").tempdir().unwrap(),
         };
         ip(
-            as_root("ip"),
+            Command::new("ip"),
             &format!(
                 "link add {BRIDGE} type bridge
                  address add {WORKSTATION}/24 dev {BRIDGE}
@@ -81,7 +80,7 @@ impl Hosts {
     pub fn with_ipv6_only(names: &[&str]) -> Self {
         let all = Self::new(names);
         let own = format!("address add {WORKSTATION_IPV6}/64 dev {BRIDGE} nodad");
-        ip(as_root("ip"), &own);
+        ip(Command::new("ip"), &own);
         for host in &all.hosts {
             let (ipv4, ipv6) = (host.address, host.ipv6());
             let batch = format!(
@@ -168,8 +167,7 @@ impl Drop for Hosts {
                 scope.spawn(|| host.destroy());
             }
         });
-        let _ = as_root("ip").args(["link", "delete", BRIDGE]).status();
-        let _ = as_root("rm").arg("-rf").arg(self.folder.path()).status();
+        let _ = Command::new("ip").args(["link", "delete", BRIDGE]).status();
     }
 }
 
@@ -188,7 +186,7 @@ impl Host {
 
     /// A program to run on this host as root, not yet started. `ip netns exec` would hide /sys/fs/cgroup from runc.
     pub fn command(&self, program: &str) -> Command {
-        let mut command = as_root("nsenter");
+        let mut command = Command::new("nsenter");
         command.args(self.namespaces()).arg(program);
         command
     }
@@ -272,12 +270,12 @@ impl Host {
         for kind in ["net", "uts"] {
             File::create(self.path(kind)).unwrap();
         }
-        let mut unshare = as_root("unshare");
+        let mut unshare = Command::new("unshare");
         unshare.args(self.namespaces());
         succeed(unshare.args(["hostname", &self.name]), "");
         let (port, namespace, address) = (self.port(), self.path("net"), self.address);
         ip(
-            as_root("ip"),
+            Command::new("ip"),
             &format!(
                 "link add {port} type veth peer name eth0 netns {namespace}
                  link set {port} master {BRIDGE} up"
@@ -306,11 +304,11 @@ impl Host {
                 let _ = remove.args(arguments).arg("--remove").output();
             }
         }
-        let _ = as_root("ip")
+        let _ = Command::new("ip")
             .args(["link", "delete", &self.port()])
             .output();
         let namespaces = [self.path("net"), self.path("uts")];
-        let _ = as_root("umount").args(namespaces).output();
+        let _ = Command::new("umount").args(namespaces).output();
     }
 }
 
@@ -333,7 +331,7 @@ impl Daemon {
 
     fn signal(&self, signal: &str) {
         let script = format!("kill -{signal} {}", self.pid);
-        let _ = as_root("sh").args(["-c", &script]).output();
+        let _ = Command::new("sh").args(["-c", &script]).output();
     }
 
     fn is_running(&mut self) -> bool {
@@ -352,23 +350,8 @@ pub fn succeed(command: &mut Command, input: &str) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
-/// A path in `../shared`, the inputs that lie beside the checkout, if it exists.
-pub fn shared(name: &str) -> Option<PathBuf> {
-    let beside = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared");
-    Some(beside.join(name)).filter(|path| path.exists())
-}
-
 fn ip(mut ip: Command, batch: &str) {
     succeed(ip.args(["-batch", "-"]), &format!("{batch}\n"));
-}
-
-fn as_root(program: &str) -> Command {
-    if geteuid().is_root() {
-        return Command::new(program);
-    }
-    let mut command = Command::new("sudo");
-    command.args(["-n", crate::cluster::KEEP_THRESHOLDS, program]);
-    command
 }
 
 #[test]

@@ -2,16 +2,15 @@
 
 use std::process::Command;
 
-use crate::clients::tool;
 use crate::cluster::{Cluster, Options};
-use crate::hosts::{shared, succeed};
+use crate::hosts::succeed;
 use crate::wait;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/traefik");
 
 #[test]
 fn full_traefik_routes_by_ingress_and_by_gateway() {
-    let Some(traefik) = tool("RECKON_TRAEFIK", ".ci/traefik") else {
+    let Some(traefik) = prerequisites::program("traefik") else {
         return;
     };
     let mut cluster = Cluster::prepare(Options {
@@ -25,7 +24,7 @@ fn full_traefik_routes_by_ingress_and_by_gateway() {
     cluster.up();
     let demo = cluster.reckon(&["demo-image", "web:1", "--to", &images]);
     assert!(demo.status.success(), "{demo:?}");
-    let definitions = shared("manifests/gateway-api/01-standard.yaml.gz");
+    let definitions = prerequisites::reference("manifests/gateway-api/01-standard.yaml.gz");
     if let Some(definitions) = &definitions {
         let definitions = succeed(Command::new("zcat").arg(definitions), "");
         let mut apply = cluster.kubectl_command(&["apply", "--server-side", "-f", "-"]);
@@ -50,8 +49,6 @@ fn full_traefik_routes_by_ingress_and_by_gateway() {
         wait_for_answer(&gateway, "gateway.example.com", "1 200");
         let accepted = r#".status.parents[0].conditions[?(@.type=="Accepted")].status"#;
         assert_eq!(published(&cluster, "httproute/web", accepted), "True");
-    } else {
-        eprintln!("skipped the Gateway: ../shared/manifests is not beside the checkout");
     }
 
     // Its watches follow the endpoints and the routes.

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs;
+use std::process::Command;
 
 use crate::cluster::{Cluster, run};
 
@@ -58,7 +59,7 @@ pub fn seen(cluster: &Cluster) -> BTreeSet<String> {
         &["iptables", "-t", "nat", "-S"],
         &["nft", "-s", "list", "ruleset"],
     ] {
-        let output = run(cluster.privileged(tables[0]).args(&tables[1..]), "");
+        let output = run(Command::new(tables[0]).args(&tables[1..]), "");
         for line in String::from_utf8_lossy(&output.stdout)
             .lines()
             .filter(|line| !is_bare(line))

@@ -1,6 +1,6 @@
 //! What a user does: real processes, real kubectl, real containerd, and SIGKILL. `cluster` starts and stops a `reckon up`.
 //!
-//! Clusters run one at a time, for several tests measure how long something took. They take sudo where the caller is not root.
+//! Each test runs as root in namespaces of its own (`.ci/test-runner`). `.config/nextest.toml` names those that must run alone.
 
 #![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
 
@@ -13,9 +13,11 @@ mod audit;
 mod autoscaling;
 mod backup;
 mod bad_input;
+mod browser;
 mod clients;
 mod cloud_provider;
 mod cluster;
+mod compatibility;
 mod console;
 mod controllers;
 mod csi;
@@ -28,7 +30,6 @@ mod disks;
 mod dual_stack;
 mod eviction;
 mod fenced;
-mod findings;
 mod five_hosts;
 mod fork;
 mod from_backup;
@@ -66,6 +67,8 @@ mod replay;
 mod restore;
 mod retention;
 mod rollout;
+mod scenarios;
+mod script;
 mod security;
 mod servers_killed;
 mod simulate;

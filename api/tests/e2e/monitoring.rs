@@ -4,7 +4,6 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::clients::tool;
 use crate::cluster::{Cluster, Options, said_by};
 use crate::hosts::succeed;
 use crate::wait;
@@ -15,7 +14,7 @@ const API: &str = "/api/v1/namespaces/monitoring/services/prometheus:http/proxy/
 
 #[test]
 fn full_prometheus_discovers_and_scrapes_the_cluster() {
-    let Some(prometheus) = tool("RECKON_PROMETHEUS", ".ci/debian-program") else {
+    let Some(prometheus) = prerequisites::program("prometheus") else {
         return;
     };
     let mut cluster = Cluster::prepare(Options {

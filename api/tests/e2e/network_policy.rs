@@ -10,6 +10,29 @@ fn policy(name: &str, spec: Value) -> String {
 }
 
 #[test]
+fn a_policy_admits_only_the_pods_that_it_selects() {
+    let cluster = Networked::new(&["server-1", "node-1"]);
+    cluster.start_server("server-1", reckon());
+    cluster.start_agent("node-1", reckon(), &[]);
+    cluster.wait_for_node("node-1");
+    let [db, client, other] =
+        ["db", "client", "other"].map(|name| cluster.run_pod(&pod(name, "node-1")));
+    let get = |from: &str| cluster.get_from_pod("node-1", from, &format!("{db}:8080/version"));
+    becomes("db before the policy", "1", || get(&other));
+
+    let app = |name: &str| json!({"matchLabels": {"app": name}});
+    let spec =
+        json!({"podSelector": app("db"), "ingress": [{"from": [{"podSelector": app("client")}]}]});
+    cluster.hosts.apply(&policy("db", spec));
+    becomes("db for a pod that is not selected", "", || get(&other));
+    becomes("db for the selected pod", "1", || get(&client));
+    assert_eq!(get(&other), "");
+
+    cluster.hosts.kubectl(&["delete", "networkpolicy", "db"]);
+    becomes("db after the policy", "1", || get(&other));
+}
+
+#[test]
 fn full_network_policies_decide_which_pods_connect() {
     let cluster = Networked::new(&["server-1", "node-1", "node-2"]);
     cluster.start_server("server-1", reckon());

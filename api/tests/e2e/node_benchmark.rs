@@ -1,5 +1,5 @@
 //! A benchmark: the time from a pod's creation to Running, and a node's CPU and memory with 100 pods. `make bench-node` runs it, for the
-//! agent and then, if `RECKON_KUBELET` names their folder, for the kubelet with kube-proxy.
+//! agent and then for the kubelet with kube-proxy.
 
 mod kubelet;
 mod usage;
@@ -39,11 +39,7 @@ fn full_bench_node() {
     let pid = fs::read_to_string(hosts.host("agent").path("reckon.pid")).unwrap();
     let agent = measure(&cluster, "agent", &[pid.trim().parse().unwrap()]);
 
-    let Some(programs) = std::env::var("RECKON_KUBELET")
-        .ok()
-        .filter(|path| !path.is_empty())
-    else {
-        println!("kubelet: not measured, because RECKON_KUBELET is not set");
+    let Some(kubelet) = prerequisites::program("kubelet") else {
         return;
     };
     hosts.host("agent").stop("reckon", "USR1");
@@ -56,8 +52,8 @@ fn full_bench_node() {
         "--wait=false",
     ]);
     hosts.kubectl(&["delete", "node", "agent"]);
-    match Kubelet::start(&cluster, &programs) {
-        Err(why) => println!("kubelet: not measured, because it does not run here: {why}"),
+    match Kubelet::start(&cluster, kubelet.trim_end_matches("/kubelet")) {
+        Err(why) => panic!("the kubelet does not run here; RECKON_SKIP=kubelet skips it: {why}"),
         Ok(running) => {
             let kubelet = measure(&cluster, "kubelet", &running.pids);
             let (cpu, memory) = (

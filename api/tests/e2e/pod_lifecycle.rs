@@ -1,11 +1,13 @@
 //! A pod's life with real kubectl and containers: `kubectl debug`, in-place resizes across a killed agent, the restart of all
 //! containers, readiness while terminating, and the log files that collectors read.
 
+use std::process::Command;
+
 use serde_json::{Value, json};
 use types::conditions::find;
 
 use crate::cluster::{Cluster, Options, run, said_by};
-use crate::{findings, image, wait};
+use crate::{image, wait};
 
 const PODS: &str = r#"
 apiVersion: v1
@@ -65,7 +67,7 @@ fn full_debug_resize_restart_and_drain() {
     );
 
     let files = "grep -l first-process /var/log/pods/default_app_*/c/0.log /var/log/containers/app_default_c-*.log";
-    let found = run(cluster.privileged("sh").args(["-c", files]), "");
+    let found = run(Command::new("sh").args(["-c", files]), "");
     assert!(found.status.success(), "{}", said_by(&found));
 
     cluster.kubectl(&["delete", "pod", "app", "--wait=false"]);
@@ -98,29 +100,11 @@ fn full_debug_resize_restart_and_drain() {
         "--timeout=60s",
     ]);
     let left = "ls /var/log/pods /var/log/containers";
-    let left = said_by(&run(cluster.privileged("sh").args(["-c", left]), ""));
+    let left = said_by(&run(Command::new("sh").args(["-c", left]), ""));
     assert!(
         left.contains("retried_") && !left.contains("app_"),
         "{left}"
     );
-    cluster.stop();
-}
-
-#[test]
-fn log_and_probe_scenarios_exit_with_0() {
-    let Some(folder) = findings::scenarios() else {
-        return;
-    };
-    let mut cluster = Cluster::prepare(Options {
-        agents: 1,
-        simulated_nodes: 0,
-        flags: &[],
-    });
-    image::provide(&cluster, findings::IMAGE_VERSION);
-    cluster.up();
-    // One after the other, because the second must see a state that lasts three seconds.
-    findings::pass(&cluster, &folder, ["23-long-log-lines.sh"]);
-    findings::pass(&cluster, &folder, ["25-probes-while-terminating.sh"]);
     cluster.stop();
 }
 

@@ -40,14 +40,16 @@ fn every_field_of_the_own_api_is_as_in_0_2() {
 
 #[test]
 fn full_a_cluster_of_0_2_is_upgraded_one_process_at_a_time() {
-    let program = std::env::var("RECKON_RELEASED").expect("'make test-full' sets it");
-    upgrade(Release::V0_2, &program);
+    if let Some(program) = prerequisites::build("released", "RECKON_RELEASED") {
+        upgrade(Release::V0_2, &program);
+    }
 }
 
 #[test]
 fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
-    let program = std::env::var("RECKON_RELEASED_0_1").expect("'make test-full' sets it");
-    upgrade(Release::V0_1, &program);
+    if let Some(program) = prerequisites::build("released", "RECKON_RELEASED_0_1") {
+        upgrade(Release::V0_1, &program);
+    }
 }
 
 fn upgrade(release: Release, released: &str) {

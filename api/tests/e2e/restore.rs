@@ -1,6 +1,5 @@
 //! `reckon restore` on a living cluster, as an operator types it: shown, done, seen by those who watch, and undone.
 
-mod scenarios;
 mod terminal;
 
 use std::io::{BufRead, BufReader};

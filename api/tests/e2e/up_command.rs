@@ -4,14 +4,16 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Output, Stdio};
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, User, chown, geteuid};
+use nix::unistd::{Pid, User, chown};
 
 use crate::cluster::{Cluster, Options, free_ports, reckon, run, said_by};
+use crate::install::host::Site;
 use crate::{image, machine, pods, wait};
 
 #[test]
@@ -345,18 +347,9 @@ fn no_containerd() {
     // A mount namespace in which containerd is no program.
     let script = "mount --bind /dev/null \"$(command -v containerd)\" && exec \"$@\"";
     let port = free_ports().to_string();
-    let mut command = Command::new(if geteuid().is_root() { "env" } else { "sudo" });
+    let mut command = Command::new("unshare");
     command
-        .args([
-            "unshare",
-            "--mount",
-            "sh",
-            "-c",
-            script,
-            "sh",
-            reckon(),
-            "up",
-        ])
+        .args(["--mount", "sh", "-c", script, "sh", reckon(), "up"])
         .args(["--data-dir", &data.to_string_lossy(), "--api-port", &port]);
     let output = run(&mut command, "");
     check_refused(
@@ -364,6 +357,26 @@ fn no_containerd() {
         &["containerd", "apt-get install containerd", "--agents 0"],
     );
     assert!(!data.exists(), "it made its directory before it looked");
+}
+
+#[test]
+fn under_sudo_the_files_belong_to_the_caller() {
+    let nobody = User::from_name("nobody").unwrap().unwrap();
+    let mut site = Site::new();
+    // The servers run as the caller, who may not be able to enter the build's folder.
+    fs::copy(reckon(), site.path("reckon")).unwrap();
+    chown(&site.path(""), Some(nobody.uid), Some(nobody.gid)).unwrap();
+    site.program = "env".into();
+    let line = format!(
+        "SUDO_UID={} SUDO_GID={} ./reckon up --servers 1",
+        nobody.uid, nobody.gid
+    );
+    let up = site.start("up", &line);
+    up.wait_for_line(&["ready: "]);
+    for name in ["admin.kubeconfig", "images", "server-1/log"] {
+        let file = site.path("reckon-data").join(name).metadata().unwrap();
+        assert_eq!(file.uid(), nobody.uid.as_raw(), "{name}");
+    }
 }
 
 /// Agents take root, servers do not: as nobody, whoever runs this test.
@@ -375,16 +388,12 @@ fn without_root() {
     let as_nobody = |arguments: &[&str]| {
         let mut command = Command::new(&program);
         command.args(arguments).current_dir(folder.path());
-        if geteuid().is_root() {
-            command.uid(nobody.uid.as_raw()).gid(nobody.gid.as_raw());
-        }
+        command.uid(nobody.uid.as_raw()).gid(nobody.gid.as_raw());
         command
     };
     // The build's folder may be root's alone.
     fs::copy(reckon(), &program).unwrap();
-    if geteuid().is_root() {
-        chown(folder.path(), Some(nobody.uid), Some(nobody.gid)).unwrap();
-    }
+    chown(folder.path(), Some(nobody.uid), Some(nobody.gid)).unwrap();
     let port = free_ports().to_string();
     let output = run(&mut as_nobody(&["up", "--api-port", &port]), "");
     check_refused(&output, &["need root", "sudo reckon up", "--agents 0"]);

@@ -3,7 +3,7 @@
 mod restore;
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
@@ -35,12 +35,6 @@ pub fn directory_of(cluster: &Cluster, claim: &str) -> PathBuf {
     let volume = volume_of(cluster, claim);
     let id = volume.strip_prefix("pvc-").unwrap();
     cluster.path("agent-1/volumes").join(id)
-}
-
-/// For a path that only root can see.
-pub fn exists(cluster: &Cluster, path: &Path) -> bool {
-    let status = cluster.privileged("test").arg("-e").arg(path).status();
-    status.unwrap().success()
 }
 
 fn wait_for_event(cluster: &Cluster, name: &str, part: &str) {
@@ -153,12 +147,12 @@ fn containers_mount_claims() {
         directory_of(&cluster, "all"),
         directory_of(&cluster, "all-scratch"),
     );
-    assert!(exists(&cluster, &scratch.join("b")));
+    assert!(scratch.join("b").exists());
     cluster.kubectl(&["delete", "pod", "all"]);
     wait::until("the ephemeral volume to go", 60, || {
-        (!exists(&cluster, &scratch)).then_some(()).ok_or("there")
+        (!scratch.exists()).then_some(()).ok_or("there")
     });
-    assert!(exists(&cluster, &kept.join("part/a")) && local.join("file").exists());
+    assert!(kept.join("part/a").exists() && local.join("file").exists());
     cluster.stop();
 }
 

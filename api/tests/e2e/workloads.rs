@@ -5,13 +5,16 @@ use std::process::{Command, Stdio};
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Options, run, said_by};
-use crate::volumes::{becomes, directory_of, exists};
+use crate::volumes::{becomes, directory_of};
 use crate::{image, wait};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/postgres");
 
 #[test]
 fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers() {
+    if prerequisites::program("postgres").is_none() {
+        return;
+    }
     let mut cluster = Cluster::prepare(Options {
         agents: 1,
         simulated_nodes: 0,
@@ -39,7 +42,7 @@ fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers
 
     // Stopping `up` removes every container and mount, and no volume.
     cluster.stop();
-    assert!(exists(&cluster, &directory.join("postgres/PG_VERSION")));
+    assert!(directory.join("postgres/PG_VERSION").exists());
     cluster.set("--agents", "2");
     cluster.up();
     assert_eq!(sql(&cluster, "select entry from log"), "kept");
@@ -48,10 +51,10 @@ fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers
     cluster.kubectl(&["delete", "statefulset", "postgres"]);
     drain_respects_the_budget(&cluster);
 
-    assert!(exists(&cluster, &directory));
+    assert!(directory.exists());
     cluster.kubectl(&["delete", "pvc", "data-postgres-0", "--timeout=60s"]);
     becomes(&cluster, "pv", "{.items[*].metadata.name}", "");
-    assert!(!exists(&cluster, &directory));
+    assert!(!directory.exists());
 
     let job = wait::until("a Job of the CronJob to complete", 90, || {
         let done = "-o=jsonpath={.items[?(@.status.succeeded==1)].metadata.name}";

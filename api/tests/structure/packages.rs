@@ -56,6 +56,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     ("benchmarks", ""),
     ("web", ""),
+    ("prerequisites", ""),
     ("client", "eventstore kinds outbound protocol types web"),
     (
         "reckon",

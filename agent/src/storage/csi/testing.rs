@@ -97,14 +97,14 @@ impl Driver {
             return Ok(Response::new(Empty {}));
         };
         let script = r#"mkdir -p "$1" "$0" && { mountpoint -q "$0" || mount --bind "$1" "$0"; }"#;
-        as_root(script, &[Path::new(target), &disks.join(source)]).await
+        shell(script, &[Path::new(target), &disks.join(source)]).await
     }
 
     async fn unmount(&self, target: &str) -> Result<Response<Empty>, Status> {
         if self.disks.is_none() {
             return Ok(Response::new(Empty {}));
         }
-        as_root(
+        shell(
             r#"! mountpoint -q "$0" || umount "$0""#,
             &[Path::new(target)],
         )
@@ -112,11 +112,9 @@ impl Driver {
     }
 }
 
-async fn as_root(script: &str, arguments: &[&Path]) -> Result<Response<Empty>, Status> {
-    let is_root = nix::unistd::geteuid().is_root();
-    let mut command = Command::new(if is_root { "env" } else { "sudo" });
-    let output = command
-        .args(["sh", "-c", script])
+async fn shell(script: &str, arguments: &[&Path]) -> Result<Response<Empty>, Status> {
+    let output = Command::new("sh")
+        .args(["-c", script])
         .args(arguments)
         .output()
         .await?;

@@ -127,10 +127,6 @@ mod tests {
 
     #[test]
     fn only_a_blank_disk_is_formatted() {
-        if !Path::new("/sbin/mkfs.ext4").exists() || !nix::unistd::geteuid().is_root() {
-            eprintln!("skipped: needs root and mkfs.ext4");
-            return;
-        }
         let disk = tempfile::NamedTempFile::new().unwrap();
         disk.as_file().set_len(2 << 20).unwrap();
         let refused = format_if_blank(disk.path(), "d/../x").unwrap_err();

@@ -14,12 +14,12 @@ use crate::session::ObjectKey;
 pub(super) struct MountRoot(tempfile::TempDir);
 
 impl MountRoot {
-    pub fn new() -> Option<Self> {
-        if !nix::unistd::geteuid().is_root() {
-            eprintln!("skipped: mounting needs root");
-            return None;
-        }
-        Some(MountRoot(tempfile::tempdir().unwrap()))
+    pub fn new() -> Self {
+        assert!(
+            nix::unistd::geteuid().is_root(),
+            "mounting needs root; run the test through .ci/test-runner"
+        );
+        MountRoot(tempfile::tempdir().unwrap())
     }
 
     pub fn path(&self) -> &Path {
@@ -218,7 +218,7 @@ fn a_missing_object_does_not_hold_up_other_volumes() {
 
 #[test]
 fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let pod = pod(json!({"volumes": [{"name": "s", "secret": {"secretName": "s"}}]}));
     let dirs = PodDirs::new(root.path(), "u");
     let dir = dirs.volume("s");
@@ -241,7 +241,7 @@ fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
 
 #[test]
 fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let pod = pod(json!({
         "containers": [{"name": "c", "volumeMounts": [
             {"name": "e", "mountPath": "/data", "subPathExpr": "$(N)/logs"},
@@ -284,7 +284,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
 
 #[test]
 fn cleaning_up_leaves_the_files_and_mounts_of_a_host_path() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let host = root.path().join("host");
     fs::create_dir(&host).unwrap();
     mount_table::mount_tmpfs(&host, "size=1m").unwrap();
@@ -357,21 +357,13 @@ fn mount_options_follow_the_features_of_the_node() {
 #[test]
 fn cleaning_up_unmounts() {
     let root = tempfile::tempdir().unwrap();
-    let medium = if nix::unistd::geteuid().is_root() {
-        "Memory"
-    } else {
-        ""
-    };
     let pod = pod(
-        json!({"containers": [], "volumes": [{"name": "e", "emptyDir": {"medium": medium, "sizeLimit": "1Mi"}}]}),
+        json!({"containers": [], "volumes": [{"name": "e", "emptyDir": {"medium": "Memory", "sizeLimit": "1Mi"}}]}),
     );
     let dirs = made(&pod, &Objects::default(), root.path()).unwrap();
     fs::write(dirs.volume("e").join("file"), "x").unwrap();
     made(&pod, &Objects::default(), root.path()).unwrap();
-    assert_eq!(
-        mounts_below(root.path()).unwrap().len(),
-        usize::from(medium == "Memory")
-    );
+    assert_eq!(mounts_below(root.path()).unwrap().len(), 1);
     clean_up(&dirs).unwrap();
     assert!(!dirs.root().exists());
     assert_eq!(mounts_below(root.path()).unwrap().len(), 0);

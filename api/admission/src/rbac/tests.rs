@@ -4,7 +4,6 @@ use super::reconcile::{Repair, repair};
 use super::*;
 use eventstore::Key;
 use serde_json::{Value, json};
-use std::path::Path;
 use types::access::{Access, Decision, Rule, User};
 use types::json::{items, text};
 
@@ -178,12 +177,9 @@ fn reconciliation_only_adds_and_respects_autoupdate() {
 
 #[test]
 fn the_defaults_are_those_of_a_new_kubernetes_cluster() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let folder = root.join("../../../shared/kube-reference/initial-objects");
-    if !folder.is_dir() {
-        eprintln!("skipped: {} is missing", folder.display());
+    let Some(folder) = prerequisites::reference("kube-reference/initial-objects") else {
         return;
-    }
+    };
     let mut defaults = defaults::objects();
     defaults.retain(|(key, _)| !key.name.starts_with("reckon:"));
     let mut count = 0;

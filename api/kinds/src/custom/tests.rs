@@ -461,10 +461,9 @@ fn published_documents(manifests: &Path) -> Vec<String> {
 
 #[test]
 fn published_definitions_and_their_objects_are_accepted() {
-    let manifests = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../shared/manifests");
-    if !manifests.is_dir() {
-        return println!("skipped: no {}", manifests.display());
-    }
+    let Some(manifests) = prerequisites::reference("manifests") else {
+        return;
+    };
     let documents = published_documents(&manifests);
     let is_of_kind = |document: &str, kind: &str| {
         document

@@ -20,12 +20,8 @@ fn names(document: &Value) -> Vec<String> {
 
 #[test]
 fn resource_lists_are_like_the_recorded() {
-    let Some(core) = recorded::exchanges("discovery/core-v1.json") else {
-        return;
-    };
-    let Some(others) = recorded::exchanges("discovery/group-versions.json") else {
-        return;
-    };
+    let core = recorded::exchanges("discovery/core-v1.json");
+    let others = recorded::exchanges("discovery/group-versions.json");
     let catalog = Catalog::builtin();
     let discovery = catalog.discovery();
     let mut compared = 0;
@@ -137,9 +133,7 @@ fn aggregated_documents_are_like_the_reference() {
 
 #[test]
 fn groups_are_like_the_recorded() {
-    let Some(recorded) = recorded::exchanges("discovery/legacy-roots.json") else {
-        return;
-    };
+    let recorded = recorded::exchanges("discovery/legacy-roots.json");
     let catalog = Catalog::builtin();
     let discovery = catalog.discovery();
     for step in recorded["steps"].as_array().unwrap() {

@@ -61,13 +61,10 @@ fn every_served_kind_is_described_in_both_versions() {
 
 #[test]
 fn descriptions_are_those_of_kubernetes() {
-    let path = concat!(
-        env!("CARGO_MANIFEST_DIR"),
-        "/../../../shared/kube-reference/openapi-v2.json.gz"
-    );
-    let Ok(file) = std::fs::File::open(path) else {
-        return println!("skipped: no {path}");
+    let Some(path) = prerequisites::reference("kube-reference/openapi-v2.json.gz") else {
+        return;
     };
+    let file = std::fs::File::open(path).unwrap();
     let mut bytes = Vec::new();
     flate2::read::GzDecoder::new(file)
         .read_to_end(&mut bytes)

@@ -36,9 +36,7 @@ fn applies_are_answered_as_recorded() {
         ("validation/unknown-fields", 8),
     ];
     for (name, at_least) in rows {
-        let Some(scenario) = exchanges(&format!("{name}.json")) else {
-            continue;
-        };
+        let scenario = exchanges(&format!("{name}.json"));
         let (mut objects, mut compared) = (BTreeMap::new(), 0);
         for step in scenario["steps"].as_array().unwrap() {
             let what = format!("{name} {}", step["id"]);

@@ -1,4 +1,4 @@
-//! For tests alone: what a real kube-apiserver answered, where its recordings lie beside the checkout, held against what the
+//! For tests alone: what a real kube-apiserver answered, held against what the
 //! rows and hooks make of the same bodies. And what tests of hooks share.
 
 use super::{rows, strategy};
@@ -10,7 +10,7 @@ use schema::decode::FieldValidation;
 use schema::{SchemaSet, decode, defaults};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use types::error::{FieldError, StatusError};
 
 /// What a test's request knows.
@@ -47,35 +47,24 @@ pub fn messages(what: &str, found: Vec<FieldError>, expected: &[&str]) {
     }
 }
 
-/// A document of `kube-reference`; None, with a message, where there is none.
+const EXCHANGES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/data/exchanges");
+
+/// A document of `kube-reference`, or `None` if the test is to be skipped.
 pub fn reference(path: &str) -> Option<Value> {
-    read(&shared("kube-reference").join(path))
+    prerequisites::reference(&format!("kube-reference/{path}")).map(|file| read(&file))
 }
 
-/// A scenario of `kube-exchanges`.
-pub fn exchanges(path: &str) -> Option<Value> {
-    read(&shared("kube-exchanges/scenarios").join(path))
+/// A scenario of the recorded exchanges.
+pub fn exchanges(path: &str) -> Value {
+    read(&Path::new(EXCHANGES).join(path))
 }
 
-fn shared(folder: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../../shared")
-        .join(folder)
-}
-
-fn read(file: &Path) -> Option<Value> {
-    match std::fs::read_to_string(file) {
-        Ok(text) => {
-            let text = text
-                .replace("${ns}", "kx-ns")
-                .replace("${unique}", "kx-unique");
-            Some(serde_json::from_str(&text).unwrap())
-        }
-        Err(error) => {
-            eprintln!("skipped: {}: {error}", file.display());
-            None
-        }
-    }
+fn read(file: &Path) -> Value {
+    let text = std::fs::read_to_string(file).unwrap_or_else(|error| panic!("{file:?}: {error}"));
+    let text = text
+        .replace("${ns}", "kx-ns")
+        .replace("${unique}", "kx-unique");
+    serde_json::from_str(&text).unwrap()
 }
 
 /// Fewer than this, and the test would compare nothing.
@@ -86,9 +75,7 @@ const LEFT_OUT: &[&str] = &["admission", "apply", "crd", "auth"];
 
 #[test]
 fn writes_and_tables_are_as_recorded() {
-    let Ok(areas) = std::fs::read_dir(shared("kube-exchanges/scenarios")) else {
-        return eprintln!("skipped: no recordings of kube-apiserver beside the checkout");
-    };
+    let areas = std::fs::read_dir(EXCHANGES).unwrap();
     let mut differences = Vec::new();
     let mut compared = 0;
     for area in areas.map(|area| area.unwrap().path()) {
@@ -99,7 +86,7 @@ fn writes_and_tables_are_as_recorded() {
             .unwrap()
             .map(|file| file.unwrap().path())
         {
-            let scenario = read(&file).unwrap();
+            let scenario = read(&file);
             let mut made = BTreeMap::new();
             for step in scenario["steps"].as_array().unwrap() {
                 let what = format!(

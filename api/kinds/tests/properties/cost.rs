@@ -112,9 +112,10 @@ fn costs(shape: Shape, size: usize, rounds: usize) -> Option<[(&'static str, u64
 }
 
 fn assert_linear(shape: Shape) {
-    let (Some(small), Some(large)) = (costs(shape, SMALL, LARGE / SMALL), costs(shape, LARGE, 1))
-    else {
-        return println!("skipped: the kernel does not report a thread's CPU time");
+    let measured = costs(shape, SMALL, LARGE / SMALL).zip(costs(shape, LARGE, 1));
+    let advice = "the kernel does not report a thread's CPU time";
+    let Some((small, large)) = prerequisites::require("schedstat", measured, advice) else {
+        return;
     };
     for ((request, small), (_, large)) in small.into_iter().zip(large) {
         println!(

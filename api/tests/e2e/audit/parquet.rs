@@ -24,12 +24,7 @@ pub fn check(cluster: &Cluster) {
         "{said}"
     );
 
-    let Ok(duckdb) = std::env::var("RECKON_DUCKDB") else {
-        assert!(
-            std::env::var_os("CI").is_none(),
-            "RECKON_DUCKDB is not set; see .ci/duckdb"
-        );
-        eprintln!("skipped: RECKON_DUCKDB is not set; see .ci/duckdb");
+    let Some(duckdb) = prerequisites::program("duckdb") else {
         return;
     };
     let folder = tempfile::tempdir().unwrap();

@@ -19,30 +19,13 @@ struct S3 {
 }
 
 impl S3 {
-    /// None where there is none to be had: said, and never so in CI.
+    /// `None` if the user has waived it.
     fn start() -> Option<Self> {
-        let Ok(moto) = std::env::var("RECKON_MOTO") else {
-            assert!(
-                std::env::var_os("CI").is_none(),
-                "RECKON_MOTO says where moto lies: .ci/moto"
-            );
-            eprintln!(
-                "skipped: RECKON_MOTO does not say where an S3 server lies (.ci/moto fetches one)"
-            );
-            return None;
-        };
+        let moto = prerequisites::program("moto")?;
         let folder = tempfile::tempdir().unwrap();
         let port = free_ports();
-        let server = Command::new("python3")
-            .args([
-                "-m",
-                "moto.server",
-                "-H",
-                "127.0.0.1",
-                "-p",
-                &port.to_string(),
-            ])
-            .env("PYTHONPATH", moto)
+        let server = Command::new(moto)
+            .args(["-H", "127.0.0.1", "-p", &port.to_string()])
             .current_dir(folder.path())
             .stdout(Stdio::null())
             .stderr(Stdio::null())

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Output, Stdio};
 
 use nix::sys::signal::{Signal, kill};
-use nix::unistd::{Pid, geteuid};
+use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
@@ -53,17 +53,9 @@ impl Site {
         format!("https://{}", self.address(machine))
     }
 
-    /// `line` is split at blanks. Agents need root.
+    /// `line` is split at blanks.
     pub fn command(&self, program: &Path, line: &str) -> Command {
-        let needs_root =
-            line.starts_with("agent ") || (line.starts_with("up") && !line.contains("--agents 0"));
         let mut command = Command::new(program);
-        if needs_root && !geteuid().is_root() {
-            command = Command::new("sudo");
-            command
-                .args(["-n", crate::cluster::KEEP_THRESHOLDS])
-                .arg(program);
-        }
         command
             .args(line.split_whitespace())
             .current_dir(self.folder.path())
@@ -147,16 +139,6 @@ impl Site {
                 .then_some(())
                 .ok_or_else(|| said_by(&output))
         });
-    }
-}
-
-impl Drop for Site {
-    fn drop(&mut self) {
-        // What agents wrote is root's.
-        if !geteuid().is_root() {
-            let mut remove = Command::new("sudo");
-            let _ = remove.args(["-n", "rm", "-rf"]).arg(self.path("")).status();
-        }
     }
 }
 

@@ -139,8 +139,7 @@ fn full_tarball_runs_a_pod() {
 
 #[test]
 fn full_cargo_install_runs_a_pod() {
-    let Some(installed) = std::env::var_os("RECKON_INSTALLED") else {
-        eprintln!("skipped: RECKON_INSTALLED does not name a program that 'cargo install' built");
+    let Some(installed) = prerequisites::build("installed", "RECKON_INSTALLED") else {
         return;
     };
     let mut site = Site::new();

@@ -255,8 +255,7 @@ fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
 /// The released server leads throughout, and applies the records of tokens.
 #[test]
 fn full_servers_join_a_cluster_that_a_released_server_leads() {
-    let Some(released) = std::env::var_os("RECKON_RELEASED") else {
-        eprintln!("skipped: RECKON_RELEASED does not name a build of the last release");
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;
     };
     let mut site = Site::new();

@@ -18,24 +18,21 @@ use crate::wait;
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 
 #[test]
-fn full_certificates_are_signed_renewed_replaced_and_revoked() {
-    if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: the test edits an agent's files, which needs root");
-    }
+fn certificates_are_renewed_and_the_ca_is_replaced() {
     let site = Site::new();
-    let mut first = site.server(1, "--init");
-    site.read("server-1/server-token");
-    let with_key = format!("--join {} --token-file server-1/server-token", site.url(1));
-    let mut second = site.server(2, &with_key);
-    site.wait_for_voters(1, 2);
-    let (third, mut fourth) = (without_key(&site, 3), without_key(&site, 4));
-    let token = site.read("server-1/agent-token");
-    let flags = format!("--data-dir agent --server {} --token {token}", site.url(1));
-    let agent = site.start("agent", &format!("agent --name worker {flags}"));
+    let [_first, _second, third, agent] = start(&site);
+    renew_before_expiry(&site, &third, &agent);
+    replace_the_ca(&site, &agent);
+}
+
+#[test]
+fn full_certificates_are_signed_renewed_replaced_and_revoked() {
+    let site = Site::new();
+    let [mut first, mut second, third, agent] = start(&site);
+    let mut fourth = without_key(&site, 4);
     site.wait_for_voters(1, 4);
     fourth.stop(Signal::SIGKILL);
     site.admin(1, "member remove server-4");
-    site.wait_for_kubectl(&format!("get nodes {}", admin_of(1)), " Ready ");
 
     // A follower signs for a leader that has no key.
     site.admin(1, "member transfer-leader server-3");
@@ -84,6 +81,22 @@ impl Site {
         fs::write(self.path("next"), text).unwrap();
         fs::rename(self.path("next"), self.path(name)).unwrap();
     }
+}
+
+/// Two servers with the CA's key, one without it, and an agent.
+fn start(site: &Site) -> [Daemon; 4] {
+    let first = site.server(1, "--init");
+    site.read("server-1/server-token");
+    let with_key = format!("--join {} --token-file server-1/server-token", site.url(1));
+    let second = site.server(2, &with_key);
+    site.wait_for_voters(1, 2);
+    let third = without_key(site, 3);
+    let token = site.read("server-1/agent-token");
+    let flags = format!("--data-dir agent --server {} --token {token}", site.url(1));
+    let agent = site.start("agent", &format!("agent --name worker {flags}"));
+    site.wait_for_voters(1, 3);
+    site.wait_for_kubectl(&format!("get nodes {}", admin_of(1)), " Ready ");
+    [first, second, third, agent]
 }
 
 fn without_key(site: &Site, machine: u8) -> Daemon {

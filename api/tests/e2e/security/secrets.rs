@@ -23,6 +23,23 @@ const RELEASE: &str = "Ua7MeQ4hSl0zCg9F";
 const CONTROL: &str = "w2JpO5bIr8TnKv6Z";
 
 #[test]
+fn secrets_are_encrypted_on_disk_and_in_a_backup_across_a_key_rotation() {
+    let mut cluster = Cluster::servers();
+    write_secrets(&cluster);
+    rotate(&cluster);
+    let backup = format!(
+        "backup create --to file://{}",
+        cluster.path("backup").display()
+    );
+    succeeds(reckon(&cluster, &backup), "Backed up");
+    assert_eq!(value(&cluster, "login"), REAPPLIED);
+    cluster.stop();
+    for folder in ["server-1", "server-2", "server-3", "backup"] {
+        check_has_no_value(&cluster.path(folder));
+    }
+}
+
+#[test]
 fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
     let place = tempfile::tempdir().unwrap();
     let backup = place.path().join("backup");
@@ -85,14 +102,7 @@ fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
     );
 
     let restore = format!("restore --data-dir {} --from", cluster.path("").display());
-    let wipe = |cluster: &Cluster| {
-        let removed = cluster
-            .privileged("rm")
-            .arg("-rf")
-            .arg(cluster.path(""))
-            .status();
-        assert!(removed.unwrap().success());
-    };
+    let wipe = |cluster: &Cluster| fs::remove_dir_all(cluster.path("")).unwrap();
     wipe(&cluster);
     for (arguments, why) in [
         (url.clone(), "no secrets.key was found"),

@@ -164,19 +164,19 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     assert!(why.contains("has not confirmed"), "{why}");
     restore(&cluster, &moment, &["pvc/saved"]);
     cluster.stop();
-    assert!(exists(&cluster, &lost.1));
+    assert!(lost.1.exists());
     cluster.up();
     wait_until_gone(&cluster, &lost.0);
-    assert!(!exists(&cluster, &lost.1));
+    assert!(!lost.1.exists());
     apply(&cluster, &[pod("saved")]);
     assert_eq!(shell(&cluster, "saved", "cat /data/file"), "saved\n");
 
     cluster.reckon_json(&["backup", "create", "--to", &url]);
     cluster.stop();
     let server = cluster.path("server-1");
-    let removed = cluster.privileged("rm").arg("-r").arg(&server).status();
+    let removed = Command::new("rm").arg("-r").arg(&server).status();
     assert!(removed.unwrap().success());
-    let mut command = cluster.privileged(reckon());
+    let mut command = Command::new(reckon());
     command.args(["restore", "--from", &url, "--at", &moment, "--data-dir"]);
     let said = said_by(&command.arg(&server).output().unwrap());
     assert!(said.contains(&format!("Retain: {}.", later.0)), "{said}");
@@ -186,7 +186,7 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     }
     wait_for_event(&cluster, "lost", "is gone from node agent-1");
     wait_for_event(&cluster, "lost", "its data is not here");
-    assert!(!exists(&cluster, &lost.1));
+    assert!(!lost.1.exists());
     becomes(
         &cluster,
         &format!("pv/{}", later.0),
@@ -200,13 +200,13 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     cluster.up();
     cluster.kubectl(&["delete", "pod/kept", "pvc/kept"]);
     wait_until_gone(&cluster, &kept.0);
-    assert!(!exists(&cluster, &kept.1) && exists(&cluster, &later.1.join("file")));
+    assert!(!kept.1.exists() && later.1.join("file").exists());
     cluster.stop();
 }
 
 fn released_agent(cluster: &Cluster, program: &str) -> Child {
     let server = format!("https://127.0.0.1:{}", cluster.port);
-    let mut command: Command = cluster.privileged(program);
+    let mut command = Command::new(program);
     command.args(["agent", "--name", "agent-1", "--server", &server]);
     for (flag, path) in [
         ("--data-dir", "agent-1"),
@@ -222,8 +222,7 @@ fn released_agent(cluster: &Cluster, program: &str) -> Child {
 
 #[test]
 fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
-    let Ok(released) = std::env::var("RECKON_RELEASED") else {
-        eprintln!("skipped: RECKON_RELEASED names no program; 'make test-full' sets it");
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;
     };
     let mut cluster = with_agent(&["--no-restart"]);
@@ -242,9 +241,6 @@ fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
     cluster.stop();
     cluster.up();
     shell(&cluster, "old", "touch /data/file");
-    assert!(exists(
-        &cluster,
-        &directory_of(&cluster, "old").join("file")
-    ));
+    assert!(directory_of(&cluster, "old").join("file").exists());
     cluster.stop();
 }

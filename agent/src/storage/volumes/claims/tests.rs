@@ -186,10 +186,6 @@ fn a_claim_that_cannot_be_mounted_says_why() {
 
 #[test]
 fn an_ephemeral_volume_is_given_to_the_fs_group() {
-    if !nix::unistd::geteuid().is_root() {
-        eprintln!("skipped: changing a file's group needs root");
-        return;
-    }
     let mut node = Node::new();
     node.order(ID, VolumeAction::Create).unwrap();
     let path = node.local.path(ID).unwrap();
@@ -225,7 +221,7 @@ fn an_ephemeral_volume_is_given_to_the_fs_group() {
 
 #[test]
 fn a_volume_with_options_is_mounted_again_after_a_reboot() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));
     fs::create_dir(&disk).unwrap();
     fs::write(disk.join("file"), "data").unwrap();
@@ -248,7 +244,7 @@ fn a_volume_with_options_is_mounted_again_after_a_reboot() {
 
 #[test]
 fn a_block_volume_is_a_device_and_no_mount() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));
     let mut node = Node::new().with_source("local", json!({"path": disk}));
     node.volume["spec"]["volumeMode"] = json!("Block");

@@ -58,7 +58,7 @@ fn a_runtime_that_mounts_images_gets_the_image() {
 
 #[test]
 fn an_empty_dir_propagates_even_on_a_private_mount() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let (pods, peer) = (root.path().join("pods"), root.path().join("peer"));
     fs::create_dir(&pods).unwrap();
     fs::create_dir(&peer).unwrap();
@@ -84,7 +84,7 @@ fn an_empty_dir_propagates_even_on_a_private_mount() {
 
 #[test]
 fn the_fs_group_can_read_projected_files() {
-    let Some(root) = MountRoot::new() else { return };
+    let root = MountRoot::new();
     let items = json!([{"key": "password", "path": "a/b", "mode": 0o100}]);
     let pod = pod(json!({
         "securityContext": {"fsGroup": 70},

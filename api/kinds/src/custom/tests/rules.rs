@@ -57,10 +57,10 @@ const INVALID_GATEWAY_OBJECTS: &str = r#"
 /// `published_definitions_and_their_objects_are_accepted` has the valid examples.
 #[test]
 fn gateway_api_refuses_invalid_objects_with_its_own_messages() {
-    let file = "../../../shared/manifests/gateway-api/01-standard.yaml.gz";
-    let Ok(file) = std::fs::File::open(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)) else {
-        return println!("skipped: no {file}");
+    let Some(path) = prerequisites::reference("manifests/gateway-api/01-standard.yaml.gz") else {
+        return;
     };
+    let file = std::fs::File::open(path).unwrap();
     let content = std::io::read_to_string(flate2::read::GzDecoder::new(file)).unwrap();
     let mut kinds = BTreeMap::new();
     for document in content.split("\n---") {

@@ -19,15 +19,21 @@ pub fn start(cluster: &Cluster) {
     };
     let kubectl = std::env::var_os("RECKON_KUBECTL").map(PathBuf::from);
     let kubectl = kubectl.or_else(on_path).unwrap().canonicalize().unwrap();
+    // A position-independent kubectl needs the loader, which the image lacks.
+    let loader = if cfg!(target_arch = "x86_64") {
+        "/lib64/ld-linux-x86-64.so.2"
+    } else {
+        "/lib/ld-linux-aarch64.so.1"
+    };
     let vault = json!({"serviceAccountToken": {"path": "token", "audience": "vault", "expirationSeconds": 600}});
     let container = json!({
         "name": "client", "image": image::reference("v1"), "command": ["sleep", "600"],
-        "volumeMounts": [{"name": "kubectl", "mountPath": "/bin/kubectl"}, {"name": "vault", "mountPath": "/vault"}],
+        "volumeMounts": [{"name": "kubectl", "mountPath": "/bin/kubectl"}, {"name": "loader", "mountPath": loader, "readOnly": true}, {"name": "vault", "mountPath": "/vault"}],
     });
     let spec = json!({
         "serviceAccountName": "robot", "terminationGracePeriodSeconds": 1, "securityContext": {"runAsUser": 1000},
         "containers": [container],
-        "volumes": [{"name": "kubectl", "hostPath": {"path": kubectl}}, {"name": "vault", "projected": {"sources": [vault]}}],
+        "volumes": [{"name": "kubectl", "hostPath": {"path": kubectl}}, {"name": "loader", "hostPath": {"path": loader}}, {"name": "vault", "projected": {"sources": [vault]}}],
     });
     let pod =
         json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "client"}, "spec": spec});

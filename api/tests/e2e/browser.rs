@@ -1,0 +1,23 @@
+//! The console's Playwright tests, `api/web/browser`, in Chromium.
+
+use crate::cluster::reckon;
+use crate::script;
+
+/// Matches the titles of the tests that `make test` runs.
+const SHORT: &str = "takes a token|a user of one namespace|a bad rollout";
+
+fn playwright(selection: &str) {
+    if !prerequisites::is_waived("chromium") {
+        script::passes("console", &["tests", reckon(), selection, SHORT]);
+    }
+}
+
+#[test]
+fn a_user_signs_in_and_restores_a_bad_rollout() {
+    playwright("--grep");
+}
+
+#[test]
+fn full_the_other_browser_tests_pass() {
+    playwright("--grep-invert");
+}

@@ -1,0 +1,40 @@
+//! The checks of `api/tests/compatibility`: against kube-apiserver's answers, real projects' manifests, and the released versions.
+
+use prerequisites::{program, reference};
+
+use crate::cluster::reckon;
+use crate::script::passes;
+
+#[test]
+fn answers_equal_those_recorded_from_kube_apiserver() {
+    passes("compatibility/exchanges", &[reckon()]);
+}
+
+#[test]
+fn access_reviews_equal_those_of_a_live_kube_apiserver() {
+    if program("kube-apiserver").is_some() && program("etcd").is_some() {
+        passes("compatibility/access-reviews", &[reckon()]);
+    }
+}
+
+#[test]
+fn real_projects_manifests_are_accepted() {
+    if let Some(folder) = reference("manifests")
+        && program("helm").is_some()
+    {
+        passes(
+            "compatibility/manifests",
+            &[reckon(), folder.to_str().unwrap()],
+        );
+    }
+}
+
+#[test]
+fn released_data_directories_and_backups_open() {
+    passes("compatibility/released/check.py", &[reckon()]);
+}
+
+#[test]
+fn released_commands_and_flags_exist() {
+    passes("compatibility/released/interface.py", &[reckon()]);
+}

@@ -1,0 +1,82 @@
+//! Runs the shell scripts of `scenarios/`, which were written from public bug reports.
+
+use std::path::Path;
+use std::process::{Command, Output};
+
+use crate::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::image;
+use crate::script::TESTS;
+
+/// The version of the test image that the scripts' pods run.
+const IMAGE_VERSION: &str = "v1";
+
+#[test]
+fn restore_and_api_scenarios_exit_with_0() {
+    let mut cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 2,
+        flags: &[],
+    });
+    let [deleted_namespace, ..] = pass(
+        &cluster,
+        [
+            "18-restore-deleted-namespace.sh",
+            "03-quantities.sh",
+            "14-owners-that-are-odd.sh",
+            "15-restore-service-ports.sh",
+            "17-restore-owned.sh",
+            "19-restore-time-zones.sh",
+        ],
+    );
+    let said = said_by(&deleted_namespace);
+    for part in [
+        "Waiting for the deletion of namespaces/",
+        "did not go within 30 s",
+        "the restore is incomplete",
+    ] {
+        assert!(said.contains(part), "{said}");
+    }
+    // Alone, because it adds a node.
+    pass(&cluster, ["27-finalizer-after-deadline.sh"]);
+    cluster.stop();
+}
+
+#[test]
+fn log_and_probe_scenarios_exit_with_0() {
+    let mut cluster = Cluster::prepare(Options {
+        agents: 1,
+        simulated_nodes: 0,
+        flags: &[],
+    });
+    image::provide(&cluster, IMAGE_VERSION);
+    cluster.up();
+    // One after the other, because the second must see a state that lasts three seconds.
+    pass(&cluster, ["23-long-log-lines.sh"]);
+    pass(&cluster, ["25-probes-while-terminating.sh"]);
+    cluster.stop();
+}
+
+/// Runs the scripts at the same time, each in its own namespace, and asserts that all exit with 0.
+fn pass<const N: usize>(cluster: &Cluster, names: [&str; N]) -> [Output; N] {
+    let programs = Path::new(reckon()).parent().unwrap().display();
+    let path = format!("{programs}:{}", std::env::var("PATH").unwrap());
+    let commands = names.map(|name| {
+        let mut bash = Command::new("bash");
+        bash.arg(format!("{TESTS}/e2e/scenarios/{name}"))
+            .env("PATH", &path)
+            // So that kubectl has no cached discovery of another cluster.
+            .env("HOME", cluster.path(""))
+            .env("KUBECONFIG", cluster.kubeconfig())
+            .env("IMAGE", image::reference(IMAGE_VERSION))
+            .env("PATIENCE", "3");
+        bash
+    });
+    let outputs = std::thread::scope(|scope| {
+        let running = commands.map(|mut bash| scope.spawn(move || run(&mut bash, "")));
+        running.map(|thread| thread.join().unwrap())
+    });
+    for (name, output) in names.iter().zip(&outputs) {
+        assert!(output.status.success(), "{name}: {}", said_by(output));
+    }
+    outputs
+}
