@@ -1,5 +1,5 @@
-//! Kubernetes' API of a Reckon cluster, as kubectl would speak it: HTTPS, HTTP/2, JSON. As many connections as are asked for, in turn to
-//! each server.
+//! A client for a Reckon cluster's Kubernetes API, with HTTPS, HTTP/2 and JSON like kubectl. Its connections are spread round-robin over
+//! the servers.
 
 use crate::cluster::Cluster;
 use anyhow::{Context, Result, bail};
@@ -16,9 +16,9 @@ use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use std::sync::Arc;
 
-/// Where all that is written for a benchmark lies.
+/// The namespace of all benchmark objects.
 pub const NAMESPACE: &str = "bench";
-pub const MAPS: &str = "/api/v1/namespaces/bench/configmaps";
+pub const CONFIG_MAPS: &str = "/api/v1/namespaces/bench/configmaps";
 
 #[derive(Clone)]
 pub struct Api {
@@ -27,7 +27,7 @@ pub struct Api {
 
 struct Link {
     url: String,
-    /// One HTTP/2 connection, made at the first request and again when it broke.
+    /// One HTTP/2 connection, opened by the first request and reopened if it breaks.
     http: legacy::Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
 }
 
@@ -65,7 +65,7 @@ impl Api {
         })
     }
 
-    /// An answer to be read as it comes. `number`: which connection, modulo how many there are.
+    /// Sends a request and returns the streaming response. `number` selects the connection, modulo their count.
     pub async fn open(
         &self,
         number: usize,
@@ -80,40 +80,43 @@ impl Api {
             .header(header::CONTENT_TYPE, "application/json")
             .header(header::USER_AGENT, "reckon-benchmarks")
             .body(Full::new(body))?;
-        let answer = link.http.request(request).await;
-        let answer = answer.with_context(|| format!("{}{path} can't be asked", link.url))?;
-        Ok((answer.status(), answer.into_body()))
+        let response = link.http.request(request).await;
+        let response = response.with_context(|| format!("failed to request {}{path}", link.url))?;
+        Ok((response.status(), response.into_body()))
     }
 
-    /// The whole answer, which must be a good one.
-    pub async fn ask(
+    /// Sends a request and returns the whole body. Fails unless the status is 2xx.
+    pub async fn call(
         &self,
         number: usize,
         method: Method,
         path: &str,
         body: Bytes,
     ) -> Result<Bytes> {
-        let (status, answer) = self.open(number, method.clone(), path, body).await?;
-        let answer = answer.collect().await.context("the answer broke off")?;
-        let answer = answer.to_bytes();
+        let (status, response) = self.open(number, method.clone(), path, body).await?;
+        let response = response
+            .collect()
+            .await
+            .context("failed to read the response body")?;
+        let response = response.to_bytes();
         if !status.is_success() {
             bail!(
                 "{method} {path}: {status}: {}",
-                String::from_utf8_lossy(&answer)
+                String::from_utf8_lossy(&response)
             );
         }
-        Ok(answer)
+        Ok(response)
     }
 
     pub async fn get(&self, number: usize, path: &str) -> Result<Bytes> {
-        self.ask(number, Method::GET, path, Bytes::new()).await
+        self.call(number, Method::GET, path, Bytes::new()).await
     }
 
-    pub async fn make_namespace(&self) -> Result<()> {
+    pub async fn create_namespace(&self) -> Result<()> {
         let body =
             json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": NAMESPACE}});
         let body = body.to_string().into();
-        self.ask(0, Method::POST, "/api/v1/namespaces", body)
+        self.call(0, Method::POST, "/api/v1/namespaces", body)
             .await
             .map(drop)
     }
@@ -123,11 +126,11 @@ impl Api {
         let status: Value = serde_json::from_slice(&self.get(0, "/reckon/v1/status").await?)?;
         status["revision"]
             .as_u64()
-            .context("/reckon/v1/status names no revision")
+            .context("/reckon/v1/status has no revision")
     }
 }
 
-/// A ConfigMap with one field of this text.
+/// A ConfigMap with `text` as its only value.
 pub fn map(name: &str, text: &str) -> Bytes {
     format!(
         r#"{{"kind":"ConfigMap","apiVersion":"v1","metadata":{{"name":"{name}"}},"data":{{"v":"{text}"}}}}"#
@@ -135,11 +138,11 @@ pub fn map(name: &str, text: &str) -> Bytes {
     .into()
 }
 
-/// The revision of an object as it was answered.
+/// The `resourceVersion` of the object in a response body.
 pub fn revision_of(object: &[u8]) -> Result<u64> {
     let value: Value = serde_json::from_slice(object)?;
     value["metadata"]["resourceVersion"]
         .as_str()
         .and_then(|text| text.parse().ok())
-        .context("the answer has no resourceVersion")
+        .context("the response has no resourceVersion")
 }

@@ -1,12 +1,12 @@
-//! Builds of Reckon against one another: what a change gains or costs writes.
+//! Compares the write performance of several builds of Reckon.
 //!
-//! A shared machine's speed moves by a third within seconds, which hides a change of some percent from runs that follow one another. So
-//! all clusters are up at once and are written to in short turns, and each turn is set against the first program's of the same round: a
-//! paired comparison. Those that wait for their turn take a little CPU, from all alike.
+//! A shared machine's speed varies by a third within seconds, which hides a change of a few percent between consecutive runs. So this is a
+//! paired comparison: all clusters run at once and get the load in short turns, and each turn is compared with the baseline's turn in the
+//! same round. Idle clusters use a little CPU, which affects all builds equally.
 
 use crate::cluster::connection::Connection;
-use crate::cluster::{Cluster, Place, System};
-use crate::load::{self, Measured, Noise, Operation, Plan};
+use crate::cluster::{Cluster, Paths, System};
+use crate::load::{self, Measurement, Operation, Plan, ValuePool};
 use crate::report;
 use crate::writes::{CONNECTIONS, KEYS, VALUE_BYTES};
 use anyhow::Result;
@@ -20,21 +20,21 @@ use std::time::Duration;
 
 #[derive(clap::Args)]
 pub struct Args {
-    /// Other builds of Reckon, each of which is set against that of --reckon
+    /// Other builds of Reckon to compare with the one given by --reckon
     #[arg(required = true, value_name = "FILE")]
     others: Vec<PathBuf>,
-    /// Clients, each of which calls again as soon as it was answered
+    /// Concurrent clients, each with one request in flight
     #[arg(long, default_value_t = 64, value_parser = clap::value_parser!(u16).range(1..))]
     clients: u16,
-    /// Turns that each program has; four times as many halve the error
+    /// Turns per build; four times as many halve the error
     #[arg(long, default_value_t = 200, value_parser = clap::value_parser!(u16).range(2..))]
     rounds: u16,
-    /// Milliseconds of a turn. Short ones pair best; a change to flushes, which outlast them, needs some thousands
+    /// Length of a turn. Short turns pair best, but flushes outlast them, so a change to flushes needs several seconds
     #[arg(long, value_name = "MS", default_value_t = 150, value_parser = clap::value_parser!(u64).range(100..))]
     turn: u64,
 }
 
-/// One program, over all its turns.
+/// The results of one build, over all its turns.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
@@ -43,11 +43,11 @@ pub struct Row {
     all: report::Row,
     per_second_ratio: Ratio,
     members_cpu_ratio: Ratio,
-    /// In which no write ended.
+    /// Turns in which no write completed.
     stalled_turns: usize,
 }
 
-/// Of two rates, with its standard error by the jackknife: how it moves as each round is left out.
+/// The ratio of two rates, with its jackknife standard error, which leaves out one round at a time.
 #[derive(Serialize)]
 struct Ratio {
     mean: f64,
@@ -55,10 +55,11 @@ struct Ratio {
 }
 
 impl Ratio {
-    /// Of two rounds at least; each has the numerator and denominator of one rate, then those of the other.
+    /// Needs at least two rounds. Each has the numerator and denominator of one rate, followed by those of the baseline.
     fn of(rounds: &[[f64; 4]]) -> Self {
         let sums: [f64; 4] = from_fn(|at| rounds.iter().map(|round| round[at]).sum());
-        let ratio = |[own, per, first, first_per]: [f64; 4]| own / per / (first / first_per);
+        let ratio =
+            |[own, per, baseline, baseline_per]: [f64; 4]| own / per / (baseline / baseline_per);
         let without = |round: &[f64; 4]| ratio(from_fn(|at| sums[at] - round[at]));
         let (mean, count) = (ratio(sums), rounds.len() as f64);
         let squares = rounds.iter().map(|round| (without(round) - mean).powi(2));
@@ -69,79 +70,83 @@ impl Ratio {
     }
 }
 
-/// A program's cluster, and its turns so far.
-struct Side {
+/// One build's cluster, and its measurements so far.
+struct Candidate {
     program: PathBuf,
     cluster: Cluster,
     connections: Vec<Connection>,
-    turns: Vec<Measured>,
+    turns: Vec<Measurement>,
 }
 
-impl Side {
-    async fn start(place: Place, plan: &Plan) -> Result<Self> {
-        let mut cluster = Cluster::lay_out(System::Reckon, &place)?;
+impl Candidate {
+    async fn start(paths: Paths, plan: &Plan) -> Result<Self> {
+        let mut cluster = Cluster::prepare(System::Reckon, &paths)?;
         cluster.start().await?;
         let connections = cluster.connections(CONNECTIONS.min(plan.clients)).await?;
         load::fill(plan, &connections).await?;
         Ok(Self {
-            program: place.reckon,
+            program: paths.reckon,
             cluster,
             connections,
             turns: Vec::new(),
         })
     }
 
-    fn against(&self, first: &Self, plan: &Plan) -> Row {
-        let mut all = Measured::default();
+    fn against(&self, baseline: &Self, plan: &Plan) -> Row {
+        let mut all = Measurement::default();
         self.turns.iter().for_each(|turn| all.add(turn));
-        let ratio = |of: fn(&Measured) -> f64, per: fn(&Measured) -> f64| {
-            let pairs = self.turns.iter().zip(&first.turns);
-            let rounds = pairs.map(|(own, first)| [of(own), per(own), of(first), per(first)]);
+        let ratio = |of: fn(&Measurement) -> f64, per: fn(&Measurement) -> f64| {
+            let pairs = self.turns.iter().zip(&baseline.turns);
+            let rounds =
+                pairs.map(|(own, baseline)| [of(own), per(own), of(baseline), per(baseline)]);
             Ratio::of(&rounds.collect::<Vec<_>>())
         };
         Row {
             program: self.program.clone(),
             all: report::Row::new(plan.operation, System::Reckon, plan.clients, &all),
-            per_second_ratio: ratio(Measured::calls, |turn| turn.seconds),
-            members_cpu_ratio: ratio(|turn| turn.members_cpu_s, Measured::calls),
+            per_second_ratio: ratio(Measurement::calls, |turn| turn.seconds),
+            members_cpu_ratio: ratio(|turn| turn.members_cpu_s, Measurement::calls),
             stalled_turns: self.turns.iter().filter(|turn| turn.calls() == 0.0).count(),
         }
     }
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
     let plan = Plan {
         operation: Operation::Put,
         clients: args.clients.into(),
         warm_up: Duration::from_millis(args.turn / 5),
         duration: Duration::from_millis(args.turn),
         keys: KEYS,
-        noise: Noise::new(VALUE_BYTES),
+        values: ValuePool::new(VALUE_BYTES),
     };
-    let mut sides = Vec::new();
-    for program in std::iter::once(&place.reckon).chain(&args.others) {
-        let place = Place {
-            directory: place.directory.join(sides.len().to_string()),
+    let mut candidates = Vec::new();
+    for program in std::iter::once(&paths.reckon).chain(&args.others) {
+        let paths = Paths {
+            directory: paths.directory.join(candidates.len().to_string()),
             reckon: program.clone(),
-            ..place.clone()
+            ..paths.clone()
         };
-        sides.push(Side::start(place, &plan).await?);
+        candidates.push(Candidate::start(paths, &plan).await?);
     }
     let mut random = StdRng::seed_from_u64(1);
     for round in 1..=args.rounds {
         report::progress(&format!("round {round} of {}", args.rounds));
-        // What one leaves for the disk to do must not always hit the same other.
-        let mut in_turn: Vec<_> = sides.iter_mut().collect();
+        // Shuffle, so that one build's deferred disk work does not always slow the same other build.
+        let mut in_turn: Vec<_> = candidates.iter_mut().collect();
         in_turn.shuffle(&mut random);
-        for side in in_turn {
-            let turn = load::window(&plan, &side.connections, || side.cluster.usage()).await?;
-            side.turns.push(turn);
+        for candidate in in_turn {
+            let turn =
+                load::window(&plan, &candidate.connections, || candidate.cluster.usage()).await?;
+            candidate.turns.push(turn);
         }
     }
-    for side in &mut sides {
-        side.cluster.stop().await?;
+    for candidate in &mut candidates {
+        candidate.cluster.stop().await?;
     }
-    let rows = sides.iter().map(|side| side.against(&sides[0], &plan));
+    let rows = candidates
+        .iter()
+        .map(|candidate| candidate.against(&candidates[0], &plan));
     let rows: Vec<Row> = rows.collect();
     show(&rows);
     Ok(rows)
@@ -158,14 +163,14 @@ fn show(rows: &[Row]) {
         "p99 ms",
         "stalled turns",
     ]);
-    let told = |ratio: &Ratio| format!("{:.3} ± {:.3}", ratio.mean, ratio.error);
+    let format_ratio = |ratio: &Ratio| format!("{:.3} ± {:.3}", ratio.mean, ratio.error);
     for row in rows {
         table.add_row([
             row.program.display().to_string(),
             format!("{:.0}", row.all.per_second),
-            told(&row.per_second_ratio),
+            format_ratio(&row.per_second_ratio),
             format!("{:.2}", row.all.members_cpu_s_per_10_000),
-            told(&row.members_cpu_ratio),
+            format_ratio(&row.members_cpu_ratio),
             format!("{:.2}", row.all.p50_ms),
             format!("{:.2}", row.all.p99_ms),
             row.stalled_turns.to_string(),
@@ -179,13 +184,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_ratio_is_as_sure_as_its_pairs_agree() {
-        // Writes of either program in two turns of a second; the ratio, and its error.
+    fn standard_error_reflects_the_variation_between_rounds() {
+        // Rows: (writes of both builds in two one-second turns, ratio, standard error)
         for (writes, mean, error) in [
             ([(3.0, 2.0), (30.0, 20.0)], 1.5, 0.0),
             ([(4.0, 2.0), (0.0, 2.0)], 1.0, 1.0),
         ] {
-            let ratio = Ratio::of(&writes.map(|(own, first)| [own, 1.0, first, 1.0]));
+            let ratio = Ratio::of(&writes.map(|(own, baseline)| [own, 1.0, baseline, 1.0]));
             assert_eq!((ratio.mean, ratio.error), (mean, error), "{writes:?}");
         }
     }

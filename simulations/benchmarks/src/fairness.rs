@@ -1,7 +1,7 @@
-//! What greedy lists cost a writer: its latency alone, and while many clients list all pods of the same server without a pause.
+//! Write latency on an idle server, and while many clients continuously list all pods on the same server.
 
-use crate::api::{Api, MAPS, NAMESPACE, map};
-use crate::cluster::{MEMBERS, Place};
+use crate::api::{Api, CONFIG_MAPS, NAMESPACE, map};
+use crate::cluster::{MEMBERS, Paths};
 use crate::fill;
 use crate::past::started;
 use crate::report::table;
@@ -42,8 +42,8 @@ pub struct Row {
     listed_mb_per_s: f64,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
-    let mut cluster = started(place).await?;
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
+    let mut cluster = started(paths).await?;
     let writer = Api::new(&cluster, 1)?;
     let pods = format!("/api/v1/namespaces/{NAMESPACE}/pods");
     sleep(SETTLE).await;
@@ -55,13 +55,13 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
             "spec": {"schedulerName": "none", "containers": [{"name": "web", "image": "web"}]},
         });
         let body = Bytes::from(pod.to_string());
-        async move { api.ask(0, Method::POST, &pods, body).await.map(drop) }
+        async move { api.call(0, Method::POST, &pods, body).await.map(drop) }
     })
     .await?;
 
     let mut rows = Vec::new();
     for listers in [0, args.listers] {
-        // A runtime of their own, so that the writer does not wait behind them in this process.
+        // The listers get their own runtime, so that they do not delay the writer within this process.
         let runtime = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -81,7 +81,10 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
         let (started, before) = (Instant::now(), listed.load(Ordering::Relaxed));
         let measured = fill::timed(args.writes, async |number| {
             let body = map(&format!("write-{listers}-{number}"), "v");
-            writer.ask(0, Method::POST, MAPS, body).await.map(drop)
+            writer
+                .call(0, Method::POST, CONFIG_MAPS, body)
+                .await
+                .map(drop)
         })
         .await;
         let megabytes = (listed.load(Ordering::Relaxed) - before) as f64 / 1e6;
@@ -112,8 +115,8 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
 /// Returns only with an error.
 async fn list(api: Api, connection: usize, path: String, listed: Arc<AtomicU64>) -> Result<()> {
     loop {
-        let answer = api.open(connection, Method::GET, &path, Bytes::new());
-        let (status, mut body) = answer.await?;
+        let response = api.open(connection, Method::GET, &path, Bytes::new());
+        let (status, mut body) = response.await?;
         ensure!(status == StatusCode::OK, "a list failed with {status}");
         while let Some(frame) = body.frame().await {
             let bytes = frame?.data_ref().map_or(0, Bytes::len);

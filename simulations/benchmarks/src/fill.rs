@@ -1,6 +1,6 @@
-//! History, made quickly: many clients at once, through the API like anybody.
+//! Generates history quickly, with many concurrent clients of the public API.
 
-use crate::api::{Api, MAPS, map, revision_of};
+use crate::api::{Api, CONFIG_MAPS, map, revision_of};
 use crate::load::quantile_us;
 use crate::report;
 use anyhow::Result;
@@ -16,24 +16,25 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, interval};
 
-/// Clients at once.
+/// The number of concurrent clients.
 const WORKERS: usize = 128;
-/// Of a pool from which values are cut: none is made anew for each object.
+/// The size of the pool from which values are sliced, to avoid generating one for each object.
 const TEXT_BYTES: usize = 1 << 20;
-/// Names that each worker keeps alive while it makes and removes others.
-const ALIVE: usize = 8;
-/// One of so many created names is remembered for reading later.
-const REMEMBERED: u64 = 64;
-const SAY_EVERY: Duration = Duration::from_secs(10);
+/// How many objects each worker keeps while it creates and deletes others.
+const LIVE_PER_WORKER: usize = 8;
+/// One in this many created objects is sampled for later reads.
+const SAMPLE_EVERY: u64 = 64;
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(10);
 
+/// A source of random alphanumeric values.
 #[derive(Clone)]
-pub struct Text {
+pub struct TextPool {
     pool: Arc<str>,
     len: usize,
 }
 
-impl Text {
-    /// Values of so many letters and digits.
+impl TextPool {
+    /// Each value has `len` characters.
     pub fn new(len: usize) -> Self {
         let mut random = StdRng::seed_from_u64(2);
         let pool = Alphanumeric.sample_string(&mut random, TEXT_BYTES + len);
@@ -53,135 +54,137 @@ pub fn name(number: u64) -> String {
     format!("object-{number:08}")
 }
 
-/// A name, and a revision at which it lived.
-pub type Lived = (String, u64);
+/// An object's name, and a revision at which it existed.
+pub type Sample = (String, u64);
 
-/// So many objects, one event each.
-pub async fn create(api: &Api, objects: u64, text: &Text) -> Result<()> {
+/// Creates `objects` ConfigMaps, one event each.
+pub async fn create(api: &Api, objects: u64, text: &TextPool) -> Result<()> {
     each(objects, "objects created", |number, mut random| {
         let (api, text) = (api.clone(), text.clone());
         async move {
             let body = map(&name(number), text.draw(&mut random));
-            api.ask(number as usize, Method::POST, MAPS, body).await?;
+            api.call(number as usize, Method::POST, CONFIG_MAPS, body)
+                .await?;
             Ok(())
         }
     })
     .await
 }
 
-/// So many updates of objects drawn from the first `objects`, one event each.
-pub async fn update(api: &Api, objects: u64, events: u64, text: &Text) -> Result<()> {
+/// Makes `events` updates, each to a random one of the first `objects` ConfigMaps.
+pub async fn update(api: &Api, objects: u64, events: u64, text: &TextPool) -> Result<()> {
     each(events, "updates", |number, mut random| {
         let (api, text) = (api.clone(), text.clone());
         async move {
             let name = name(random.random_range(0..objects));
             let body = map(&name, text.draw(&mut random));
-            let path = format!("{MAPS}/{name}");
-            api.ask(number as usize, Method::PUT, &path, body).await?;
+            let path = format!("{CONFIG_MAPS}/{name}");
+            api.call(number as usize, Method::PUT, &path, body).await?;
             Ok(())
         }
     })
     .await
 }
 
-/// So many names, each created and, but for the last few, deleted again; some of them, and when they lived.
-pub async fn come_and_go(api: &Api, names: u64, text: &Text) -> Result<Vec<Lived>> {
+/// Creates `names` ConfigMaps and deletes all but the last few. Returns a sample of them.
+pub async fn churn(api: &Api, names: u64, text: &TextPool) -> Result<Vec<Sample>> {
     let next = Arc::new(AtomicU64::new(0));
     let mut workers = JoinSet::new();
     for worker in 0..WORKERS {
         let (api, text, next) = (api.clone(), text.clone(), next.clone());
         workers.spawn(async move {
             let mut random = StdRng::seed_from_u64(worker as u64);
-            let (mut alive, mut remembered) = (VecDeque::new(), Vec::new());
+            let (mut alive, mut sampled) = (VecDeque::new(), Vec::new());
             loop {
                 let number = next.fetch_add(1, Ordering::Relaxed);
                 if number >= names {
-                    return anyhow::Ok(remembered);
+                    return anyhow::Ok(sampled);
                 }
                 let name = name(number);
                 let body = map(&name, text.draw(&mut random));
-                let made = api.ask(worker, Method::POST, MAPS, body).await?;
-                if number % REMEMBERED == 0 {
-                    remembered.push((name.clone(), revision_of(&made)?));
+                let created = api.call(worker, Method::POST, CONFIG_MAPS, body).await?;
+                if number % SAMPLE_EVERY == 0 {
+                    sampled.push((name.clone(), revision_of(&created)?));
                 }
                 alive.push_back(name);
-                if alive.len() > ALIVE
+                if alive.len() > LIVE_PER_WORKER
                     && let Some(oldest) = alive.pop_front()
                 {
-                    let path = format!("{MAPS}/{oldest}");
-                    api.ask(worker, Method::DELETE, &path, Bytes::new()).await?;
+                    let path = format!("{CONFIG_MAPS}/{oldest}");
+                    api.call(worker, Method::DELETE, &path, Bytes::new())
+                        .await?;
                 }
             }
         });
     }
-    let mut lived = Vec::new();
-    watch(&next, names, "names come and gone", async {
+    let mut samples = Vec::new();
+    with_progress(&next, names, "objects created and deleted", async {
         while let Some(done) = workers.join_next().await {
-            lived.extend(done??);
+            samples.extend(done??);
         }
         Ok(())
     })
     .await?;
-    Ok(lived)
+    Ok(samples)
 }
 
-/// Does something so many times, by all workers at once.
-pub async fn each<F>(times: u64, what: &str, act: impl Fn(u64, StdRng) -> F) -> Result<()>
+/// Runs `action` the given number of times, with up to `WORKERS` in flight.
+pub async fn each<F>(times: u64, label: &str, action: impl Fn(u64, StdRng) -> F) -> Result<()>
 where
     F: Future<Output = Result<()>> + Send + 'static,
 {
     let done = AtomicU64::new(0);
-    let acting = async {
-        let mut under_way = JoinSet::new();
+    let work = async {
+        let mut in_flight = JoinSet::new();
         for number in 0..times {
-            if under_way.len() >= WORKERS
-                && let Some(ended) = under_way.join_next().await
+            if in_flight.len() >= WORKERS
+                && let Some(result) = in_flight.join_next().await
             {
-                ended??;
+                result??;
                 done.fetch_add(1, Ordering::Relaxed);
             }
-            under_way.spawn(act(number, StdRng::seed_from_u64(number)));
+            in_flight.spawn(action(number, StdRng::seed_from_u64(number)));
         }
-        while let Some(ended) = under_way.join_next().await {
-            ended??;
+        while let Some(result) = in_flight.join_next().await {
+            result??;
         }
         Ok(())
     };
-    watch(&done, times, what, acting).await
+    with_progress(&done, times, label, work).await
 }
 
-/// Says every now and then how far it is.
-async fn watch(
+/// Awaits `work` and prints its progress periodically.
+async fn with_progress(
     done: &AtomicU64,
-    of: u64,
-    what: &str,
-    acting: impl Future<Output = Result<()>>,
+    total: u64,
+    label: &str,
+    work: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let started = Instant::now();
-    let mut acting = std::pin::pin!(acting);
-    let mut say = interval(SAY_EVERY);
-    say.tick().await;
+    let mut work = std::pin::pin!(work);
+    let mut ticker = interval(PROGRESS_INTERVAL);
+    ticker.tick().await;
     loop {
         tokio::select! {
-            result = &mut acting => {
+            result = &mut work => {
                 let seconds = started.elapsed().as_secs_f64();
-                report::progress(&format!("  {of} {what} in {seconds:.0} s"));
+                report::progress(&format!("  {total} {label} in {seconds:.0} s"));
                 return result;
             }
-            _ = say.tick() => {
-                let done = done.load(Ordering::Relaxed).min(of);
-                report::progress(&format!("  {done} of {of} {what}"));
+            _ = ticker.tick() => {
+                let done = done.load(Ordering::Relaxed).min(total);
+                report::progress(&format!("  {done} of {total} {label}"));
             }
         }
     }
 }
 
-/// How long each of so many requests took, one after another: p50 and p99 in ms.
-pub async fn timed(times: u64, mut ask: impl AsyncFnMut(u64) -> Result<()>) -> Result<(f64, f64)> {
+/// Runs requests sequentially, and returns their p50 and p99 latency in ms.
+pub async fn timed(times: u64, mut call: impl AsyncFnMut(u64) -> Result<()>) -> Result<(f64, f64)> {
     let mut took_us = Vec::new();
     for number in 0..times {
         let started = Instant::now();
-        ask(number).await?;
+        call(number).await?;
         took_us.push(u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX));
     }
     took_us.sort_unstable();

@@ -1,11 +1,11 @@
-//! What Reckon is to reach beside etcd, and whether this run did. A goal that is missed is said, and fails nothing: that may be the machine's.
+//! Reckon's performance goals relative to etcd. A missed goal is printed but does not fail the run, because the machine may be the cause.
 
 use crate::cluster::System;
 use crate::load::Operation::{self, Get, Put};
 use crate::report::{Row, table};
 use Bound::{AtLeast, AtMost};
 
-/// What is compared, of which calls, with how many clients, and how many times etcd's it is to be.
+/// (label, operation, client counts, metric, bound on the ratio to etcd)
 type Goal = (
     &'static str,
     Operation,
@@ -31,26 +31,26 @@ enum Bound {
     AtMost(f64),
 }
 
-/// Of those goals that both systems were measured for.
+/// Prints the goals for which both systems were measured.
 pub fn show(rows: &[Row]) {
     let verdicts = verdicts(rows);
     if !verdicts.is_empty() {
         let mut table = table(&["clients", "goal", "wanted", "measured", ""]);
         table.add_rows(verdicts);
-        println!("\nGoals, as many times etcd's\n{table}");
+        println!("\nGoals, as ratios to etcd\n{table}");
     }
 }
 
 fn verdicts(rows: &[Row]) -> Vec<[String; 5]> {
-    let verdict = |(what, operation, _, figure, bound): &Goal, clients: usize| {
-        let of = |system| {
+    let verdict = |(label, operation, _, metric, bound): &Goal, clients: usize| {
+        let value_of = |system| {
             let wanted = (*operation, system, clients);
             let row = rows
                 .iter()
                 .find(|row| (row.operation, row.system, row.clients) == wanted);
-            row.map(figure)
+            row.map(metric)
         };
-        let ratio = of(System::Reckon)? / of(System::Etcd)?;
+        let ratio = value_of(System::Reckon)? / value_of(System::Etcd)?;
         let (wanted, met) = match *bound {
             AtLeast(least) => (format!("≥ {least}"), ratio >= least),
             AtMost(most) => (format!("≤ {most}"), ratio <= most),
@@ -58,7 +58,7 @@ fn verdicts(rows: &[Row]) -> Vec<[String; 5]> {
         let met = if met { "met" } else { "MISSED" };
         Some([
             clients.to_string(),
-            (*what).to_owned(),
+            (*label).to_owned(),
             wanted,
             format!("{ratio:.2}"),
             met.to_owned(),
@@ -75,16 +75,16 @@ fn verdicts(rows: &[Row]) -> Vec<[String; 5]> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::load::Measured;
+    use crate::load::Measurement;
 
     #[test]
-    fn what_was_measured_of_both_is_met_or_missed() {
+    fn only_goals_measured_on_both_systems_get_a_verdict() {
         let row = |system, clients, calls, latency_us, members_cpu_s| {
-            let measured = Measured {
+            let measured = Measurement {
                 seconds: 1.0,
                 latencies_us: vec![latency_us; calls],
                 members_cpu_s,
-                ..Measured::default()
+                ..Measurement::default()
             };
             Row::new(Put, system, clients, &measured)
         };

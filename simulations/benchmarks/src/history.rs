@@ -1,8 +1,8 @@
 //! What audit and debugging cost over a long history: searches, a list of the past, replay and export.
 
-use crate::api::{Api, MAPS, NAMESPACE};
-use crate::cluster::{Cluster, Place};
-use crate::fill::{self, Text};
+use crate::api::{Api, CONFIG_MAPS, NAMESPACE};
+use crate::cluster::{Cluster, Paths};
+use crate::fill::{self, TextPool};
 use crate::past::started;
 use crate::report::{self, table};
 use crate::restart::CONNECTIONS;
@@ -47,10 +47,10 @@ pub struct Row {
     result: String,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
-    let mut cluster = started(place).await?;
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
+    let mut cluster = started(paths).await?;
     let api = Api::new(&cluster, CONNECTIONS)?;
-    let text = Text::new(VALUE_BYTES);
+    let text = TextPool::new(VALUE_BYTES);
     fill::create(&api, args.objects, &text).await?;
     let created = api.revision().await?;
     scale(&api, args.scalings).await?;
@@ -79,7 +79,7 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     }
     let mut random = StdRng::seed_from_u64(5);
     let (p50, p99) = fill::timed(args.reads, async |number| {
-        let path = format!("/at/{}{MAPS}", random.random_range(created..=now));
+        let path = format!("/at/{}{CONFIG_MAPS}", random.random_range(created..=now));
         api.get(number as usize, &path).await.map(drop)
     })
     .await?;
@@ -89,7 +89,7 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     });
     rows.push(replay(&api, created, scaled).await?);
     for format in ["jsonl", "parquet"] {
-        rows.push(export(&cluster, place, format, now).await?);
+        rows.push(export(&cluster, paths, format, now).await?);
     }
     cluster.stop().await?;
 
@@ -101,7 +101,7 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// One after another, so that the controllers make many small rounds. No node exists, so the pods stay pending.
+/// Scales Deployments sequentially, so that the controllers make many small rounds. No node exists, so the pods stay pending.
 async fn scale(api: &Api, scalings: u64) -> Result<()> {
     let deployments = format!("/apis/apps/v1/namespaces/{NAMESPACE}/deployments");
     for number in 0..scalings {
@@ -119,7 +119,7 @@ async fn scale(api: &Api, scalings: u64) -> Result<()> {
             false => (Method::PUT, format!("{deployments}/{name}")),
         };
         let body = Bytes::from(deployment.to_string());
-        api.ask(0, method, &path, body).await?;
+        api.call(0, method, &path, body).await?;
     }
     Ok(())
 }
@@ -166,11 +166,11 @@ async fn replay(api: &Api, from: u64, to: u64) -> Result<Row> {
     })
 }
 
-async fn export(cluster: &Cluster, place: &Place, format: &str, revisions: u64) -> Result<Row> {
+async fn export(cluster: &Cluster, paths: &Paths, format: &str, revisions: u64) -> Result<Row> {
     report::progress(&format!("history: export as {format}"));
     let kubeconfig = cluster.pki.kubeconfig(&cluster.addresses()[0])?;
     let started = Instant::now();
-    let mut command = Command::new(&place.reckon)
+    let mut command = Command::new(&paths.reckon)
         .args(["export", "--format", format])
         .env("KUBECONFIG", kubeconfig)
         .stdout(Stdio::piped())

@@ -1,8 +1,8 @@
-//! The generator: so many clients, each of which calls again as soon as it was answered.
+//! A closed-loop load generator: each client sends its next call as soon as the previous one completes.
 //!
-//! After a warm-up all calls that end within the window count. A client is a task; clients share connections, for HTTP/2 carries many
-//! calls on one and a connection's TLS would otherwise be most of what is measured. For each call a client takes the next connection, and so
-//! the next member: whoever leads, it is asked as often as the others.
+//! After a warm-up, every call that completes within the window counts. Clients are tasks that share HTTP/2 connections, because
+//! per-connection TLS work would otherwise dominate. Each client rotates through the connections, and so through the members, so the leader
+//! gets the same share of calls as each follower.
 
 use crate::cluster::connection::Connection;
 use crate::usage::Usage;
@@ -16,10 +16,10 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
-/// Of all calls; more, and a row is no measurement.
-const FAILED_MOST: f64 = 0.001;
-/// Values are windows of this many random bytes: no system can compress them, and none is made anew for each call.
-const NOISE_BYTES: usize = 4 << 20;
+/// A measurement is invalid if a larger fraction of its calls fails.
+const MAX_FAILURE_RATE: f64 = 0.001;
+/// Values are slices of a random pool of this size, so they are incompressible and need not be generated for each call.
+const POOL_BYTES: usize = 4 << 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
@@ -28,27 +28,29 @@ pub enum Operation {
     Get,
 }
 
+/// The load for one measurement window.
 #[derive(Clone)]
 pub struct Plan {
     pub operation: Operation,
     pub clients: usize,
     pub warm_up: Duration,
     pub duration: Duration,
-    /// Keys are drawn from so many; puts before gets, so that they are there.
+    /// The size of the key space. The keys must be written before they are read; see [`fill`].
     pub keys: u32,
-    pub noise: Noise,
+    pub values: ValuePool,
 }
 
+/// A source of incompressible values.
 #[derive(Clone)]
-pub struct Noise {
+pub struct ValuePool {
     bytes: Bytes,
     len: usize,
 }
 
-impl Noise {
-    /// Of values of this many bytes.
+impl ValuePool {
+    /// Each value has `len` bytes.
     pub fn new(len: usize) -> Self {
-        let mut bytes = vec![0; NOISE_BYTES + len];
+        let mut bytes = vec![0; POOL_BYTES + len];
         StdRng::seed_from_u64(1).fill_bytes(&mut bytes);
         Self {
             bytes: bytes.into(),
@@ -57,28 +59,28 @@ impl Noise {
     }
 
     pub fn draw(&self, random: &mut StdRng) -> Bytes {
-        let at = random.random_range(0..NOISE_BYTES);
+        let at = random.random_range(0..POOL_BYTES);
         self.bytes.slice(at..at + self.len)
     }
 }
 
-/// What one window measured.
+/// The measurements of one or more windows.
 #[derive(Clone, Debug, Default)]
-pub struct Measured {
+pub struct Measurement {
     pub seconds: f64,
     /// Sorted.
     pub latencies_us: Vec<u32>,
     pub failed: u64,
     pub members_cpu_s: f64,
     pub generator_cpu_s: f64,
-    /// Calls that were answered, those outside the window too.
-    pub answered: u64,
-    /// What the members wrote to the disk for all of these. Nothing of reads.
+    /// Successful calls, including those outside the window.
+    pub succeeded: u64,
+    /// Bytes that the members wrote to disk for all successful calls; 0 for reads.
     pub written_bytes: f64,
 }
 
-impl Measured {
-    /// Another window of the same.
+impl Measurement {
+    /// Merges another window of the same plan.
     pub fn add(&mut self, other: &Self) {
         self.seconds += other.seconds;
         self.latencies_us.extend_from_slice(&other.latencies_us);
@@ -86,7 +88,7 @@ impl Measured {
         self.failed += other.failed;
         self.members_cpu_s += other.members_cpu_s;
         self.generator_cpu_s += other.generator_cpu_s;
-        self.answered += other.answered;
+        self.succeeded += other.succeeded;
         self.written_bytes += other.written_bytes;
     }
 
@@ -107,9 +109,9 @@ impl Measured {
         self.members_cpu_s / self.calls() * 1e4
     }
 
-    /// None of reads.
+    /// `None` for reads.
     pub fn written_bytes_per_write(&self) -> Option<f64> {
-        (self.written_bytes > 0.0).then(|| self.written_bytes / self.answered as f64)
+        (self.written_bytes > 0.0).then(|| self.written_bytes / self.succeeded as f64)
     }
 
     pub fn generator_cpu_us_per_call(&self) -> f64 {
@@ -117,7 +119,7 @@ impl Measured {
     }
 }
 
-/// Of sorted latencies; 0 of none.
+/// A quantile of sorted latencies; 0 if there are none.
 pub fn quantile_us(sorted: &[u32], quantile: f64) -> f64 {
     let last = sorted.len().saturating_sub(1);
     let at = (last as f64 * quantile).round() as usize;
@@ -126,33 +128,36 @@ pub fn quantile_us(sorted: &[u32], quantile: f64) -> f64 {
 
 const WARMING: u8 = 0;
 const MEASURING: u8 = 1;
-const OVER: u8 = 2;
+const FINISHED: u8 = 2;
 
 #[derive(Default)]
-struct Counted {
+struct ClientStats {
     latencies_us: Vec<u32>,
-    answered: u64,
+    succeeded: u64,
     failed: u64,
-    why: Option<anyhow::Error>,
+    first_error: Option<anyhow::Error>,
 }
 
-/// Runs the plan over these connections. `members`: what the members have used so far.
+/// Runs the plan over these connections, and fails if no call completes. `members` returns the members' cumulative resource usage.
 pub async fn run(
     plan: &Plan,
     connections: &[Connection],
     members: impl Fn() -> Result<Usage>,
-) -> Result<Measured> {
+) -> Result<Measurement> {
     let measured = window(plan, connections, members).await?;
-    anyhow::ensure!(measured.calls() > 0.0, "no call ended within the window");
+    anyhow::ensure!(
+        measured.calls() > 0.0,
+        "no call completed within the window"
+    );
     Ok(measured)
 }
 
-/// The same, for a window so short that one stall may fill it.
+/// Like [`run`], but accepts a window without completed calls, because one stall can fill a short window.
 pub async fn window(
     plan: &Plan,
     connections: &[Connection],
     members: impl Fn() -> Result<Usage>,
-) -> Result<Measured> {
+) -> Result<Measurement> {
     let phase = Arc::new(AtomicU8::new(WARMING));
     let mut clients = JoinSet::new();
     for number in 0..plan.clients {
@@ -164,27 +169,29 @@ pub async fn window(
     let started = Instant::now();
     phase.store(MEASURING, Ordering::Relaxed);
     sleep(plan.duration).await;
-    phase.store(OVER, Ordering::Relaxed);
+    phase.store(FINISHED, Ordering::Relaxed);
     let seconds = started.elapsed().as_secs_f64();
-    let mut measured = Measured {
+    let mut measured = Measurement {
         seconds,
         members_cpu_s: (members()? - members_before).cpu_s,
         generator_cpu_s: (Usage::own()? - own_before).cpu_s,
-        ..Measured::default()
+        ..Measurement::default()
     };
-    let mut why = None;
-    while let Some(counted) = clients.join_next().await {
-        let mut counted = counted?;
-        measured.latencies_us.append(&mut counted.latencies_us);
-        measured.answered += counted.answered;
-        measured.failed += counted.failed;
-        why = why.or(counted.why);
+    let mut first_error = None;
+    while let Some(stats) = clients.join_next().await {
+        let mut stats = stats?;
+        measured.latencies_us.append(&mut stats.latencies_us);
+        measured.succeeded += stats.succeeded;
+        measured.failed += stats.failed;
+        first_error = first_error.or(stats.first_error);
     }
     measured.latencies_us.sort_unstable();
-    if measured.failed as f64 > measured.calls() * FAILED_MOST {
+    if measured.failed as f64 > measured.calls() * MAX_FAILURE_RATE {
         let (failed, calls) = (measured.failed, measured.calls());
-        match why {
-            Some(why) => return Err(why.context(format!("{failed} of {calls} calls failed"))),
+        match first_error {
+            Some(first_error) => {
+                return Err(first_error.context(format!("{failed} of {calls} calls failed")));
+            }
             None => bail!("{failed} of {calls} calls failed"),
         }
     }
@@ -196,33 +203,33 @@ async fn client(
     number: usize,
     mut connections: Vec<Connection>,
     phase: Arc<AtomicU8>,
-) -> Counted {
+) -> ClientStats {
     let mut random = StdRng::seed_from_u64(number as u64);
-    let mut counted = Counted::default();
+    let mut stats = ClientStats::default();
     for turn in number.. {
         let next = turn % connections.len();
         let connection = &mut connections[next];
         let key = key(random.random_range(0..plan.keys));
-        let value = plan.noise.draw(&mut random);
+        let value = plan.values.draw(&mut random);
         let started = Instant::now();
         let result = match plan.operation {
             Operation::Put => connection.put(&key, value).await,
             Operation::Get => connection.get(&key).await,
         };
-        counted.answered += u64::from(result.is_ok());
+        stats.succeeded += u64::from(result.is_ok());
         match (phase.load(Ordering::Relaxed), result) {
-            (OVER, _) => break,
-            (MEASURING, Ok(())) => counted
+            (FINISHED, _) => break,
+            (MEASURING, Ok(())) => stats
                 .latencies_us
                 .push(u32::try_from(started.elapsed().as_micros()).unwrap_or(u32::MAX)),
             (MEASURING, Err(error)) => {
-                counted.failed += 1;
-                counted.why.get_or_insert(error);
+                stats.failed += 1;
+                stats.first_error.get_or_insert(error);
             }
             _ => {}
         }
     }
-    counted
+    stats
 }
 
 pub fn key(number: u32) -> String {
@@ -239,7 +246,7 @@ pub async fn fill(plan: &Plan, connections: &[Connection]) -> Result<()> {
         tasks.spawn(async move {
             let mut random = StdRng::seed_from_u64(u64::from(first));
             for number in first..(first + share).min(plan.keys) {
-                let value = plan.noise.draw(&mut random);
+                let value = plan.values.draw(&mut random);
                 connection.put(&key(number), value).await?;
             }
             anyhow::Ok(())
@@ -256,7 +263,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn quantiles_are_of_what_was_measured() {
+    fn quantile_returns_the_nearest_sample() {
         let sorted: Vec<u32> = (1..=101).collect();
         for (quantile, expected) in [(0.0, 1.0), (0.5, 51.0), (0.99, 100.0), (1.0, 101.0)] {
             assert_eq!(quantile_us(&sorted, quantile), expected, "{quantile}");

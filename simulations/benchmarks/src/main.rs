@@ -1,8 +1,8 @@
-//! What a cluster of this build does, measured on this machine beside etcd: `make bench-log`.
+//! Benchmarks this build on the local machine: `make bench-log`.
 //!
-//! It starts the real programs, three members each, on loopback and on one disk, and asks them what clients ask. It is no test: what it
-//! prints is to be read by a person, who knows the machine. `writes` compares with etcd; `restart`, `past`, `watchers` and `snapshot` say how what only
-//! Reckon has grows with its history.
+//! It starts real three-member clusters on loopback and one disk, and sends them client requests. It is not a test: the results depend on
+//! the machine and need interpretation. `writes` compares Reckon with etcd; `restart`, `past`, `watchers` and `snapshot` measure how
+//! Reckon's own features scale.
 
 mod api;
 mod cluster;
@@ -24,13 +24,13 @@ mod writes;
 
 use anyhow::{Context, Result, bail};
 use clap::{Parser, Subcommand};
-use cluster::Place;
+use cluster::Paths;
 use nix::sys::statfs::{TMPFS_MAGIC, statfs};
 use serde_json::{Map, Value, to_value};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-/// Measures Reckon beside etcd, three local servers each, on one disk
+/// Benchmarks Reckon against etcd, with three local servers each on one disk
 #[derive(Parser)]
 #[command(after_help = "\
 Examples:
@@ -39,16 +39,15 @@ Examples:
   reckon-benchmarks --json out.json all
   reckon-benchmarks --reckon before/reckon compare after/reckon
 
-Both systems run with TLS and clients' certificates, sync every write, and are driven by the same generator, which runs on the same
-machine and takes its share of it: the second table says how much.")]
+Both systems run with mutual TLS, sync every write, and are driven by the same generator, which runs on the same
+machine and competes for its CPU: the second table shows by how much.")]
 struct Cli {
     #[command(subcommand)]
-    command: What,
-    /// The disk to measure: a directory in which everything is made, and removed at the end [default: the system's own for what is
-    /// temporary]
+    command: Benchmark,
+    /// A directory on the disk to measure. The data created in it is removed at the end [default: the system's temporary directory]
     #[arg(long, global = true, value_name = "DIR")]
     dir: Option<PathBuf>,
-    /// etcd's program
+    /// The etcd binary
     #[arg(
         long,
         global = true,
@@ -57,35 +56,35 @@ struct Cli {
         default_value = "etcd"
     )]
     etcd: PathBuf,
-    /// Reckon's program, of a release build [default: beside this one]
+    /// A release build of the reckon binary [default: next to this program]
     #[arg(long, global = true, value_name = "FILE")]
     reckon: Option<PathBuf>,
-    /// Write what was measured there too
+    /// Also write the results to this file as JSON
     #[arg(long, global = true, value_name = "FILE")]
     json: Option<PathBuf>,
 }
 
 #[derive(Subcommand)]
-enum What {
-    /// Writes and linearizable reads, beside etcd
+enum Benchmark {
+    /// Writes and linearizable reads, compared with etcd
     Writes(writes::Args),
-    /// How long a restart takes, and what memory it takes, as history grows over the same objects
+    /// Restart time and memory as the history of a fixed set of objects grows
     Restart(restart::Args),
     /// Objects and lists as of random past revisions
     Past(past::Args),
-    /// Many watchers, and what they cost the writers
+    /// Delivery latency with many watchers, and their effect on write latency
     Watchers(watchers::Args),
-    /// A server that is sent the database, and the leader that sends it
+    /// The duration of a snapshot transfer, and its cost to the leader
     Snapshot(snapshot::Args),
     /// All of the above, one after another
     All(Box<All>),
     /// Searches, a list of the past, replay and export over a long history
     History(history::Args),
-    /// A write's latency beside many greedy lists
+    /// Write latency while many clients list continuously
     Fairness(fairness::Args),
     /// Pods bound per second, memory per pod, and the gap in binds when the leader is killed
     Schedule(schedule::Args),
-    /// Writes of other builds of Reckon against this one, in short turns: what a change gains
+    /// Write performance of other builds of Reckon relative to this one, measured in short alternating turns
     Compare(compare::Args),
 }
 
@@ -101,12 +100,12 @@ struct All {
     snapshot: snapshot::Args,
 }
 
-/// What the generator takes of the cores is taken from the system that is measured, and calls allocate much.
+/// Calls allocate heavily, and the generator competes for CPU with the system under test.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    // One crypto provider for all of TLS; a second call would fail, and there is none.
+    // This fails only if a provider is already installed, and this is the only call.
     let _ = rustls::crypto::aws_lc_rs::default_provider().install_default();
     let result = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
@@ -122,11 +121,11 @@ fn main() -> ExitCode {
     }
 }
 
-/// Members end, and directories go, with what is dropped.
+/// On Ctrl-C, dropping the run kills the members and removes their directories.
 async fn until_interrupted(cli: Cli) -> Result<()> {
     tokio::select! {
         result = run(cli) => result,
-        _ = tokio::signal::ctrl_c() => bail!("interrupted; what was started is stopped"),
+        _ = tokio::signal::ctrl_c() => bail!("interrupted; all started servers were stopped"),
     }
 }
 
@@ -135,49 +134,59 @@ async fn run(cli: Cli) -> Result<()> {
     let directory = tempfile::Builder::new()
         .prefix("reckon-bench-")
         .tempdir_in(&parent)
-        .with_context(|| format!("cannot make a directory in {}", parent.display()))?;
+        .with_context(|| format!("cannot create a directory in {}", parent.display()))?;
     check_disk(directory.path())?;
-    let place = Place {
+    let paths = Paths {
         directory: directory.path().to_path_buf(),
         etcd: cli.etcd,
-        reckon: cli.reckon.map_or_else(beside, Ok)?,
+        reckon: cli.reckon.map_or_else(sibling_binary, Ok)?,
     };
     let mut measured = Map::new();
-    let mut keep = |what: &str, rows: serde_json::Result<Value>| {
-        measured.insert(what.to_owned(), rows?);
+    let mut record = |name: &str, rows: serde_json::Result<Value>| {
+        measured.insert(name.to_owned(), rows?);
         anyhow::Ok(())
     };
     match &cli.command {
-        What::Writes(args) => {
-            check_etcd(args, &place.etcd).await?;
-            keep("writes", to_value(writes::run(args, &place).await?))?;
+        Benchmark::Writes(args) => {
+            check_etcd(args, &paths.etcd).await?;
+            record("writes", to_value(writes::run(args, &paths).await?))?;
         }
-        What::Restart(args) => keep("restart", to_value(restart::run(args, &place).await?.0))?,
-        What::Past(args) => keep("past", to_value(past::run(args, &place, None).await?))?,
-        What::Watchers(args) => keep("watchers", to_value(watchers::run(args, &place).await?))?,
-        What::Snapshot(args) => keep("snapshot", to_value(snapshot::run(args, &place).await?))?,
-        What::History(args) => keep("history", to_value(history::run(args, &place).await?))?,
-        What::Fairness(args) => keep("fairness", to_value(fairness::run(args, &place).await?))?,
-        What::Schedule(args) => keep("schedule", to_value(schedule::run(args, &place).await?))?,
-        What::Compare(args) => keep("compare", to_value(compare::run(args, &place).await?))?,
-        What::All(args) => {
-            check_etcd(&args.writes, &place.etcd).await?;
-            keep("writes", to_value(writes::run(&args.writes, &place).await?))?;
-            place.clear()?;
-            keep(
+        Benchmark::Restart(args) => {
+            record("restart", to_value(restart::run(args, &paths).await?.0))?
+        }
+        Benchmark::Past(args) => record("past", to_value(past::run(args, &paths, None).await?))?,
+        Benchmark::Watchers(args) => {
+            record("watchers", to_value(watchers::run(args, &paths).await?))?
+        }
+        Benchmark::Snapshot(args) => {
+            record("snapshot", to_value(snapshot::run(args, &paths).await?))?
+        }
+        Benchmark::History(args) => record("history", to_value(history::run(args, &paths).await?))?,
+        Benchmark::Fairness(args) => {
+            record("fairness", to_value(fairness::run(args, &paths).await?))?
+        }
+        Benchmark::Schedule(args) => {
+            record("schedule", to_value(schedule::run(args, &paths).await?))?
+        }
+        Benchmark::Compare(args) => record("compare", to_value(compare::run(args, &paths).await?))?,
+        Benchmark::All(args) => {
+            check_etcd(&args.writes, &paths.etcd).await?;
+            record("writes", to_value(writes::run(&args.writes, &paths).await?))?;
+            paths.clear()?;
+            record(
                 "watchers",
-                to_value(watchers::run(&args.watchers, &place).await?),
+                to_value(watchers::run(&args.watchers, &paths).await?),
             )?;
-            place.clear()?;
-            keep(
+            paths.clear()?;
+            record(
                 "snapshot",
-                to_value(snapshot::run(&args.snapshot, &place).await?),
+                to_value(snapshot::run(&args.snapshot, &paths).await?),
             )?;
-            place.clear()?;
-            let (rows, cluster) = restart::run(&args.past.restart, &place).await?;
-            keep("restart", to_value(rows))?;
-            let rows = past::run(&args.past, &place, Some(cluster)).await?;
-            keep("past", to_value(rows))?;
+            paths.clear()?;
+            let (rows, cluster) = restart::run(&args.past.restart, &paths).await?;
+            record("restart", to_value(rows))?;
+            let rows = past::run(&args.past, &paths, Some(cluster)).await?;
+            record("past", to_value(rows))?;
         }
     }
     if let Some(path) = cli.json {
@@ -187,19 +196,19 @@ async fn run(cli: Cli) -> Result<()> {
     Ok(())
 }
 
-/// A sync to memory costs nothing and says nothing.
+/// Rejects tmpfs, where syncs are free and the results would be meaningless.
 fn check_disk(directory: &Path) -> Result<()> {
-    let system = statfs(directory).context("the directory's file system can't be told")?;
+    let system = statfs(directory).context("failed to determine the directory's file system")?;
     if system.filesystem_type() == TMPFS_MAGIC {
         bail!(
-            "{} lies in memory: name a directory on a disk with --dir",
+            "{} is on tmpfs: choose a directory on a disk with --dir",
             directory.display()
         );
     }
     Ok(())
 }
 
-/// Said before anything is measured, and not in the middle.
+/// Checks that etcd can be started, so that a run does not fail halfway.
 async fn check_etcd(args: &writes::Args, program: &Path) -> Result<()> {
     if args.only == Some(writes::Only::Reckon) {
         return Ok(());
@@ -216,13 +225,16 @@ async fn check_etcd(args: &writes::Args, program: &Path) -> Result<()> {
             )
         })?;
     let text = String::from_utf8_lossy(&version.stdout);
-    report::progress(&format!("beside {}", text.lines().next().unwrap_or("etcd")));
+    report::progress(&format!(
+        "comparing with {}",
+        text.lines().next().unwrap_or("etcd")
+    ));
     Ok(())
 }
 
-/// The program of the same build.
-fn beside() -> Result<PathBuf> {
-    let own = std::env::current_exe().context("this program's place is not known")?;
+/// The `reckon` binary next to this program, which is from the same build.
+fn sibling_binary() -> Result<PathBuf> {
+    let own = std::env::current_exe().context("failed to find this program's path")?;
     let reckon = own.with_file_name("reckon");
     if !reckon.exists() {
         bail!(

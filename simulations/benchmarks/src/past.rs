@@ -1,10 +1,10 @@
-//! Reads as of a random past revision: what they cost must follow what lived then, and not all that ever did.
+//! Reads at a random past revision. Their cost must depend on the objects that existed then, not on the size of the history.
 //!
-//! Two shapes of history: many updates of the same objects, and as many names that came and went, few of which ever lived at once.
+//! There are two shapes of history: many updates of a fixed set of objects, and many short-lived objects of which few exist at once.
 
-use crate::api::{Api, MAPS};
-use crate::cluster::{Cluster, Place, System};
-use crate::fill::{self, Lived, Text};
+use crate::api::{Api, CONFIG_MAPS};
+use crate::cluster::{Cluster, Paths, System};
+use crate::fill::{self, Sample, TextPool};
 use crate::report::{self, table};
 use crate::restart::{self, CONNECTIONS};
 use anyhow::{Context, Result};
@@ -12,7 +12,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::Serialize;
 
-/// One page, as kubectl asks for it.
+/// kubectl's page size.
 const PAGE: usize = 500;
 
 #[derive(clap::Args, Clone)]
@@ -20,10 +20,10 @@ const PAGE: usize = 500;
 pub struct Args {
     #[command(flatten)]
     pub restart: restart::Args,
-    /// Names that come and go, for the second shape: two events each
+    /// Short-lived objects to create and delete, with two events each
     #[arg(long, default_value_t = 1_000_000)]
     pub names: u64,
-    /// Reads of each kind that are measured, one after another; of whole lists a tenth
+    /// Sequential reads to measure of each kind; a tenth as many for full lists
     #[arg(long, default_value_t = 2_000)]
     pub reads: u64,
 }
@@ -39,16 +39,16 @@ pub struct Row {
 }
 
 /// `updated`: a cluster that holds the first shape already, from `restart`.
-pub async fn run(args: &Args, place: &Place, updated: Option<Cluster>) -> Result<Vec<Row>> {
+pub async fn run(args: &Args, paths: &Paths, updated: Option<Cluster>) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     let objects = args.restart.objects;
-    let text = Text::new(args.restart.object_bytes);
+    let text = TextPool::new(args.restart.object_bytes);
     let mut cluster = match updated {
         Some(cluster) => cluster,
         None => {
             let events = *args.restart.events.iter().max().context("no --events")?;
             report::progress(&format!("past: {objects} objects, {events} events"));
-            let cluster = started(place).await?;
+            let cluster = started(paths).await?;
             let api = Api::new(&cluster, CONNECTIONS)?;
             fill::create(&api, objects, &text).await?;
             fill::update(&api, objects, events.saturating_sub(objects), &text).await?;
@@ -57,36 +57,36 @@ pub async fn run(args: &Args, place: &Place, updated: Option<Cluster>) -> Result
     };
     let api = Api::new(&cluster, CONNECTIONS)?;
     let now = api.revision().await?;
-    // All objects have been there since; what the servers wrote for themselves at the start is a few hundred events.
+    // All objects exist from this revision on. The margin covers the few hundred events of the cluster's bootstrap.
     let since = objects + (now - objects) / 100 + 1_000;
     let mut random = StdRng::seed_from_u64(3);
-    let lived: Vec<Lived> = (0..args.reads)
+    let samples: Vec<Sample> = (0..args.reads)
         .map(|_| {
             let name = fill::name(random.random_range(0..objects));
             (name, random.random_range(since.min(now)..=now))
         })
         .collect();
-    rows.extend(read(args, "updates of the same", &api, now, &lived).await?);
+    rows.extend(read(args, "updates of the same", &api, now, &samples).await?);
     cluster.stop().await?;
     drop(cluster);
-    place.clear()?;
+    paths.clear()?;
 
-    report::progress(&format!("past: {} names that come and go", args.names));
-    let mut cluster = started(place).await?;
+    report::progress(&format!("past: {} short-lived objects", args.names));
+    let mut cluster = started(paths).await?;
     let api = Api::new(&cluster, CONNECTIONS)?;
-    let lived = fill::come_and_go(&api, args.names, &text).await?;
+    let samples = fill::churn(&api, args.names, &text).await?;
     let now = api.revision().await?;
-    rows.extend(read(args, "come and gone", &api, now, &lived).await?);
+    rows.extend(read(args, "come and gone", &api, now, &samples).await?);
     cluster.stop().await?;
     show(&rows);
     Ok(rows)
 }
 
 /// A new cluster with the benchmarks' namespace.
-pub async fn started(place: &Place) -> Result<Cluster> {
-    let mut cluster = Cluster::lay_out(System::Reckon, place)?;
+pub async fn started(paths: &Paths) -> Result<Cluster> {
+    let mut cluster = Cluster::prepare(System::Reckon, paths)?;
     cluster.start().await?;
-    Api::new(&cluster, 1)?.make_namespace().await?;
+    Api::new(&cluster, 1)?.create_namespace().await?;
     Ok(cluster)
 }
 
@@ -95,11 +95,11 @@ async fn read(
     shape: &'static str,
     api: &Api,
     events: u64,
-    lived: &[Lived],
+    samples: &[Sample],
 ) -> Result<Vec<Row>> {
     report::progress(&format!("past: reading ({shape})"));
     let mut random = StdRng::seed_from_u64(4);
-    let mut draw = || lived[random.random_range(0..lived.len())].clone();
+    let mut draw = || samples[random.random_range(0..samples.len())].clone();
     let row = |what: String, (p50_ms, p99_ms)| Row {
         shape,
         events,
@@ -109,28 +109,31 @@ async fn read(
     };
     let object = fill::timed(args.reads, async |number| {
         let (name, revision) = draw();
-        let path = format!("/at/{revision}{MAPS}/{name}");
+        let path = format!("/at/{revision}{CONFIG_MAPS}/{name}");
         api.get(number as usize, &path).await.map(drop)
     })
     .await?;
     let page = fill::timed(args.reads, async |number| {
         let (_, revision) = draw();
-        let path = format!("/at/{revision}{MAPS}?limit={PAGE}");
+        let path = format!("/at/{revision}{CONFIG_MAPS}?limit={PAGE}");
         api.get(number as usize, &path).await.map(drop)
     })
     .await?;
-    let mut most = 0;
-    let whole = fill::timed(args.reads.div_ceil(10), async |number| {
+    let mut max_bytes = 0;
+    let full_list = fill::timed(args.reads.div_ceil(10), async |number| {
         let (_, revision) = draw();
-        let path = format!("/at/{revision}{MAPS}");
-        most = most.max(api.get(number as usize, &path).await?.len());
+        let path = format!("/at/{revision}{CONFIG_MAPS}");
+        max_bytes = max_bytes.max(api.get(number as usize, &path).await?.len());
         Ok(())
     })
     .await?;
     Ok(vec![
         row("an object".to_owned(), object),
         row(format!("a page of {PAGE}"), page),
-        row(format!("a list, up to {:.1} MB", most as f64 / 1e6), whole),
+        row(
+            format!("a list, up to {:.1} MB", max_bytes as f64 / 1e6),
+            full_list,
+        ),
     ])
 }
 

@@ -1,5 +1,5 @@
-//! One authority for both systems, so that TLS costs both the same: servers' certificates for serving and for talking to each other, and
-//! an administrator's.
+//! Certificates, issued the same way for both systems so that TLS costs them the same: a CA, one certificate per server for client and peer
+//! connections, and an administrator's.
 
 use anyhow::{Context, Result};
 use rcgen::{
@@ -8,10 +8,11 @@ use rcgen::{
 };
 use std::path::{Path, PathBuf};
 
-/// The servers' group, and the administrator's, as Reckon knows them. etcd looks at neither.
+/// Reckon's groups for servers and administrators. etcd ignores them.
 const SERVERS: &str = "system:reckon:servers";
 const MASTERS: &str = "system:masters";
 
+/// A directory of certificates. The public fields are PEM: the CA's certificate, and the administrator's certificate and key.
 #[derive(Clone)]
 pub struct Pki {
     directory: PathBuf,
@@ -21,19 +22,20 @@ pub struct Pki {
 }
 
 impl Pki {
-    /// Made afresh in a directory, for servers of these names on this machine.
+    /// Generates a new CA in `directory`, with certificates for the administrator and these local servers.
     pub fn make(directory: &Path, servers: &[String]) -> Result<Self> {
         std::fs::create_dir_all(directory)
-            .with_context(|| format!("cannot make {}", directory.display()))?;
-        let key = KeyPair::generate().context("cannot make a key")?;
-        let mut params = named("reckon-bench-ca", None);
+            .with_context(|| format!("cannot create {}", directory.display()))?;
+        let key = KeyPair::generate().context("cannot generate a key")?;
+        let mut params = params_for("reckon-bench-ca", None);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         let authority = params
             .self_signed(&key)
-            .context("cannot sign the authority")?
+            .context("cannot sign the CA certificate")?
             .pem();
-        let issuer = Issuer::from_ca_cert_pem(&authority, key).context("the authority is none")?;
+        let issuer =
+            Issuer::from_ca_cert_pem(&authority, key).context("cannot parse the CA certificate")?;
         let mut pki = Self {
             directory: directory.to_path_buf(),
             authority,
@@ -42,9 +44,9 @@ impl Pki {
         };
         pki.write("ca.crt", &pki.authority)?;
         for name in servers {
-            pki.pair(&issuer, name, SERVERS, true)?;
+            pki.issue(&issuer, name, SERVERS, true)?;
         }
-        (pki.certificate, pki.key) = pki.pair(&issuer, "admin", MASTERS, false)?;
+        (pki.certificate, pki.key) = pki.issue(&issuer, "admin", MASTERS, false)?;
         Ok(pki)
     }
 
@@ -72,18 +74,18 @@ impl Pki {
         Ok(self.directory.join("admin.kubeconfig"))
     }
 
-    fn pair(
+    fn issue(
         &self,
         issuer: &Issuer<'_, KeyPair>,
         name: &str,
         group: &str,
-        serves: bool,
+        is_server: bool,
     ) -> Result<(String, String)> {
-        let key = KeyPair::generate().context("cannot make a key")?;
-        let mut params = named(name, Some(group));
+        let key = KeyPair::generate().context("cannot generate a key")?;
+        let mut params = params_for(name, Some(group));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-        if serves {
+        if is_server {
             params
                 .extended_key_usages
                 .push(ExtendedKeyUsagePurpose::ServerAuth);
@@ -107,7 +109,7 @@ impl Pki {
     }
 }
 
-fn named(common_name: &str, group: Option<&str>) -> CertificateParams {
+fn params_for(common_name: &str, group: Option<&str>) -> CertificateParams {
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     params

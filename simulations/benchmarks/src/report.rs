@@ -1,7 +1,7 @@
-//! What is said: progress on stderr, tables on stdout, and everything again as JSON for programs.
+//! Output: progress on stderr, tables on stdout, and the rows of the JSON report.
 
 use crate::cluster::System;
-use crate::load::{Measured, Operation};
+use crate::load::{Measurement, Operation};
 use comfy_table::{CellAlignment, Table, presets::UTF8_HORIZONTAL_ONLY};
 use serde::Serialize;
 
@@ -9,7 +9,7 @@ pub fn progress(what: &str) {
     eprintln!("{what}");
 }
 
-/// One system with one number of clients.
+/// The results of one system with one number of clients.
 #[derive(Clone, Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Row {
@@ -23,14 +23,19 @@ pub struct Row {
     pub p99_ms: f64,
     pub p999_ms: f64,
     pub members_cpu_s_per_10_000: f64,
-    /// None of reads.
+    /// `None` for reads.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub written_bytes_per_write: Option<f64>,
     pub generator_cpu_us_per_call: f64,
 }
 
 impl Row {
-    pub fn new(operation: Operation, system: System, clients: usize, measured: &Measured) -> Self {
+    pub fn new(
+        operation: Operation,
+        system: System,
+        clients: usize,
+        measured: &Measurement,
+    ) -> Self {
         Self {
             operation,
             system,
@@ -47,12 +52,12 @@ impl Row {
         }
     }
 
-    /// Calls a second if the generator had the machine to itself.
+    /// Calls per second if the generator had the machine to itself.
     fn generator_ceiling(&self) -> f64 {
         cores() * 1e6 / self.generator_cpu_us_per_call
     }
 
-    /// Calls a second at which generator and members together leave no CPU idle: what CPU alone allows here.
+    /// The CPU-bound limit: calls per second at which the generator and the members together use all cores.
     fn machine_ceiling(&self) -> f64 {
         let members_us = self.members_cpu_s_per_10_000 * 100.0;
         cores() * 1e6 / (self.generator_cpu_us_per_call + members_us)
@@ -63,6 +68,7 @@ fn cores() -> f64 {
     std::thread::available_parallelism().map_or(1.0, |cores| cores.get() as f64)
 }
 
+/// Prints the tables of the `writes` benchmark.
 pub fn writes(rows: &[Row]) {
     for (operation, title) in [
         (
@@ -82,11 +88,11 @@ pub fn writes(rows: &[Row]) {
         println!("{}", comparison(&rows));
         if operation == Operation::Put {
             println!(
-                "Bytes to disk: all that the members wrote until they had ended, for each write"
+                "Bytes to disk: the members' total, including their shutdown, divided by the number of writes"
             );
         }
         println!(
-            "\nThe generator, and what it and the machine's {} cores allow",
+            "\nThroughput limits of the generator and of the machine's {} cores",
             cores()
         );
         println!("{}", ceilings(&rows));
@@ -140,7 +146,7 @@ fn ratio(of: f64, to: f64) -> String {
     format!("{:.2} ×", of / to)
 }
 
-/// Reads have none.
+/// The ratio of bytes written, or a dash for reads.
 fn written(row: &Row, etcd: &Row) -> String {
     match (row.written_bytes_per_write, etcd.written_bytes_per_write) {
         (Some(of), Some(to)) => ratio(of, to),
@@ -155,7 +161,7 @@ fn ceilings(rows: &[&Row]) -> Table {
         "generator's CPU µs / call",
         "generator alone: calls/s",
         "no CPU idle: calls/s",
-        "of that reached",
+        "share reached",
     ]);
     for row in rows {
         table.add_row([
@@ -170,7 +176,7 @@ fn ceilings(rows: &[&Row]) -> Table {
     table
 }
 
-/// Numbers stand at the right.
+/// A table whose columns are right-aligned, except for the second.
 pub fn table(headers: &[&str]) -> Table {
     let mut table = Table::new();
     table.load_style(UTF8_HORIZONTAL_ONLY).set_header(headers);
@@ -202,7 +208,7 @@ mod tests {
             written_bytes_per_write: bytes,
             generator_cpu_us_per_call: 1.0,
         };
-        // bytes of Reckon, of etcd, what is shown
+        // Rows: (Reckon's bytes, etcd's bytes, expected cell)
         for (reckon, etcd, shown) in [(None, None, "-"), (Some(6_000.0), Some(4_000.0), "1.50 ×")]
         {
             let [reckon, etcd] = [reckon, etcd].map(row);

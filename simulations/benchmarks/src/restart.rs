@@ -1,13 +1,12 @@
-//! A restart must cost what lives, and not what was: the same objects behind ever more events.
+//! Restart cost as the history of a fixed set of objects grows. It must depend on the live objects, not on the number of events.
 //!
-//! All servers end at once, by SIGKILL and by SIGTERM, and are started again. It counts until each has taken a write, until the whole list
-//! was served, and what memory they hold then. Of the updates between, what each server wrote to its disk for one: as its databases count
-//! it, by what for, and as the kernel does, which also sees the zeros that new files of the log are filled with. `past` goes on with the
-//! same cluster, for its history is dear to make.
+//! All servers are stopped at once, by SIGKILL and by SIGTERM, and restarted. This measures the time until each accepts a write, the time
+//! of a full list, and resident memory. It also reports the bytes written per update: by purpose as the databases count them, and in total
+//! as the kernel does, which includes zero-filling new log files. `past` reuses the cluster, because its history is expensive to generate.
 
-use crate::api::{Api, MAPS};
-use crate::cluster::{Cluster, Place, System};
-use crate::fill::{self, Text};
+use crate::api::{Api, CONFIG_MAPS};
+use crate::cluster::{Cluster, Paths, System};
+use crate::fill::{self, TextPool};
 use crate::report::{self, table};
 use anyhow::{Result, ensure};
 use serde::Serialize;
@@ -20,10 +19,10 @@ const MIB: f64 = (1 << 20) as f64;
 #[derive(clap::Args, Clone)]
 #[group(skip)]
 pub struct Args {
-    /// Objects that live
+    /// Live objects
     #[arg(long, default_value_t = 10_000)]
     pub objects: u64,
-    /// Events behind them, at which the servers are restarted
+    /// History sizes, in events, at which the servers are restarted
     #[arg(long, value_delimiter = ',', default_value = "10000,100000,1000000")]
     pub events: Vec<u64>,
     /// Bytes of an object's value
@@ -39,44 +38,44 @@ pub struct Row {
     ready_ms: f64,
     list_ms: f64,
     resident_mib: Vec<f64>,
-    /// Bytes that a server wrote for one of the events since the row before, by what for.
+    /// Bytes that a server wrote per event since the previous row, by purpose.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     written: BTreeMap<String, f64>,
-    /// Bytes that the kernel counted of a server for the same; 0 where there were none.
+    /// Bytes per server and event as the kernel counts them; 0 if there were no new events.
     to_disk: f64,
     /// Bytes of an object as it is served.
     object_bytes: f64,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<(Vec<Row>, Cluster)> {
-    let mut cluster = Cluster::lay_out(System::Reckon, place)?;
+pub async fn run(args: &Args, paths: &Paths) -> Result<(Vec<Row>, Cluster)> {
+    let mut cluster = Cluster::prepare(System::Reckon, paths)?;
     cluster.start().await?;
     let api = Api::new(&cluster, CONNECTIONS)?;
-    let text = Text::new(args.object_bytes);
-    api.make_namespace().await?;
+    let text = TextPool::new(args.object_bytes);
+    api.create_namespace().await?;
     report::progress(&format!("restart: {} objects", args.objects));
     fill::create(&api, args.objects, &text).await?;
     let mut rows = Vec::new();
-    let mut made = args.objects;
+    let mut generated = args.objects;
     for events in &args.events {
         ensure!(
-            *events >= made,
-            "--events must grow, and begin with --objects or more"
+            *events >= generated,
+            "--events must be ascending, and no less than --objects"
         );
         let (before, used) = (written(&api, &cluster).await?, cluster.usage()?);
-        fill::update(&api, args.objects, events - made, &text).await?;
+        fill::update(&api, args.objects, events - generated, &text).await?;
         let servers = cluster.addresses().len() as f64;
-        let each = servers * (events - made).max(1) as f64;
+        let divisor = servers * (events - generated).max(1) as f64;
         let mut written = written(&api, &cluster).await?;
-        for (what, bytes) in &mut written {
-            *bytes = (*bytes - before[what]) / each;
+        for (purpose, bytes) in &mut written {
+            *bytes = (*bytes - before[purpose]) / divisor;
         }
-        let mut to_disk = (cluster.usage()? - used).written_bytes / each;
-        if *events == made {
+        let mut to_disk = (cluster.usage()? - used).written_bytes / divisor;
+        if *events == generated {
             written.clear();
             to_disk = 0.0;
         }
-        made = *events;
+        generated = *events;
         let (list_ms, object_bytes) = list(&api, args.objects).await?;
         rows.push(Row {
             events: *events,
@@ -88,7 +87,7 @@ pub async fn run(args: &Args, place: &Place) -> Result<(Vec<Row>, Cluster)> {
             to_disk,
             object_bytes,
         });
-        // The kill comes first: behind a clean stop it would leave nothing to apply again.
+        // Kill first, because after a clean stop there would be no entries to replay.
         for how in ["killed", "stopped"] {
             if how == "stopped" {
                 cluster.stop().await?;
@@ -113,35 +112,35 @@ pub async fn run(args: &Args, place: &Place) -> Result<(Vec<Row>, Cluster)> {
     Ok((rows, cluster))
 }
 
-/// What all servers have written since they were started, by what for.
+/// The bytes that all servers have written since they started, by purpose.
 async fn written(api: &Api, cluster: &Cluster) -> Result<BTreeMap<String, f64>> {
     let mut written = BTreeMap::new();
     for server in 0..cluster.addresses().len() {
         let page = api.get(server, "/metrics").await?;
         let page = std::str::from_utf8(&page)?;
         let before = written.len();
-        for (what, bytes) in page.lines().filter_map(written_by) {
-            *written.entry(what.to_owned()).or_default() += bytes;
+        for (purpose, bytes) in page.lines().filter_map(written_by) {
+            *written.entry(purpose.to_owned()).or_default() += bytes;
         }
         ensure!(
             !written.is_empty() && (server == 0 || written.len() == before),
-            "/metrics does not say what was written"
+            "/metrics has missing or inconsistent reckon_database_written_bytes_total samples"
         );
     }
     Ok(written)
 }
 
-/// `reckon_database_written_bytes_total{by="log"} 12`.
+/// Parses a line such as `reckon_database_written_bytes_total{by="log"} 12`.
 fn written_by(line: &str) -> Option<(&str, f64)> {
     let line = line.strip_prefix("reckon_database_written_bytes_total{by=\"")?;
-    let (what, bytes) = line.split_once("\"} ")?;
-    Some((what, bytes.parse().ok()?))
+    let (purpose, bytes) = line.split_once("\"} ")?;
+    Some((purpose, bytes.parse().ok()?))
 }
 
-/// Linearizable, whole: how long it took, and the bytes of one object.
+/// Runs a full linearizable list. Returns its duration in ms and the bytes per object.
 async fn list(api: &Api, objects: u64) -> Result<(f64, f64)> {
     let started = Instant::now();
-    let bytes = api.get(0, MAPS).await?;
+    let bytes = api.get(0, CONFIG_MAPS).await?;
     let took = started.elapsed();
     let listed = bytes
         .windows(12)
@@ -187,7 +186,7 @@ fn show(rows: &[Row]) {
             resident.join(", "),
         ]);
     }
-    println!("\nRestart of all servers, over the same living objects");
+    println!("\nRestart of all servers, with a fixed set of live objects");
     println!("{table}");
     show_written(rows);
 }
@@ -195,16 +194,16 @@ fn show(rows: &[Row]) {
 fn show_written(rows: &[Row]) {
     let rows: Vec<&Row> = rows.iter().filter(|row| !row.written.is_empty()).collect();
     let Some(first) = rows.first() else { return };
-    let mut heads = vec!["events up to"];
-    heads.extend(first.written.keys().map(String::as_str));
-    heads.extend(["together", "to the disk", "an object", "times it"]);
-    let mut table = table(&heads);
+    let mut headers = vec!["events up to"];
+    headers.extend(first.written.keys().map(String::as_str));
+    headers.extend(["total", "to disk", "object size", "amplification"]);
+    let mut table = table(&headers);
     for row in &rows {
-        let together: f64 = row.written.values().sum();
+        let total: f64 = row.written.values().sum();
         let mut cells = vec![row.events.to_string()];
         cells.extend(row.written.values().map(|bytes| format!("{bytes:.0}")));
         cells.extend([
-            format!("{together:.0}"),
+            format!("{total:.0}"),
             format!("{:.0}", row.to_disk),
             format!("{:.0}", row.object_bytes),
             format!("{:.1}", row.to_disk / row.object_bytes),
@@ -212,7 +211,7 @@ fn show_written(rows: &[Row]) {
         table.add_row(cells);
     }
     println!(
-        "\nBytes that each server wrote for one update: its databases, by what for, and all that went to the disk"
+        "\nBytes written per server and update: by the databases for each purpose, and to disk in total"
     );
     println!("{table}");
 }
@@ -222,7 +221,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_was_written_is_read_from_the_metrics_page() {
+    fn parses_written_bytes_from_metrics() {
         for (line, read) in [
             (
                 "reckon_database_written_bytes_total{by=\"log\"} 12",

@@ -6,7 +6,7 @@ mod binds;
 mod objects;
 
 use crate::api::{Api, NAMESPACE};
-use crate::cluster::{Cluster, MEMBERS, Place};
+use crate::cluster::{Cluster, MEMBERS, Paths};
 use crate::fill;
 use crate::past::started;
 use crate::report::{progress, table};
@@ -20,9 +20,9 @@ use std::time::Duration;
 use tokio::time::{Instant, interval, sleep, timeout};
 
 const REPLICAS: u64 = 100;
-/// The cluster is at rest when its revision has not moved for this long.
+/// The cluster counts as idle when its revision has not changed for this long.
 const QUIET: Duration = Duration::from_secs(3);
-/// Between the pods that are created around the leader's death.
+/// The interval at which pods are created during the failover.
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 const PROBE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Binds that are awaited before and after the kill.
@@ -73,17 +73,17 @@ pub struct Row {
     failover_gap_s: f64,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
     let cases = match args.cases.as_slice() {
         [] => <Case as clap::ValueEnum>::value_variants(),
         cases => cases,
     };
     let mut rows = Vec::new();
     for case in cases {
-        let mut cluster = started(place).await?;
+        let mut cluster = started(paths).await?;
         rows.push(measure(*case, args, &mut cluster).await?);
         cluster.kill().await?;
-        place.clear()?;
+        paths.clear()?;
     }
     let headers = [
         "case",
@@ -124,7 +124,7 @@ async fn measure(case: Case, args: &Args, cluster: &mut Cluster) -> Result<Row> 
         create(&api, classes, 1, |_| objects::priority_class()).await?;
         create(&api, &pods_path(), pods, objects::victim).await?;
     }
-    wait_for_rest(&api).await?;
+    wait_until_idle(&api).await?;
     let before: u64 = cluster.resident()?.iter().sum();
 
     let leader = leader(&api).await?;
@@ -140,7 +140,7 @@ async fn measure(case: Case, args: &Args, cluster: &mut Cluster) -> Result<Row> 
     let bound_per_s = pods as f64 / start.elapsed().as_secs_f64();
     progress(&format!("schedule: {bound_per_s:.0} pods bound/s"));
     drop(binds);
-    wait_for_rest(&api).await?;
+    wait_until_idle(&api).await?;
     let grown = cluster
         .resident()?
         .iter()
@@ -168,7 +168,7 @@ async fn failover_gap(api: &Api, cluster: &mut Cluster) -> Result<Duration> {
             let (api, body) = (api.clone(), objects::probe(number).to_string());
             // A create may fail while there is no leader, and the next one takes its place.
             tokio::spawn(timeout(PROBE_TIMEOUT, async move {
-                api.ask(follower, Method::POST, &pods_path(), body.into())
+                api.call(follower, Method::POST, &pods_path(), body.into())
                     .await
             }));
         }
@@ -192,14 +192,14 @@ async fn create(api: &Api, path: &str, count: u64, object: impl Fn(u64) -> Value
     fill::each(count, "objects created", |number, _| {
         let (api, path, body) = (api.clone(), path.to_owned(), object(number).to_string());
         async move {
-            let created = api.ask(number as usize, Method::POST, &path, body.into());
+            let created = api.call(number as usize, Method::POST, &path, body.into());
             created.await.map(drop)
         }
     })
     .await
 }
 
-async fn wait_for_rest(api: &Api) -> Result<()> {
+async fn wait_until_idle(api: &Api) -> Result<()> {
     loop {
         let before = api.revision().await?;
         sleep(QUIET).await;

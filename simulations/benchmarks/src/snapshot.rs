@@ -1,10 +1,10 @@
-//! A server that was away for longer than the log reaches back is sent the database: how long that takes, what memory it costs the leader
-//! that sends it, and what those who write meanwhile notice.
+//! Snapshot transfer to a server that was down for longer than the log is retained: its duration, the leader's memory, and the latency of
+//! concurrent writes.
 
 use crate::api::Api;
 use crate::cluster::connection::Connection;
-use crate::cluster::{Cluster, MEMBERS, Place, System};
-use crate::load::{Noise, quantile_us};
+use crate::cluster::{Cluster, MEMBERS, Paths, System};
+use crate::load::{ValuePool, quantile_us};
 use crate::report::{self, table};
 use anyhow::{Context, Result, bail, ensure};
 use rand::SeedableRng;
@@ -19,21 +19,21 @@ use tokio::time::{Instant, sleep};
 
 const MIB: u64 = 1 << 20;
 const VALUE_BYTES: usize = 4 << 10;
-/// Few, so that entries stay small and the log, which keeps a number of them, reaches back less far.
+/// Few writers keep entries small. The log retains a fixed number of entries, so it then covers fewer writes.
 const WRITERS: usize = 8;
 const KEYS: u64 = 1_000;
-/// Of writes beside, before the server comes back.
-const BEFORE: Duration = Duration::from_secs(5);
+/// How long write latency is measured before the server restarts.
+const BASELINE_DURATION: Duration = Duration::from_secs(5);
 const SAMPLE_EVERY: Duration = Duration::from_millis(20);
-/// The server must be back within.
-const LIMIT: Duration = Duration::from_secs(300);
+/// The time allowed for the server to catch up.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(300);
 const INSTALLED: &str = "reckon_raft_snapshots_installed_total ";
 const DATABASE_BYTES: &str = "reckon_history_size_bytes ";
 
 #[derive(clap::Args, Clone)]
 #[group(skip)]
 pub struct Args {
-    /// MiB of values that are written while a server is away, each to a cluster of its own: more than the 512 that are kept for it
+    /// MiB to write while a server is down, with a new cluster for each value. Must exceed the 512 MiB of log retained for that server
     #[arg(
         long,
         value_name = "MIB",
@@ -54,61 +54,64 @@ pub struct Row {
     write_p99_meanwhile_ms: f64,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
     let mut rows = Vec::new();
     for missed in &args.missed {
-        report::progress(&format!("snapshot: {missed} MiB while a server is away"));
-        // A new one each time: the log is kept for a while for who was just sent a snapshot.
-        let mut cluster = Cluster::lay_out(System::Reckon, place)?;
+        report::progress(&format!("snapshot: {missed} MiB while a server is down"));
+        // Use a new cluster each time, because the log is retained for a while for a member that has just received a snapshot.
+        let mut cluster = Cluster::prepare(System::Reckon, paths)?;
         cluster.start().await?;
-        rows.push(once(&mut cluster, missed * MIB).await?);
+        rows.push(measure(&mut cluster, missed * MIB).await?);
         cluster.stop().await?;
-        place.clear()?;
+        paths.clear()?;
     }
     show(&rows);
     Ok(rows)
 }
 
-async fn once(cluster: &mut Cluster, missed: u64) -> Result<Row> {
-    // Request `number` goes to that server.
+async fn measure(cluster: &mut Cluster, missed: u64) -> Result<Row> {
+    // One connection per member, so a connection's number is the member's index.
     let api = Api::new(cluster, MEMBERS)?;
     let leader = leader(&api).await?;
-    let away = (leader + 1) % MEMBERS;
+    let lagging = (leader + 1) % MEMBERS;
     let other = (leader + 2) % MEMBERS;
-    cluster.stop_one(away).await?;
-    let noise = Noise::new(VALUE_BYTES);
-    fill(cluster, &[leader, other], missed, &noise).await?;
+    cluster.stop_one(lagging).await?;
+    let values = ValuePool::new(VALUE_BYTES);
+    fill(cluster, &[leader, other], missed, &values).await?;
 
-    let before = beside(cluster, other, &noise, async {
-        sleep(BEFORE).await;
+    let before = write_latencies_during(cluster, other, &values, async {
+        sleep(BASELINE_DURATION).await;
         Ok(())
     })
     .await?;
     let leader_before = cluster.resident_of(leader)?;
     let wanted = revision(&api, leader).await?;
-    let begun = Instant::now();
-    cluster.start_one(away)?;
-    let mut most = leader_before;
+    let started = Instant::now();
+    cluster.start_one(lagging)?;
+    let mut peak = leader_before;
     let running = &*cluster;
-    let meanwhile = beside(running, other, &noise, async {
+    let meanwhile = write_latencies_during(running, other, &values, async {
         loop {
             sleep(SAMPLE_EVERY).await;
-            most = most.max(running.resident_of(leader)?);
-            // It answers nobody until it is up.
-            if revision(&api, away)
+            peak = peak.max(running.resident_of(leader)?);
+            // Requests fail until the server is up.
+            if revision(&api, lagging)
                 .await
-                .is_ok_and(|stands| stands >= wanted)
+                .is_ok_and(|current| current >= wanted)
             {
                 return Ok(());
             }
-            if begun.elapsed() > LIMIT {
-                bail!("the server is not back after {} s", LIMIT.as_secs());
+            if started.elapsed() > CATCH_UP_TIMEOUT {
+                bail!(
+                    "the server did not catch up within {} s",
+                    CATCH_UP_TIMEOUT.as_secs()
+                );
             }
         }
     })
     .await?;
-    let seconds = begun.elapsed().as_secs_f64();
-    let metrics = api.get(away, "/metrics").await?;
+    let seconds = started.elapsed().as_secs_f64();
+    let metrics = api.get(lagging, "/metrics").await?;
     let metrics = String::from_utf8_lossy(&metrics);
     let metric = |name: &str| -> Result<u64> {
         let mut lines = metrics.lines();
@@ -117,13 +120,13 @@ async fn once(cluster: &mut Cluster, missed: u64) -> Result<Row> {
     };
     ensure!(
         metric(INSTALLED)? > 0,
-        "it caught up from the log: let it miss more"
+        "the server caught up from the log, without a snapshot: increase --missed"
     );
     Ok(Row {
         database_mib: metric(DATABASE_BYTES)? / MIB,
         seconds,
         leader_before_mib: leader_before / MIB,
-        leader_most_mib: most / MIB,
+        leader_most_mib: peak / MIB,
         write_p99_before_ms: quantile_us(&before, 0.99) / 1e3,
         write_p99_meanwhile_ms: quantile_us(&meanwhile, 0.99) / 1e3,
     })
@@ -141,22 +144,22 @@ pub async fn leader(api: &Api) -> Result<usize> {
             return Ok(number);
         }
     }
-    bail!("nobody leads")
+    bail!("the cluster has no leader")
 }
 
 async fn revision(api: &Api, number: usize) -> Result<u64> {
     status(api, number).await?["revision"]
         .as_u64()
-        .context("/reckon/v1/status names no revision")
+        .context("/reckon/v1/status has no revision")
 }
 
-/// Writes so many bytes of values.
-async fn fill(cluster: &Cluster, to: &[usize], bytes: u64, noise: &Noise) -> Result<()> {
+/// Writes `bytes` of values through the members in `to`.
+async fn fill(cluster: &Cluster, to: &[usize], bytes: u64, values: &ValuePool) -> Result<()> {
     let (next, writes) = (Arc::new(AtomicU64::new(0)), bytes / VALUE_BYTES as u64);
     let mut writers = JoinSet::new();
     for writer in 0..WRITERS {
         let mut connection = cluster.connect(to[writer % to.len()]).await?;
-        let (next, noise) = (next.clone(), noise.clone());
+        let (next, values) = (next.clone(), values.clone());
         writers.spawn(async move {
             let mut random = StdRng::seed_from_u64(writer as u64);
             loop {
@@ -165,7 +168,7 @@ async fn fill(cluster: &Cluster, to: &[usize], bytes: u64, noise: &Noise) -> Res
                     return anyhow::Ok(());
                 }
                 let key = format!("missed-{}", number % KEYS);
-                connection.put(&key, noise.draw(&mut random)).await?;
+                connection.put(&key, values.draw(&mut random)).await?;
             }
         });
     }
@@ -175,33 +178,33 @@ async fn fill(cluster: &Cluster, to: &[usize], bytes: u64, noise: &Noise) -> Res
     Ok(())
 }
 
-/// One client writes through this server for as long as something else takes: how long each of its writes took, in µs, sorted.
-async fn beside(
+/// Writes with one client through a server until `work` completes. Returns the sorted latencies in µs.
+async fn write_latencies_during(
     cluster: &Cluster,
     through: usize,
-    noise: &Noise,
-    something: impl Future<Output = Result<()>>,
+    values: &ValuePool,
+    work: impl Future<Output = Result<()>>,
 ) -> Result<Vec<u32>> {
     let connection = cluster.connect(through).await?;
-    let over = Arc::new(AtomicBool::new(false));
-    let writer = tokio::spawn(write(connection, noise.clone(), over.clone()));
-    let result = something.await;
-    over.store(true, Ordering::Relaxed);
+    let stop = Arc::new(AtomicBool::new(false));
+    let writer = tokio::spawn(write(connection, values.clone(), stop.clone()));
+    let result = work.await;
+    stop.store(true, Ordering::Relaxed);
     let took = writer.await??;
     result.map(|()| took)
 }
 
 async fn write(
     mut connection: Connection,
-    noise: Noise,
-    over: Arc<AtomicBool>,
+    values: ValuePool,
+    stop: Arc<AtomicBool>,
 ) -> Result<Vec<u32>> {
     let mut random = StdRng::seed_from_u64(WRITERS as u64);
     let mut took_us = Vec::new();
-    while !over.load(Ordering::Relaxed) {
-        let asked = Instant::now();
-        connection.put("beside", noise.draw(&mut random)).await?;
-        took_us.push(u32::try_from(asked.elapsed().as_micros()).unwrap_or(u32::MAX));
+    while !stop.load(Ordering::Relaxed) {
+        let sent_at = Instant::now();
+        connection.put("beside", values.draw(&mut random)).await?;
+        took_us.push(u32::try_from(sent_at.elapsed().as_micros()).unwrap_or(u32::MAX));
     }
     took_us.sort_unstable();
     Ok(took_us)
@@ -210,11 +213,11 @@ async fn write(
 fn show(rows: &[Row]) {
     let mut table = table(&[
         "database MiB",
-        "back after s",
+        "catch-up s",
         "leader's MiB before",
-        "at most meanwhile",
+        "peak during",
         "write p99 ms before",
-        "meanwhile",
+        "during",
     ]);
     for row in rows {
         table.add_row([
@@ -226,6 +229,6 @@ fn show(rows: &[Row]) {
             format!("{:.2}", row.write_p99_meanwhile_ms),
         ]);
     }
-    println!("\nA server behind the log is sent the database");
+    println!("\nSnapshot transfer to a lagging server");
     println!("{table}");
 }

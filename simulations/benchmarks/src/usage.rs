@@ -1,4 +1,4 @@
-//! What processes have used, from /proc: CPU, bytes given to the disk, resident memory.
+//! Resource usage of processes, from /proc: CPU time, bytes written to disk and resident memory.
 
 use anyhow::{Context, Result};
 use nix::unistd::{SysconfVar, sysconf};
@@ -7,19 +7,19 @@ use std::ops::{AddAssign, Sub};
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Usage {
     pub cpu_s: f64,
-    /// What was handed to the block layer: journals and compaction included, the page cache's own copies not.
+    /// Bytes sent to the block layer. This includes journals and compaction, but not rewrites within the page cache.
     pub written_bytes: f64,
 }
 
 impl Usage {
-    /// Of these processes together.
+    /// The total usage of these processes.
     pub fn of(pids: &[u32]) -> Result<Self> {
         let mut sum = Self::default();
         for pid in pids {
             let (stat, io) = (read(*pid, "stat")?, read(*pid, "io")?);
-            let ticks = cpu_ticks(&stat).context("/proc/PID/stat has an unknown form")?;
+            let ticks = cpu_ticks(&stat).context("/proc/PID/stat has an unknown format")?;
             let written_bytes = field(&io, "write_bytes:")
-                .context("/proc/PID/io has no write_bytes: the kernel counts no I/O of tasks")?;
+                .context("/proc/PID/io has no write_bytes: the kernel lacks task I/O accounting")?;
             sum += Self {
                 cpu_s: ticks as f64 / ticks_per_s(),
                 written_bytes: written_bytes as f64,
@@ -60,10 +60,11 @@ pub fn resident_bytes(pid: u32) -> Result<u64> {
 
 fn read(pid: u32, file: &str) -> Result<String> {
     let path = format!("/proc/{pid}/{file}");
-    std::fs::read_to_string(&path).with_context(|| format!("cannot read {path}: has it ended?"))
+    std::fs::read_to_string(&path)
+        .with_context(|| format!("cannot read {path}: the process may have exited"))
 }
 
-/// User and system time. The command's name is in brackets and may hold spaces: what follows the last bracket is counted.
+/// User plus system time. The command name is in parentheses and may contain spaces, so fields are counted from the last parenthesis.
 fn cpu_ticks(stat: &str) -> Option<u64> {
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace();
     let user: u64 = fields.nth(11)?.parse().ok()?;
@@ -79,7 +80,7 @@ fn field(text: &str, name: &str) -> Option<u64> {
 fn ticks_per_s() -> f64 {
     match sysconf(SysconfVar::CLK_TCK) {
         Ok(Some(ticks)) if ticks > 0 => ticks as f64,
-        // What Linux has told programs for thirty years.
+        // Linux's usual `USER_HZ`.
         _ => 100.0,
     }
 }
@@ -89,7 +90,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn reads_what_the_kernel_writes() {
+    fn parses_proc_files() {
         let stat = "42 (a (b) c) S 1 42 42 0 -1 4194560 5 0 0 0 700 300 0 0 20 0 1 0 99";
         assert_eq!(cpu_ticks(stat), Some(1_000));
         let io = "rchar: 1\nwchar: 2\nwrite_bytes: 4096\ncancelled_write_bytes: 0\n";

@@ -1,14 +1,14 @@
-//! Many watchers of one resource while it is written to at an even pace: how long after it was sent a write reaches each of them, and
-//! whether writes take longer for it.
+//! Many watchers of one resource under a constant write rate: the latency from sending a write to its delivery, and the watchers' effect on
+//! write latency.
 //!
-//! The pace is kept whatever the answers take, so that a slow moment shows as latency and not as fewer writes. Each write carries when it
-//! was sent, by this program's own clock, and the watchers look for that in what they are sent.
+//! The load is open-loop, so a stall shows as latency and not as fewer writes. Each value contains its send time by this program's clock,
+//! which the watchers read from the events.
 //!
-//! A cluster that was just founded gets faster as it goes. So it is written to for a while before anything counts, and each row is made of
-//! two turns: without watchers, with them, with them, and without.
+//! A new cluster speeds up over time. So there is a warm-up, and each row combines two turns, in the order: without watchers, with, with,
+//! without.
 
-use crate::api::{Api, MAPS, NAMESPACE, map};
-use crate::cluster::{Cluster, Place, System};
+use crate::api::{Api, CONFIG_MAPS, NAMESPACE, map};
+use crate::cluster::{Cluster, Paths, System};
 use crate::load::quantile_us;
 use crate::report::{self, table};
 use anyhow::{Context, Result, ensure};
@@ -25,15 +25,15 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
-/// Objects that the writes go round.
+/// The number of objects that the writes rotate through.
 const OBJECTS: usize = 100;
 /// Watches on one connection.
 const PER_CONNECTION: usize = 50;
 const WRITERS_CONNECTIONS: usize = 3;
-/// After the last write, for what is still under way.
-const LINGER: Duration = Duration::from_secs(5);
-/// What a write's value begins with; then microseconds, then a letter.
-const MARK: &[u8] = b"\"v\":\"sent-";
+/// How long to wait for outstanding deliveries after the last write.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
+/// The prefix of each value. The send time in microseconds and a full stop follow it.
+const VALUE_PREFIX: &[u8] = b"\"v\":\"sent-";
 
 #[derive(clap::Args, Clone)]
 #[group(skip)]
@@ -54,7 +54,7 @@ impl Args {
     }
 }
 
-/// What was measured with so many watchers.
+/// The combined measurements for one number of watchers.
 #[derive(Default)]
 struct Turns {
     seconds: f64,
@@ -107,28 +107,28 @@ impl Row {
     }
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
-    let mut cluster = Cluster::lay_out(System::Reckon, place)?;
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
+    let mut cluster = Cluster::prepare(System::Reckon, paths)?;
     cluster.start().await?;
     let api = Api::new(&cluster, 1)?;
-    api.make_namespace().await?;
+    api.create_namespace().await?;
     for number in 0..OBJECTS {
         let body = map(&name(number), "sent-0.");
-        api.ask(0, Method::POST, MAPS, body).await?;
+        api.call(0, Method::POST, CONFIG_MAPS, body).await?;
     }
     let half = Args {
         seconds: args.seconds / 2.0,
         ..args.clone()
     };
     report::progress("watchers: warming up");
-    watched(&half, &cluster, 0).await?;
+    measure_turn(&half, &cluster, 0).await?;
     let mut turns: BTreeMap<usize, Turns> = BTreeMap::new();
     for watchers in [0, args.watchers, args.watchers, 0] {
         report::progress(&format!(
             "watchers: {watchers}, {} writes a second",
             args.writes_per_second
         ));
-        let turn = watched(&half, &cluster, watchers).await?;
+        let turn = measure_turn(&half, &cluster, watchers).await?;
         turns.entry(watchers).or_default().add(turn);
     }
     cluster.stop().await?;
@@ -138,32 +138,34 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-async fn watched(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turns> {
+async fn measure_turn(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turns> {
     let epoch = Instant::now();
     let api = Api::new(cluster, watchers.div_ceil(PER_CONNECTION).max(1))?;
     let revision = api.revision().await?;
     let mut watching = JoinSet::new();
     for number in 0..watchers {
-        let path = format!("{MAPS}?watch=1&resourceVersion={revision}&allowWatchBookmarks=false");
+        let path =
+            format!("{CONFIG_MAPS}?watch=1&resourceVersion={revision}&allowWatchBookmarks=false");
         let (status, body) = api.open(number, Method::GET, &path, Bytes::new()).await?;
         ensure!(status.is_success(), "a watch in {NAMESPACE}: {status}");
         watching.spawn(watch(body, epoch, args.writes()));
     }
     let (servers, own) = (cluster.usage()?, crate::usage::Usage::own()?);
     let started = Instant::now();
-    // Connected by that thread, which then reads their answers too.
+    // The connections open lazily on the writers' thread, which therefore also reads the responses.
     let writers = Api::new(cluster, WRITERS_CONNECTIONS)?;
-    let writes = on_its_own(write(args.clone(), writers, epoch)).await?;
+    let writes = on_separate_thread(write(args.clone(), writers, epoch)).await?;
     let seconds = started.elapsed().as_secs_f64();
     let servers_cpu_s = (cluster.usage()? - servers).cpu_s;
     let own_cpu_s = (crate::usage::Usage::own()? - own).cpu_s;
-    let all = timeout(LINGER, watching.join_all()).await;
-    let all = all.with_context(|| format!("not all was delivered within {LINGER:?}"))?;
+    let all = timeout(DRAIN_TIMEOUT, watching.join_all()).await;
+    let all =
+        all.with_context(|| format!("not all events were delivered within {DRAIN_TIMEOUT:?}"))?;
     let deliveries = all.into_iter().collect::<Result<Vec<_>>>()?.concat();
     let expected = writes.len() * watchers;
     ensure!(
         deliveries.len() == expected,
-        "{} deliveries came in place of {expected}",
+        "received {} deliveries, expected {expected}",
         deliveries.len()
     );
     Ok(Turns {
@@ -175,8 +177,8 @@ async fn watched(args: &Args, cluster: &Cluster, watchers: usize) -> Result<Turn
     })
 }
 
-/// On a thread of its own, so that no write waits here behind what a thousand watchers have to read.
-async fn on_its_own<T: Send + 'static>(
+/// Runs `work` on a separate thread, so that the watchers' reads do not delay writes within this process.
+async fn on_separate_thread<T: Send + 'static>(
     work: impl Future<Output = Result<T>> + Send + 'static,
 ) -> Result<T> {
     let thread = tokio::task::spawn_blocking(|| {
@@ -186,32 +188,33 @@ async fn on_its_own<T: Send + 'static>(
     thread.await?
 }
 
-/// Writes at an even pace; how long each took.
+/// Writes at a constant rate, and returns each write's latency in µs.
 async fn write(args: Args, api: Api, epoch: Instant) -> Result<Vec<u32>> {
     let pace = Duration::from_secs_f64(1.0 / f64::from(args.writes_per_second));
     let mut tick = interval(pace);
     tick.set_missed_tick_behavior(MissedTickBehavior::Burst);
-    let mut under_way = JoinSet::new();
+    let mut in_flight = JoinSet::new();
     for number in 0..args.writes() {
         let due = tick.tick().await;
         let api = api.clone();
-        under_way.spawn(async move {
+        in_flight.spawn(async move {
             let name = name(number % OBJECTS);
             let sent = due.duration_since(epoch).as_micros();
             let body = map(&name, &format!("sent-{sent}."));
-            let path = format!("{MAPS}/{name}");
-            api.ask(number, Method::PUT, &path, body).await?;
+            let path = format!("{CONFIG_MAPS}/{name}");
+            api.call(number, Method::PUT, &path, body).await?;
             anyhow::Ok(micros(due.elapsed()))
         });
     }
     let mut took = Vec::new();
-    while let Some(done) = under_way.join_next().await {
+    while let Some(done) = in_flight.join_next().await {
         took.push(done??);
     }
     Ok(took)
 }
 
-/// How long each of so many writes took to be delivered; none may come twice. What this costs is taken from the servers' cores.
+/// Returns the delivery latency of each write in µs, and fails on a duplicate. Parsing is minimal, because it competes with the servers for
+/// CPU.
 async fn watch(mut body: Incoming, epoch: Instant, writes: usize) -> Result<Vec<u32>> {
     let mut deliveries = Vec::with_capacity(writes);
     let mut rest: Vec<u8> = Vec::new();
@@ -221,7 +224,7 @@ async fn watch(mut body: Incoming, epoch: Instant, writes: usize) -> Result<Vec<
             continue;
         };
         let now = epoch.elapsed();
-        // One event a line.
+        // One event per line.
         let mut from = 0;
         for end in memchr_iter(b'\n', &data) {
             let mut line = &data[from..end];
@@ -242,11 +245,13 @@ async fn watch(mut body: Incoming, epoch: Instant, writes: usize) -> Result<Vec<
     Ok(deliveries.into_iter().map(|(_, took)| took).collect())
 }
 
-/// When the write of an event was sent, since the epoch.
+/// The send time in a watch event, relative to `epoch`.
 fn sent(line: &[u8]) -> Option<Duration> {
-    static FINDER: LazyLock<Finder> = LazyLock::new(|| Finder::new(MARK));
+    static FINDER: LazyLock<Finder> = LazyLock::new(|| Finder::new(VALUE_PREFIX));
     let at = FINDER.find(line)?;
-    let digits = line[at + MARK.len()..].split(|byte| *byte == b'.').next()?;
+    let digits = line[at + VALUE_PREFIX.len()..]
+        .split(|byte| *byte == b'.')
+        .next()?;
     let micros = std::str::from_utf8(digits).ok()?.parse().ok()?;
     Some(Duration::from_micros(micros))
 }
@@ -293,7 +298,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_delivery_is_told_by_its_mark() {
+    fn parses_the_send_time_of_an_event() {
         for (line, micros) in [
             (
                 &br#"{"type":"MODIFIED","object":{"data":{"v":"sent-1234."}}}"#[..],

@@ -1,21 +1,20 @@
 //! Reckon's proposals against etcd's puts, and linearizable reads of both: one unary call each, to each member in turn.
 //!
-//! One system runs at a time. For each number of clients both take turns, in an order that alternates, and as often as there are rounds,
-//! so that what the machine does meanwhile hits both. Their directories stay until the end, so each round goes on where the last one of
-//! its system ended.
+//! Only one system runs at a time. In each round and for each number of clients, both take a turn in alternating order, so that background
+//! load affects both. Data directories are kept, so each turn continues from the system's previous one.
 //!
-//! Both put off a part of what they write to the disk. So that is counted from when the members are up until they have ended, and told for
-//! each write of that time, the unmeasured ones too.
+//! Both systems defer some disk writes. So bytes are counted from when the members are ready until they exit, and divided by all writes of
+//! that period, including the unmeasured ones.
 
-use crate::cluster::{Cluster, Place, System};
+use crate::cluster::{Cluster, Paths, System};
 use crate::goals;
-use crate::load::{self, Measured, Noise, Operation, Plan};
+use crate::load::{self, Measurement, Operation, Plan, ValuePool};
 use crate::report::{self, Row};
 use anyhow::Result;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Of which keys are drawn.
+/// The size of the key space.
 pub const KEYS: u32 = 10_000;
 pub const CONNECTIONS: usize = 12;
 pub const VALUE_BYTES: usize = 1_024;
@@ -23,19 +22,19 @@ pub const VALUE_BYTES: usize = 1_024;
 #[derive(clap::Args, Clone)]
 #[group(skip)]
 pub struct Args {
-    /// Numbers of clients, each of which calls again as soon as it was answered
+    /// Numbers of concurrent clients, each with one request in flight
     #[arg(long, value_delimiter = ',', default_value = "1,16,64,256")]
     pub clients: Vec<usize>,
-    /// HTTP/2 connections that the clients share, as many to each of the three members; a client takes the next one for each call
+    /// HTTP/2 connections that the clients share and rotate through, spread evenly over the three members
     #[arg(long, default_value_t = CONNECTIONS)]
     pub connections: usize,
-    /// Seconds that are measured, in each row and round
+    /// Seconds to measure for each row and round
     #[arg(long, value_name = "SECONDS", default_value_t = 10.0)]
     pub duration: f64,
-    /// Seconds before, which are not
+    /// Seconds of unmeasured load before each measurement
     #[arg(long, value_name = "SECONDS", default_value_t = 3.0)]
     pub warm_up: f64,
-    /// How often each row is measured; what is printed is of all together
+    /// How often each row is measured; the results are combined
     #[arg(long, default_value_t = 4)]
     pub rounds: usize,
     /// Bytes of a value
@@ -55,20 +54,20 @@ pub enum Only {
     Reckon,
 }
 
-pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
+pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
     let mut clusters = Vec::new();
     if args.only != Some(Only::Reckon) {
-        clusters.push(Cluster::lay_out(System::Etcd, place)?);
+        clusters.push(Cluster::prepare(System::Etcd, paths)?);
     }
     if args.only != Some(Only::Etcd) {
-        clusters.push(Cluster::lay_out(System::Reckon, place)?);
+        clusters.push(Cluster::prepare(System::Reckon, paths)?);
     }
-    let noise = Noise::new(args.value);
-    let mut sums: BTreeMap<(bool, usize, bool), Measured> = BTreeMap::new();
+    let values = ValuePool::new(args.value);
+    let mut sums: BTreeMap<(bool, usize, bool), Measurement> = BTreeMap::new();
     for round in 0..args.rounds {
         for (row, clients) in args.clients.iter().enumerate() {
             let mut in_turn: Vec<_> = clusters.iter_mut().collect();
-            // Who goes first goes second in the next row, and in this row of the next round.
+            // Alternate which system goes first, between rows and between rounds.
             if (round + row) % 2 == 1 {
                 in_turn.reverse();
             }
@@ -79,13 +78,13 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
                     round + 1,
                     args.rounds
                 ));
-                for (operation, measured) in turn(args, cluster, *clients, &noise).await? {
-                    let of = (
+                for (operation, measured) in turn(args, cluster, *clients, &values).await? {
+                    let key = (
                         operation == Operation::Get,
                         *clients,
                         system == System::Reckon,
                     );
-                    sums.entry(of).or_default().add(&measured);
+                    sums.entry(key).or_default().add(&measured);
                 }
             }
         }
@@ -109,13 +108,13 @@ pub async fn run(args: &Args, place: &Place) -> Result<Vec<Row>> {
     Ok(rows)
 }
 
-/// A cluster's turn with so many clients: started, filled, written to, read from, stopped.
+/// One turn: starts the cluster, fills it, measures writes and reads, and stops it.
 async fn turn(
     args: &Args,
     cluster: &mut Cluster,
     clients: usize,
-    noise: &Noise,
-) -> Result<Vec<(Operation, Measured)>> {
+    values: &ValuePool,
+) -> Result<Vec<(Operation, Measurement)>> {
     cluster.start().await?;
     let connections = cluster.connections(args.connections.min(clients)).await?;
     let plan = Plan {
@@ -124,7 +123,7 @@ async fn turn(
         warm_up: Duration::from_secs_f64(args.warm_up),
         duration: Duration::from_secs_f64(args.duration),
         keys: KEYS,
-        noise: noise.clone(),
+        values: values.clone(),
     };
     let before = cluster.usage()?;
     load::fill(&plan, &connections).await?;
@@ -138,7 +137,7 @@ async fn turn(
         let gets = load::run(&plan, &connections, || cluster.usage()).await?;
         measured.push((Operation::Get, gets));
     }
-    puts.answered += u64::from(KEYS);
+    puts.succeeded += u64::from(KEYS);
     puts.written_bytes = (cluster.stop().await? - before).written_bytes;
     measured.push((Operation::Put, puts));
     Ok(measured)

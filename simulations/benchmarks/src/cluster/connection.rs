@@ -1,4 +1,4 @@
-//! One connection to one member of either system, and the calls that are measured. The channel under both is the same.
+//! A connection to one member of either system, and the measured calls. Both systems use the same gRPC channel settings.
 
 use super::System;
 use crate::pki::Pki;
@@ -30,7 +30,7 @@ impl Connection {
             .tcp_nodelay(true)
             .connect()
             .await
-            .with_context(|| format!("{address} cannot be reached"))?;
+            .with_context(|| format!("failed to connect to {address}"))?;
         Ok(match system {
             System::Etcd => {
                 let channel = etcd_client::Channel::Tonic(channel);
@@ -57,7 +57,7 @@ impl Connection {
         Ok(())
     }
 
-    /// Linearizable with both. The value must be there.
+    /// A linearizable read in both systems. Fails if the key does not exist.
     pub async fn get(&mut self, key: &str) -> Result<()> {
         let found = match self {
             Self::Etcd(client) => client.get(key, None).await?.count() == 1,

@@ -1,14 +1,14 @@
-//! etcd's command line: as it comes, with TLS and clients' certificates as Reckon has them, and a quota that no row runs into.
+//! etcd's command line: the defaults, plus mutual TLS as in Reckon and a quota that no benchmark reaches.
 
-use super::Spot;
+use super::MemberConfig;
 use crate::pki::Pki;
 
 const QUOTA_BYTES: u64 = 8 << 30;
 
-pub(super) fn arguments(own: &Spot, all: &[Spot], pki: &Pki) -> Vec<String> {
+pub(super) fn arguments(own: &MemberConfig, all: &[MemberConfig], pki: &Pki) -> Vec<String> {
     let cluster: Vec<String> = all
         .iter()
-        .map(|spot| format!("{}=https://{}", spot.name, spot.peer))
+        .map(|config| format!("{}=https://{}", config.name, config.peer))
         .collect();
     let (ca, certificate, key) = (
         pki.ca_file().display().to_string(),

@@ -1,4 +1,4 @@
-//! Three members of one system on this machine, each a process of its own: started, measured, stopped, killed.
+//! Starts, measures, stops and kills a local cluster of etcd or Reckon, with one process for each of its three members.
 
 pub mod connection;
 mod etcd;
@@ -21,11 +21,11 @@ use tokio::process::{Child, Command};
 use tokio::time::{Instant, sleep, timeout};
 
 pub const MEMBERS: usize = 3;
-/// To elect a leader and take a write on each member; a restart with much history included.
+/// The time allowed until every member has accepted a write, including an election and a restart with a long history.
 const START_LIMIT: Duration = Duration::from_secs(120);
 const STOP_LIMIT: Duration = Duration::from_secs(30);
-const LOOK_AGAIN: Duration = Duration::from_millis(5);
-/// Lines shown of the log of a member that ended.
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
+/// How many lines of a failed member's log are shown.
 const TAIL_LINES: usize = 20;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
@@ -44,16 +44,16 @@ impl fmt::Display for System {
     }
 }
 
-/// Where the programs are, and where everything that they write goes.
+/// The binaries under test, and the directory for their data.
 #[derive(Clone)]
-pub struct Place {
+pub struct Paths {
     pub directory: PathBuf,
     pub etcd: PathBuf,
     pub reckon: PathBuf,
 }
 
-impl Place {
-    /// Removes what ended clusters left.
+impl Paths {
+    /// Removes the data of stopped clusters.
     pub fn clear(&self) -> Result<()> {
         for system in [System::Etcd, System::Reckon] {
             let root = self.directory.join(system.to_string());
@@ -66,7 +66,7 @@ impl Place {
     }
 }
 
-/// One system's members: their places on the disk and their ports outlive their processes.
+/// The members of one system. Their data directories and ports stay the same across restarts.
 pub struct Cluster {
     system: System,
     pub pki: Pki,
@@ -83,8 +83,8 @@ struct Member {
     running: Option<Child>,
 }
 
-/// What a member's command line is made of.
-struct Spot {
+/// The inputs to a member's command line.
+struct MemberConfig {
     name: String,
     directory: PathBuf,
     client: String,
@@ -92,14 +92,14 @@ struct Spot {
 }
 
 impl Cluster {
-    /// Lays a cluster out; nothing runs yet.
-    pub fn lay_out(system: System, place: &Place) -> Result<Self> {
-        let root = place.directory.join(system.to_string());
-        let spots: Vec<Spot> = (1..=MEMBERS)
+    /// Chooses directories and ports and issues certificates, without starting any member.
+    pub fn prepare(system: System, paths: &Paths) -> Result<Self> {
+        let root = paths.directory.join(system.to_string());
+        let configs: Vec<MemberConfig> = (1..=MEMBERS)
             .map(|number| {
                 let name = format!("server-{number}");
                 let directory = root.join(&name);
-                Ok(Spot {
+                Ok(MemberConfig {
                     name,
                     directory,
                     client: format!("127.0.0.1:{}", free_port()?),
@@ -107,22 +107,22 @@ impl Cluster {
                 })
             })
             .collect::<Result<_>>()?;
-        let names: Vec<String> = spots.iter().map(|spot| spot.name.clone()).collect();
+        let names: Vec<String> = configs.iter().map(|config| config.name.clone()).collect();
         let pki = Pki::make(&root.join("pki"), &names)?;
-        let members = spots
+        let members = configs
             .iter()
-            .map(|spot| Member {
-                name: spot.name.clone(),
+            .map(|config| Member {
+                name: config.name.clone(),
                 program: match system {
-                    System::Etcd => place.etcd.clone(),
-                    System::Reckon => place.reckon.clone(),
+                    System::Etcd => paths.etcd.clone(),
+                    System::Reckon => paths.reckon.clone(),
                 },
                 arguments: match system {
-                    System::Etcd => etcd::arguments(spot, &spots, &pki),
-                    System::Reckon => reckon::arguments(spot, &spots, &pki),
+                    System::Etcd => etcd::arguments(config, &configs, &pki),
+                    System::Reckon => reckon::arguments(config, &configs, &pki),
                 },
-                log: root.join(format!("{}.log", spot.name)),
-                address: spot.client.clone(),
+                log: root.join(format!("{}.log", config.name)),
+                address: config.client.clone(),
                 running: None,
             })
             .collect();
@@ -137,7 +137,7 @@ impl Cluster {
         self.system
     }
 
-    /// Starts all members and waits until each has taken a write. How long that took.
+    /// Starts all members, and returns the time until each had accepted a write.
     pub async fn start(&mut self) -> Result<Duration> {
         let started = Instant::now();
         for member in &mut self.members {
@@ -165,7 +165,7 @@ impl Cluster {
                 && let Some(status) = child.try_wait()?
             {
                 bail!(
-                    "{} of {} ended ({status}); its log ends with:\n{}",
+                    "{} of {} exited ({status}); its log ends with:\n{}",
                     member.name,
                     self.system,
                     tail(&member.log)
@@ -174,7 +174,7 @@ impl Cluster {
             if Instant::now() > until {
                 return Err(failure).with_context(|| {
                     format!(
-                        "{} of {} takes no write after {} s; its log ends with:\n{}",
+                        "{} of {} accepted no write within {} s; its log ends with:\n{}",
                         member.name,
                         self.system,
                         START_LIMIT.as_secs(),
@@ -182,16 +182,16 @@ impl Cluster {
                     )
                 });
             }
-            sleep(LOOK_AGAIN).await;
+            sleep(POLL_INTERVAL).await;
         }
     }
 
-    /// A connection of its own to a member.
+    /// Opens a new connection to a member.
     pub async fn connect(&self, number: usize) -> Result<Connection> {
         Connection::open(self.system, &self.members[number].address, &self.pki).await
     }
 
-    /// So many connections or a few more, as many to each member and in turn.
+    /// Opens `count` connections round-robin, rounded up so that every member gets the same number.
     pub async fn connections(&self, count: usize) -> Result<Vec<Connection>> {
         let members = self.members.len();
         let mut connections = Vec::new();
@@ -213,16 +213,16 @@ impl Cluster {
         Usage::of(&self.pids())
     }
 
-    /// Each member's, in bytes.
+    /// The resident memory of each running member, in bytes.
     pub fn resident(&self) -> Result<Vec<u64>> {
         self.pids().into_iter().map(resident_bytes).collect()
     }
 
-    /// One member's, in bytes.
+    /// The resident memory of one member, in bytes.
     pub fn resident_of(&self, number: usize) -> Result<u64> {
         let running = self.members[number].running.as_ref();
         let pid = running.and_then(Child::id);
-        resident_bytes(pid.context("it does not run")?)
+        resident_bytes(pid.context("the member is not running")?)
     }
 
     fn pids(&self) -> Vec<u32> {
@@ -232,35 +232,35 @@ impl Cluster {
             .collect()
     }
 
-    /// Asks all members to end, and waits for it. What they used since they were started, their end included.
+    /// Stops all members with SIGTERM. Returns their resource usage since they started, including the shutdown.
     pub async fn stop(&mut self) -> Result<Usage> {
-        self.end(Signal::SIGTERM).await
+        self.terminate(Signal::SIGTERM).await
     }
 
     pub async fn kill(&mut self) -> Result<()> {
-        self.end(Signal::SIGKILL).await.map(drop)
+        self.terminate(Signal::SIGKILL).await.map(drop)
     }
 
-    async fn end(&mut self, signal: Signal) -> Result<Usage> {
+    async fn terminate(&mut self, signal: Signal) -> Result<Usage> {
         for member in &self.members {
             member.signal(signal)?;
         }
         let mut used = Usage::default();
         for member in &mut self.members {
-            used += member.ended().await?;
+            used += member.wait_for_exit().await?;
         }
         Ok(used)
     }
 
-    /// Asks one member to end, and waits for it.
+    /// Stops one member with SIGTERM, and waits for it to exit.
     pub async fn stop_one(&mut self, number: usize) -> Result<()> {
         self.members[number].signal(Signal::SIGTERM)?;
-        self.members[number].ended().await.map(drop)
+        self.members[number].wait_for_exit().await.map(drop)
     }
 
     pub async fn kill_one(&mut self, number: usize) -> Result<()> {
         self.members[number].signal(Signal::SIGKILL)?;
-        self.members[number].ended().await.map(drop)
+        self.members[number].wait_for_exit().await.map(drop)
     }
 
     pub fn start_one(&mut self, number: usize) -> Result<()> {
@@ -289,22 +289,22 @@ impl Member {
 
     fn signal(&self, signal: Signal) -> Result<()> {
         if let Some(pid) = self.running.as_ref().and_then(Child::id) {
-            // Not waited for yet, so the pid is still its own.
+            // The child has not been reaped, so its pid cannot have been reused.
             kill(Pid::from_raw(pid as i32), signal)
                 .with_context(|| format!("cannot signal {}", self.name))?;
         }
         Ok(())
     }
 
-    /// Waits until it has ended, and not forever. What it used: the kernel tells that until the end is taken note of.
-    async fn ended(&mut self) -> Result<Usage> {
+    /// Waits up to `STOP_LIMIT` for the process to exit, then kills it. Returns its resource usage, which /proc shows until it is reaped.
+    async fn wait_for_exit(&mut self) -> Result<Usage> {
         let Some(mut child) = self.running.take() else {
             return Ok(Usage::default());
         };
-        let pid = child.id().context("its end was taken note of")?;
+        let pid = child.id().context("the process was already reaped")?;
         let until = Instant::now() + STOP_LIMIT;
-        while runs(pid)? && Instant::now() < until {
-            sleep(LOOK_AGAIN).await;
+        while is_running(pid)? && Instant::now() < until {
+            sleep(POLL_INTERVAL).await;
         }
         let used = Usage::of(&[pid])?;
         child.kill().await?;
@@ -312,14 +312,14 @@ impl Member {
     }
 }
 
-/// Takes no note of its end.
-fn runs(pid: u32) -> Result<bool> {
+/// Checks a child process without reaping it.
+fn is_running(pid: u32) -> Result<bool> {
     let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOWAIT | WaitPidFlag::WNOHANG;
     let status = waitid(Id::Pid(Pid::from_raw(pid as i32)), flags)?;
     Ok(status == WaitStatus::StillAlive)
 }
 
-/// Free now; taken within the second.
+/// A port that is free now. It is not reserved, so the caller must bind it soon.
 fn free_port() -> Result<u16> {
     let listener = TcpListener::bind(("127.0.0.1", 0)).context("no port is free")?;
     Ok(listener.local_addr()?.port())

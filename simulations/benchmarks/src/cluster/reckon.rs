@@ -1,12 +1,12 @@
 //! Reckon's command line: `reckon server` as `reckon up` starts it, with nothing tuned.
 
-use super::Spot;
+use super::MemberConfig;
 use crate::pki::Pki;
 
-pub(super) fn arguments(own: &Spot, all: &[Spot], pki: &Pki) -> Vec<String> {
+pub(super) fn arguments(own: &MemberConfig, all: &[MemberConfig], pki: &Pki) -> Vec<String> {
     let cluster: Vec<String> = all
         .iter()
-        .map(|spot| format!("{}={}", spot.name, spot.client))
+        .map(|config| format!("{}={}", config.name, config.client))
         .collect();
     let flags = [
         ("name", own.name.clone()),

@@ -69,7 +69,7 @@ pub(super) fn deployment(case: Case, number: u64, replicas: u64) -> Value {
     })
 }
 
-/// A bound pod that goes at once when it is preempted.
+/// A bound pod that is deleted immediately when it is preempted.
 pub(super) fn victim(number: u64) -> Value {
     let mut spec = pod_spec(LARGE_CPU);
     spec["nodeName"] = json!(node_name(number / VICTIMS_PER_NODE));
