@@ -152,17 +152,6 @@ impl FieldError {
         )
     }
 
-    /// `path: Too long: may not be more than N characters`
-    pub fn too_long_characters(path: impl Into<String>, max: usize) -> Self {
-        let unit = if max == 1 { "character" } else { "characters" };
-        Self::new(
-            path,
-            FieldErrorKind::TooLong,
-            None,
-            format!("may not be more than {max} {unit}"),
-        )
-    }
-
     /// `path: Too many: 4: must have at most 3 items`
     pub fn too_many(path: impl Into<String>, actual: usize, max: usize) -> Self {
         let unit = if max == 1 { "item" } else { "items" };

@@ -141,11 +141,6 @@ impl Catalog {
         Ok(Self::new(stored, self.virtual_kinds))
     }
 
-    /// The same resources, without the documents that have been rendered so far.
-    pub fn without_caches(&self) -> Self {
-        Self::new(self.stored.clone(), self.virtual_kinds)
-    }
-
     /// Each resource once, in its storage version. Built-in resources come first, in the order of `kubectl api-resources`.
     pub fn stored(&self) -> impl Iterator<Item = &Kind> {
         self.stored.iter().filter(|kind| kind.alias.is_none())
