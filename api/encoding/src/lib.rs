@@ -1,7 +1,8 @@
-//! Text formats, read and written as Kubernetes and Go do: JSON, YAML, URLs and regular expressions. It is pure.
+//! Text formats, read and written as Kubernetes and Go do: JSON, YAML, durations, URLs and regular expressions. It is pure.
 //!
 //! Clients depend on the exact values and error texts, so every package that reads one of these formats does it here.
 
+pub mod duration;
 pub mod go;
 pub mod json;
 pub mod pattern;

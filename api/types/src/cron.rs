@@ -4,6 +4,7 @@
 #[cfg(test)]
 mod tests;
 
+use encoding::duration::{self, Error, SECOND, Units};
 use encoding::go::go_quote;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,10 +66,6 @@ const WEEKDAY: Field = Field {
     max: 6,
     names: "sun mon tue wed thu fri sat",
 };
-
-const SECOND_NS: i128 = 1_000_000_000;
-/// Further digits of a fraction are below one nanosecond.
-const FRACTION_DIGITS_MAX: usize = 18;
 
 impl Schedule {
     /// The error is the detail of a validation error.
@@ -207,67 +204,20 @@ fn every(text: &str) -> Result<Schedule, String> {
     let Some(duration) = text.strip_prefix("@every ") else {
         return Err(format!("unrecognized descriptor: {text}"));
     };
-    match duration_ns(duration) {
+    match duration::signed(duration, Units::Go) {
         Ok(ns) => Ok(Schedule::Every {
-            seconds: (ns / SECOND_NS).max(1) as i64,
+            seconds: (ns / SECOND).max(1),
         }),
-        Err(cause) => {
+        Err(error) => {
+            let cause = match error {
+                Error::MissingNumber | Error::TooLong => "invalid duration".to_owned(),
+                Error::MissingUnit => "missing unit in duration".to_owned(),
+                Error::UnknownUnit(unit) => format!("unknown unit {} in duration", go_quote(unit)),
+            };
             let quoted = go_quote(duration);
             Err(format!(
                 "failed to parse duration {text}: time: {cause} {quoted}"
             ))
         }
     }
-}
-
-/// A duration in Go's syntax, such as `1h30m` or `-1.5s`. It must fit into 64 bits.
-fn duration_ns(text: &str) -> Result<i128, String> {
-    let invalid = || "invalid duration".to_owned();
-    let is_negative = text.starts_with('-');
-    let mut rest = text.strip_prefix(['-', '+']).unwrap_or(text);
-    match rest {
-        "" => return Err(invalid()),
-        "0" => return Ok(0),
-        _ => {}
-    }
-    let mut total: i128 = 0;
-    while !rest.is_empty() {
-        let whole = take(&mut rest, |c| c.is_ascii_digit());
-        let mut fraction = "";
-        if let Some(after) = rest.strip_prefix('.') {
-            rest = after;
-            fraction = take(&mut rest, |c| c.is_ascii_digit());
-        }
-        if whole.is_empty() && fraction.is_empty() {
-            return Err(invalid());
-        }
-        let unit_ns = match take(&mut rest, |c| c != '.' && !c.is_ascii_digit()) {
-            "" => return Err("missing unit in duration".to_owned()),
-            "ns" => 1,
-            "us" | "\u{b5}s" | "\u{3bc}s" => 1_000,
-            "ms" => 1_000_000,
-            "s" => SECOND_NS,
-            "m" => 60 * SECOND_NS,
-            "h" => 3600 * SECOND_NS,
-            unit => return Err(format!("unknown unit {} in duration", go_quote(unit))),
-        };
-        let digits = |digits: &str| match digits {
-            "" => Ok(0),
-            _ => digits.parse::<u64>().map(i128::from).map_err(|_| invalid()),
-        };
-        let fraction = &fraction[..fraction.len().min(FRACTION_DIGITS_MAX)];
-        total += digits(whole)? * unit_ns
-            + digits(fraction)? * unit_ns / 10_i128.pow(fraction.len() as u32);
-        if total > i128::from(i64::MAX) + i128::from(is_negative) {
-            return Err(invalid());
-        }
-    }
-    Ok(if is_negative { -total } else { total })
-}
-
-/// Removes and returns the leading characters that are wanted.
-fn take<'a>(rest: &mut &'a str, wanted: fn(char) -> bool) -> &'a str {
-    let (taken, after) = rest.split_at(rest.find(|c| !wanted(c)).unwrap_or(rest.len()));
-    *rest = after;
-    taken
 }

@@ -2,6 +2,7 @@
 
 use super::RequestContext;
 use super::query::options_invalid;
+use encoding::duration::{Units, unsigned};
 use http::header;
 use kinds::patch::managed::manager_name;
 use schema::decode::FieldValidation;
@@ -61,28 +62,8 @@ pub fn duration(text: &str) -> Option<Duration> {
     if let Ok(seconds) = text.parse::<u64>() {
         return Some(Duration::from_secs(seconds));
     }
-    let mut total = 0.0;
-    let mut rest = text;
-    while !rest.is_empty() {
-        let number = rest.find(|c: char| !c.is_ascii_digit() && c != '.')?;
-        let unit_end = rest[number..]
-            .find(|c: char| c.is_ascii_digit() || c == '.')
-            .map_or(rest.len(), |end| number + end);
-        let seconds = match &rest[number..unit_end] {
-            "ns" => 1e-9,
-            "us" | "µs" => 1e-6,
-            "ms" => 1e-3,
-            "s" => 1.0,
-            "m" => 60.0,
-            "h" => 3600.0,
-            _ => return None,
-        };
-        total += rest[..number].parse::<f64>().ok()? * seconds;
-        rest = &rest[unit_end..];
-    }
-    (!text.is_empty())
-        .then(|| Duration::try_from_secs_f64(total).ok())
-        .flatten()
+    let nanos = unsigned(text, Units::Go).ok()?;
+    (nanos <= Duration::MAX.as_nanos()).then(|| Duration::from_nanos_u128(nanos))
 }
 
 #[cfg(test)]

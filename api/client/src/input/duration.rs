@@ -1,22 +1,6 @@
 //! Durations as Go writes them (`1h30m`, `1.5h`, `250ms`), with days, weeks and years added.
 
-const MILLISECOND: u128 = 1_000_000;
-const SECOND: u128 = 1_000 * MILLISECOND;
-const DAY: u128 = 86_400 * SECOND;
-
-/// Each unit in nanoseconds.
-const UNITS: [(&str, u128); 10] = [
-    ("ns", 1),
-    ("us", 1_000),
-    ("µs", 1_000),
-    ("ms", MILLISECOND),
-    ("s", SECOND),
-    ("m", 60 * SECOND),
-    ("h", 3_600 * SECOND),
-    ("d", DAY),
-    ("w", 7 * DAY),
-    ("y", 365 * DAY),
-];
+use encoding::duration::{self, Error, MILLISECOND, SECOND, Units};
 
 /// Whole seconds. A number without a unit is seconds.
 pub fn seconds(text: &str) -> Result<u64, String> {
@@ -28,11 +12,11 @@ pub fn millis(text: &str) -> Result<u64, String> {
     whole(text, MILLISECOND, "milliseconds")
 }
 
-fn whole(text: &str, unit: u128, name: &str) -> Result<u64, String> {
+fn whole(text: &str, unit: i64, name: &str) -> Result<u64, String> {
     if let Ok(number) = text.parse() {
         return Ok(number);
     }
-    let nanos = nanos(text)?;
+    let (nanos, unit) = (nanos(text)?, unit as u128);
     if nanos % unit != 0 {
         return Err(format!(
             "the duration '{text}' is not a whole number of {name}"
@@ -43,30 +27,15 @@ fn whole(text: &str, unit: u128, name: &str) -> Result<u64, String> {
 
 /// Nanoseconds. Every number needs a unit.
 pub(super) fn nanos(text: &str) -> Result<u128, String> {
-    let invalid =
-        || format!("invalid duration '{text}': expected a value such as 40s, 1h30m, 1.5h or 2w");
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let (mut rest, mut total) = (text, 0_u128);
-    loop {
-        let (number, tail) = rest.split_at(rest.find(|c| !is_numeric(c)).ok_or_else(invalid)?);
-        let (unit, tail) = tail.split_at(tail.find(is_numeric).unwrap_or(tail.len()));
-        let (integer, fraction) = number.split_once('.').unwrap_or((number, ""));
-        let digits: u128 = format!("{integer}{fraction}")
-            .parse()
-            .map_err(|_| invalid())?;
-        let (_, unit) = UNITS
-            .iter()
-            .find(|(name, _)| *name == unit)
-            .ok_or_else(|| format!("unknown time unit '{unit}': use ms, s, m, h, d, w or y"))?;
-        let scale = 10_u128.checked_pow(fraction.len() as u32);
-        total = scale
-            .and_then(|scale| total.checked_add(digits.checked_mul(*unit)? / scale))
-            .ok_or_else(|| format!("the duration '{text}' is too long"))?;
-        if tail.is_empty() {
-            return Ok(total);
+    duration::unsigned(text, Units::Calendar).map_err(|error| match error {
+        Error::MissingNumber | Error::MissingUnit => {
+            format!("invalid duration '{text}': expected a value such as 40s, 1h30m, 1.5h or 2w")
         }
-        rest = tail;
-    }
+        Error::UnknownUnit(unit) => {
+            format!("unknown time unit '{unit}': use ms, s, m, h, d, w or y")
+        }
+        Error::TooLong => format!("the duration '{text}' is too long"),
+    })
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The values of `format` that Kubernetes checks in custom resources. Dashes in a format's name do not count.
 
 use chrono::NaiveDate;
+use encoding::duration::Units;
 use regex::Regex;
 use std::net::Ipv6Addr;
 use std::sync::LazyLock;
@@ -228,17 +229,9 @@ fn is_date_time(text: &str) -> bool {
 /// Go's `1h30m`, or any text with a number and a unit in words: `3 days`.
 fn is_duration(text: &str) -> bool {
     static AMOUNT: LazyLock<Regex> = LazyLock::new(|| regex(r"[0-9]\.?\s*([A-Za-zµμ]+)"));
-    const SHORT: [&str; 12] = [
-        "ns", "us", "µs", "μs", "ms", "s", "m", "h", "hr", "d", "w", "wk",
-    ];
-    const LONG: [&str; 8] = [
-        "nano", "micro", "milli", "sec", "min", "hour", "day", "week",
-    ];
+    let mut amounts = AMOUNT.captures_iter(text);
     matches!(text, "0" | "+0" | "-0")
-        || AMOUNT.captures_iter(text).any(|amount| {
-            let unit = amount[1].to_lowercase();
-            SHORT.contains(&unit.as_str()) || LONG.iter().any(|long| unit.starts_with(long))
-        })
+        || amounts.any(|amount| Units::OpenApi.nanos(&amount[1]).is_some())
 }
 
 fn is_rgb_color(text: &str) -> bool {
