@@ -1,7 +1,7 @@
 //! A JSON file of the agent's that must survive a crash of the machine. It is replaced atomically.
 
-use std::fs::{self, File};
-use std::io::{self, Write};
+use std::fs;
+use std::io;
 use std::path::Path;
 
 use serde::Serialize;
@@ -18,15 +18,6 @@ pub fn load<T: Default + DeserializeOwned>(path: &Path) -> io::Result<T> {
 
 pub fn save(path: &Path, state: &impl Serialize) -> Result<(), String> {
     let json = serde_json::to_vec(state).map_err(io::Error::other);
-    json.and_then(|json| replace(path, &json))
+    json.and_then(|json| atomic_file::write(path, &json, atomic_file::DEFAULT_MODE))
         .map_err(|error| format!("failed to write {}: {error}", path.display()))
-}
-
-fn replace(path: &Path, content: &[u8]) -> io::Result<()> {
-    let fresh = path.with_extension("new");
-    let mut file = File::create(&fresh)?;
-    file.write_all(content)?;
-    file.sync_all()?;
-    fs::rename(&fresh, path)?;
-    File::open(path.parent().unwrap_or(path))?.sync_all()
 }

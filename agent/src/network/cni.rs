@@ -86,9 +86,7 @@ impl CniDir {
         if fs::read_to_string(file).is_ok_and(|held| held == text) {
             return Ok(());
         }
-        let fresh = file.with_extension("new");
-        fs::write(&fresh, text)?;
-        fs::rename(fresh, file)
+        atomic_file::write(file, text.as_bytes(), atomic_file::DEFAULT_MODE)
     }
 
     /// Gives up the pod CIDRs. The sandboxes must be gone.

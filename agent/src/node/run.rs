@@ -442,12 +442,7 @@ impl Agent {
         let path = self.config.data_dir.join("session.json");
         Arc::new(move |seen| {
             opened.send_replace(seen.clone());
-            let fresh = path.with_extension("new");
-            let written = serde_json::to_vec(seen)
-                .map_err(io::Error::other)
-                .and_then(|bytes| fs::write(&fresh, bytes))
-                .and_then(|()| fs::rename(&fresh, &path));
-            if let Err(error) = written {
+            if let Err(error) = crate::state_file::save(&path, seen) {
                 tracing::warn!(%error, "failed to save the session state; after a restart the agent may accept an outdated server");
             }
         })

@@ -69,12 +69,7 @@ impl Isolation {
             chosen.first_host_id = Some(before.first_host_id.or_else(free).ok_or(full)?);
         }
         if chosen != before {
-            let (file, fresh) = (dirs.root().join(FILE), dirs.root().join("isolation.new"));
-            serde_json::to_vec(&chosen)
-                .map_err(std::io::Error::other)
-                .and_then(|json| fs::write(&fresh, json))
-                .and_then(|()| fs::rename(&fresh, &file))
-                .map_err(|error| format!("{}: {error}", file.display()))?;
+            crate::state_file::save(&dirs.root().join(FILE), &chosen)?;
         }
         Ok(chosen)
     }

@@ -196,10 +196,7 @@ fn write(path: &Path, text: &str) -> Result<()> {
             chown(beside, Some(owner.uid()), Some(owner.gid()))?;
         }
         Ok(())
-    })?;
-    // A key that is in use must survive a power failure.
-    let synced = std::fs::File::open(directory).and_then(|directory| directory.sync_all());
-    synced.with_context(|| format!("failed to sync {}", directory.display()))
+    })
 }
 
 #[cfg(test)]

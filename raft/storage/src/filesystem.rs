@@ -1,6 +1,5 @@
 //! File system calls that all storage engines need: free space, and syncing a directory.
 
-use std::fs::File;
 use std::path::Path;
 
 use nix::sys::statvfs::statvfs;
@@ -19,7 +18,6 @@ pub(crate) fn room(path: &Path) -> Result<Room, DiskError> {
 
 /// Makes the entries of a folder durable: what was created in it, renamed or removed.
 pub(crate) fn sync_folder(path: &Path) -> Result<(), DiskError> {
-    File::open(path)
-        .and_then(|folder| folder.sync_all())
+    atomic_file::sync_directory(path)
         .map_err(|error| DiskError::io(format!("syncing {}", path.display()), error))
 }

@@ -2,7 +2,7 @@
 //! configuration. The same spec gives the same bytes.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io;
 use std::path::Path;
 
 use serde_json::json;
@@ -69,12 +69,7 @@ pub fn build_archive(spec: &ImageSpec, path: &Path) -> io::Result<()> {
     if let Some(dir) = path.parent() {
         fs::create_dir_all(dir)?;
     }
-    // The importer takes no file of this ending.
-    let part = path.with_extension("part");
-    let mut file = fs::File::create(&part)?;
-    file.write_all(&bytes)?;
-    file.sync_all()?;
-    fs::rename(part, path)
+    atomic_file::write(path, &bytes, atomic_file::DEFAULT_MODE)
 }
 
 /// An image for tests and tours, from a static busybox: all its applets in /bin, a web server on 8080 that serves /www, where

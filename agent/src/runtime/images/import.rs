@@ -200,7 +200,7 @@ mod tests {
             "a.tar.gz",
             ".hidden.tar",
             "notes.txt",
-            "half.tar.part",
+            "half.tar.unfinished",
         ] {
             fs::write(dir.path().join(name), "x").unwrap();
         }

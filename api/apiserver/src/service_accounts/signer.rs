@@ -14,8 +14,7 @@ use replica::Replica;
 use replica::membership::stored;
 use serde_json::Value;
 use sha2::{Digest, Sha256};
-use std::io::{self, Write};
-use std::os::unix::fs::OpenOptionsExt;
+use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};
@@ -121,7 +120,8 @@ impl Signer {
         let der = blocking(PrivateKey::generate_pkcs8).await?;
         let key = PrivateKey::from_pkcs8(&der).map_err(|why| failed(&why))?;
         // Not on another thread: if this future were dropped, a late write could replace a newer key's file.
-        write(&self.path, &der).map_err(|error| failed(&at(&self.path, &error)))?;
+        atomic_file::write(&self.path, &der, 0o600)
+            .map_err(|error| failed(&at(&self.path, &error)))?;
         self.publish(&key, deadline).await?;
         tracing::info!(id = key.id, "published a new token signing key");
         Ok(current.insert(Arc::new(key)).clone())
@@ -186,13 +186,4 @@ fn read(path: &Path) -> Result<Option<PrivateKey>, String> {
         tracing::warn!(path = %path.display(), error, "failed to parse the token signing key; replacing it");
     });
     Ok(key.ok())
-}
-
-/// Not synced: a key that a crash loses is replaced.
-fn write(path: &Path, der: &[u8]) -> io::Result<()> {
-    let partial = path.with_extension("new");
-    let mut options = std::fs::OpenOptions::new();
-    options.write(true).create(true).truncate(true).mode(0o600);
-    options.open(&partial)?.write_all(der)?;
-    std::fs::rename(partial, path)
 }

@@ -25,8 +25,6 @@ use crate::rocksdb::{RocksDb, open_files};
 use crate::wal::Wal;
 use checksum::{SEAL, sum, unsealed};
 
-/// Ends the name of a file that is being written.
-const UNFINISHED: &str = ".unfinished";
 /// Ends the name of a database that is being removed.
 const REMOVED: &str = ".removed";
 
@@ -66,7 +64,7 @@ impl FileDirectory {
             let path = self.path.join(&name);
             let swept = if name.ends_with(REMOVED) {
                 fs::remove_dir_all(&path)
-            } else if name.ends_with(UNFINISHED) {
+            } else if name.ends_with(atomic_file::TEMPORARY_SUFFIX) {
                 fs::remove_file(&path)
             } else {
                 Ok(())
@@ -161,16 +159,9 @@ impl Directory for FileDirectory {
 
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError> {
         let path = self.at(name)?;
-        let beside = self.path.join(format!("{name}{UNFINISHED}"));
-        let written = File::create(&beside).and_then(|mut file| {
-            file.write_all(content)?;
-            file.write_all(&sum(content))?;
-            file.write_all(&SEAL)?;
-            file.sync_all()?;
-            fs::rename(&beside, &path)
-        });
-        written.map_err(|error| DiskError::io(format!("writing {}", path.display()), error))?;
-        sync_folder(&self.path)
+        let sealed = [content, &sum(content), &SEAL].concat();
+        atomic_file::write(&path, &sealed, atomic_file::DEFAULT_MODE)
+            .map_err(|error| DiskError::io(format!("writing {}", path.display()), error))
     }
 
     fn room(&self) -> Result<Room, DiskError> {

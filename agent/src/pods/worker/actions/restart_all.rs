@@ -17,9 +17,8 @@ pub fn read_superseded(dirs: &PodDirs) -> BTreeSet<String> {
 impl ActionRunner {
     pub(super) fn supersede(&mut self, ids: Vec<String>) -> Outcome {
         let path = self.dirs.root().join(FILE);
-        let temporary = path.with_extension("new");
-        let written = fs::write(&temporary, ids.join("\n"));
-        if let Err(error) = written.and_then(|()| fs::rename(&temporary, &path)) {
+        let text = ids.join("\n");
+        if let Err(error) = atomic_file::write(&path, text.as_bytes(), atomic_file::DEFAULT_MODE) {
             tracing::warn!(file = %path.display(), %error, "failed to record a restart of all containers");
         }
         self.memory.superseded = ids.into_iter().collect();
