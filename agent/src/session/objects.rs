@@ -8,7 +8,9 @@ use std::sync::{Arc, RwLock};
 use base64::Engine;
 use serde_json::Value;
 use thiserror::Error;
-use types::pod::{Pod, Reference};
+use types::pod::Pod;
+use types::pod::references::CLAIMS;
+pub use types::pod::references::RUNTIME_CLASSES;
 
 use crate::session::ObjectKey;
 
@@ -48,9 +50,7 @@ pub enum Missing {
     NoKey(&'static str, String, String),
 }
 
-const CLAIMS: &str = "persistentvolumeclaims";
 const VOLUMES: &str = "persistentvolumes";
-pub const RUNTIME_CLASSES: &str = "node.k8s.io/runtimeclasses";
 
 #[derive(Clone)]
 enum Held {
@@ -127,13 +127,12 @@ impl Objects {
 
     /// All that a pod needs: its references, its claims, and the volumes that those name.
     pub fn needed_by(&self, pod: &Pod) -> Vec<ObjectKey> {
-        let (namespace, mut keys) = (&pod.metadata.namespace, references(pod));
-        let class = &pod.spec.runtime_class_name;
-        keys.extend((!class.is_empty()).then(|| object_key(RUNTIME_CLASSES, "", class)));
-        let volumes = pod.spec.volumes.iter();
-        for name in volumes.filter_map(|volume| volume.claim_name(&pod.metadata.name)) {
-            keys.push(object_key(CLAIMS, namespace, &name));
-            if let Ok(claim) = self.claim(namespace, &name)
+        let mut keys = Vec::new();
+        for reference in &pod.references {
+            let namespace = reference.namespace(&pod.metadata.namespace);
+            keys.push(object_key(reference.resource, namespace, &reference.name));
+            if reference.resource == CLAIMS
+                && let Ok(claim) = self.claim(namespace, &reference.name)
                 && let Some(volume) = claim["spec"]["volumeName"].as_str()
             {
                 keys.push(object_key(VOLUMES, "", volume));
@@ -164,18 +163,6 @@ impl Objects {
             .expect("no holder of this lock can panic: it only moves values")
             .retain(|key, _| wanted(key));
     }
-}
-
-/// The keys of the ConfigMaps and Secrets that a pod refers to.
-fn references(pod: &Pod) -> Vec<ObjectKey> {
-    let keys = pod.spec.references().into_iter().map(|reference| {
-        let (source, name) = match reference {
-            Reference::ConfigMap(name) => (Source::ConfigMap, name),
-            Reference::Secret(name) => (Source::Secret, name),
-        };
-        object_key(source.resource(), &pod.metadata.namespace, name)
-    });
-    keys.collect()
 }
 
 /// `data` of both and `binaryData` of a ConfigMap. Only a Secret's `data` and `binaryData` are base64.
@@ -229,10 +216,12 @@ mod tests {
             },
         }))
         .unwrap();
-        let found: Vec<String> = references(&pod)
+        let mut found: Vec<String> = Objects::default()
+            .needed_by(&pod)
             .iter()
             .map(|key| format!("{}/{}/{}", key.resource, key.namespace, key.name))
             .collect();
+        found.sort();
         assert_eq!(
             found,
             [

@@ -3,12 +3,11 @@
 use super::volumes::{CLAIMS, VOLUMES};
 use eventstore::{Key, Object};
 use std::collections::BTreeSet;
-use types::pod::{Fields, Pod, Reference};
+use types::json::text;
+use types::pod::Fields;
+use types::pod::references::{self, CONFIG_MAPS, RUNTIME_CLASSES, SECRETS};
 
 pub(super) const PODS: &str = "pods";
-const CONFIG_MAPS: &str = "configmaps";
-const SECRETS: &str = "secrets";
-const RUNTIME_CLASSES: &str = "node.k8s.io/runtimeclasses";
 
 /// The resources whose objects pods refer to.
 pub(super) fn referable(resource: &str) -> bool {
@@ -29,26 +28,16 @@ pub(super) struct Placed {
 impl Placed {
     /// A pod that does not parse is on no node: the API never stores one.
     pub fn of(object: &Object) -> Self {
-        let decode = |json: &[u8]| Pod::decode(json, Fields::REFERENCES);
+        let decode = |json: &[u8]| Fields::REFERENCES.select(json);
         // `managedFields` may be nested deeper than serde_json reads.
         let pod = decode(&object.bytes).or_else(|_| decode(&object.shallow_bytes()));
-        let spec = pod.unwrap_or_default().spec;
-        let refers = spec.references().into_iter().map(|reference| {
-            let (resource, name) = match reference {
-                Reference::ConfigMap(name) => (CONFIG_MAPS, name),
-                Reference::Secret(name) => (SECRETS, name),
-            };
-            Key::new(resource, object.key.namespace.clone(), name)
-        });
-        let claims = spec.volumes.iter().filter_map(|volume| {
-            let name = volume.claim_name(&object.key.name)?;
-            Some(Key::new(CLAIMS, object.key.namespace.clone(), name))
-        });
-        let class = &spec.runtime_class_name;
-        let class = (!class.is_empty()).then(|| Key::new(RUNTIME_CLASSES, "", class.as_str()));
+        let (pod, key) = (pod.unwrap_or_default(), &object.key);
+        let refers = references::sent_to_agent(&pod, &key.name).into_iter();
+        let refers =
+            refers.map(|one| Key::new(one.resource, one.namespace(&key.namespace), one.name));
         Self {
-            refers: refers.chain(claims).chain(class).collect(),
-            node: spec.node_name,
+            refers: refers.collect(),
+            node: text(&pod["spec"]["nodeName"]).to_owned(),
         }
     }
 }

@@ -7,6 +7,8 @@ mod custom;
 pub mod decode;
 pub mod defaults;
 mod definition;
+#[cfg(test)]
+mod pod_references_tests;
 pub mod protobuf;
 mod scalars;
 mod set;

@@ -5,7 +5,7 @@
 
 mod container;
 mod fields;
-mod references;
+pub mod references;
 mod resources;
 mod scheduling;
 mod security;
@@ -26,7 +26,6 @@ use crate::toleration::Toleration;
 
 pub use container::*;
 pub use fields::Fields;
-pub use references::Reference;
 pub use resources::*;
 pub use scheduling::*;
 pub use security::*;
@@ -45,6 +44,9 @@ pub struct Pod {
     /// The whole status, from which the agent carries over the fields of other writers. Only [`Pod::parse`] fills it.
     #[serde(skip)]
     pub raw_status: Value,
+    /// The objects that the agent is sent with the pod. Only [`Pod::parse`] fills it.
+    #[serde(skip)]
+    pub references: Vec<references::Reference>,
 }
 
 impl Pod {
@@ -60,6 +62,7 @@ impl Pod {
             }
             Pod::deserialize(&object)
         })?;
+        pod.references = references::sent_to_agent(&object, &pod.metadata.name);
         pod.raw_status = object
             .get_mut("status")
             .map(Value::take)
@@ -69,14 +72,7 @@ impl Pod {
 
     /// Reads only `fields` from stored JSON. The others keep their defaults, cost no allocation, and cannot cause an error.
     pub fn decode(json: &[u8], fields: Fields) -> Result<Pod, serde_json::Error> {
-        // The API removes nulls from typed fields, so the second attempt is rare.
-        fields
-            .read(&mut serde_json::Deserializer::from_slice(json))
-            .or_else(|_| {
-                let mut object = serde_json::from_slice(json)?;
-                drop_nulls(&mut object);
-                fields.read(&object)
-            })
+        fields.decode(json)
     }
 
     pub fn is_deleted(&self) -> bool {

@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 use types::json::{entries, items, text};
-use types::pod::{Pod, Reference};
+use types::pod::references::{self, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS};
 
 pub(super) use types::pod::MIRROR_ANNOTATION;
 
@@ -19,32 +19,22 @@ pub(super) fn projections(volume: &Value) -> &[Value] {
 }
 
 pub(super) fn names_secret(pod: &Value) -> bool {
-    let mut sources = items(&pod["spec"]["volumes"]).iter().flat_map(entries);
-    let has_credentials = sources.any(|(_, source)| {
-        let names = [
-            &source["secretName"],
-            &source["secretRef"]["name"],
-            &source["nodePublishSecretRef"]["name"],
-        ];
-        names.into_iter().any(|name| !text(name).is_empty())
-    });
-    has_credentials || names(pod, |one| matches!(one, Reference::Secret(_)))
+    names(pod, SECRETS)
 }
 
-/// A pod that cannot be read may name anything.
-fn names(pod: &Value, is_wanted: fn(&Reference) -> bool) -> bool {
-    let pod = Pod::parse(pod).ok();
-    pod.is_none_or(|pod| pod.spec.references().iter().any(is_wanted))
+fn names(pod: &Value, resource: &str) -> bool {
+    let all = references::all(pod, text(&pod["metadata"]["name"]));
+    all.iter().any(|(one, _)| one.resource == resource)
 }
 
 /// The first resource that the pod names, in Kubernetes' words.
 pub fn named_resource(pod: &Value) -> Option<&'static str> {
     let spec = &pod["spec"];
-    if !text(&spec["serviceAccountName"]).is_empty() {
+    if names(pod, SERVICE_ACCOUNTS) {
         Some("serviceaccounts")
     } else if names_secret(pod) {
         Some("secrets")
-    } else if names(pod, |one| matches!(one, Reference::ConfigMap(_))) {
+    } else if names(pod, CONFIG_MAPS) {
         Some("configmaps")
     } else if !items(&spec["resourceClaims"]).is_empty() {
         Some("resourceclaims")

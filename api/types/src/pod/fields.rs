@@ -7,6 +7,7 @@ use serde::de::value::StrDeserializer;
 use serde::de::{
     self, Deserialize, DeserializeSeed, Deserializer, IgnoredAny, MapAccess, SeqAccess, Visitor,
 };
+use serde_json::Value;
 use std::fmt;
 
 /// The JSON fields to read, each with the mask for its value. The mask of a list applies to each item.
@@ -57,7 +58,7 @@ impl Fields {
         Self(&[("metadata", NAME), ("spec", SPEC), ("status", ALL)])
     };
 
-    /// `spec.nodeName`, `spec.runtimeClassName`, and the input of `PodSpec::references` and `Volume::claim_name`.
+    /// `spec.nodeName`, and the input of `references::sent_to_agent`.
     pub const REFERENCES: Self = {
         const NAME: Fields = Fields(&[("name", ALL), ("secretName", ALL)]);
         const SOURCE: Fields = Fields(&[("configMap", NAME), ("secret", NAME)]);
@@ -67,7 +68,8 @@ impl Fields {
             ("projected", Fields(&[("sources", SOURCE)])),
             ("name", ALL),
             ("persistentVolumeClaim", ALL),
-            ("ephemeral", ALL),
+            // Only its presence matters.
+            ("ephemeral", NAME),
         ]);
         const KEY_REFS: Fields = Fields(&[("configMapKeyRef", NAME), ("secretKeyRef", NAME)]);
         const CONTAINER: Fields = Fields(&[
@@ -98,6 +100,21 @@ impl Fields {
             ("resources", ALL),
         ])
     };
+
+    /// Only these fields of a stored pod.
+    pub fn select(self, json: &[u8]) -> Result<Value, serde_json::Error> {
+        self.decode(json)
+    }
+
+    pub(super) fn decode<T: de::DeserializeOwned>(self, json: &[u8]) -> serde_json::Result<T> {
+        // The API removes nulls from typed fields, so the second attempt is rare.
+        self.read(&mut serde_json::Deserializer::from_slice(json))
+            .or_else(|_| {
+                let mut object = serde_json::from_slice(json)?;
+                crate::json::drop_nulls(&mut object);
+                self.read(&object)
+            })
+    }
 
     pub(super) fn read<'de, T: Deserialize<'de>, D: Deserializer<'de>>(
         self,

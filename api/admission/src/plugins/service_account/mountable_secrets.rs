@@ -3,6 +3,7 @@
 use eventstore::Object;
 use serde_json::Value;
 use types::json::{items, text};
+use types::pod::references::{self, ContainerKind, Place, SECRETS};
 
 const ANNOTATION: &str = "kubernetes.io/enforce-mountable-secrets";
 
@@ -12,50 +13,53 @@ pub(super) fn check(account: &Object, pod: &Value, is_ephemeral: bool) -> Result
     if !String::from_utf8_lossy(&account.bytes).contains(ANNOTATION) {
         return Ok(());
     }
-    let (name, account, spec) = (&account.key.name, account.to_value(), &pod["spec"]);
+    let (name, account) = (&account.key.name, account.to_value());
     let setting = text(&account["metadata"]["annotations"][ANNOTATION]);
     if !matches!(setting, "1" | "t" | "T" | "true" | "True" | "TRUE") {
         return Ok(());
     }
-    let lacks = |list: &str, secret: &Value| {
-        !secret.is_null()
-            && items(&account[list])
-                .iter()
-                .all(|one| one["name"] != *secret)
-    };
-    let check = |place: &str, secret: &Value| match lacks("secrets", secret) {
-        true => Err(format!(
-            "{place} secret.secretName={secret} is not allowed because service account {name} does not reference that secret"
-        )),
-        false => Ok(()),
-    };
-    let check_containers = |list: &str, role: &str| {
-        items(&spec[list]).iter().try_for_each(|container| {
-            let container_name = text(&container["name"]);
-            for variable in items(&container["env"]) {
-                let (variable, from) = (text(&variable["name"]), &variable["valueFrom"]);
-                let place = format!("{role} {container_name} with envVar {variable} referencing");
-                check(&place, &from["secretKeyRef"]["name"])?;
-            }
-            let place = format!("{role} {container_name} with envFrom referencing");
-            let mut sources = items(&container["envFrom"]).iter();
-            sources.try_for_each(|from| check(&place, &from["secretRef"]["name"]))
-        })
-    };
-    if is_ephemeral {
-        return check_containers("ephemeralContainers", "ephemeral container");
+    for (secret, place) in references::all(pod, text(&pod["metadata"]["name"])) {
+        let in_ephemeral =
+            matches!(place, Place::Environment { kind, .. } if kind == ContainerKind::Ephemeral);
+        let is_checked = secret.resource == SECRETS && in_ephemeral == is_ephemeral;
+        let Some(field) = describe(place).filter(|_| is_checked) else {
+            continue;
+        };
+        let (list, noun) = match place {
+            Place::ImagePullSecret(_) => ("imagePullSecrets", "imagePullSecret"),
+            _ => ("secrets", "secret"),
+        };
+        let secret = Value::from(secret.name.as_str());
+        if items(&account[list])
+            .iter()
+            .all(|one| one["name"] != secret)
+        {
+            return Err(format!(
+                "{field}={secret} is not allowed because service account {name} does not reference that {noun}"
+            ));
+        }
     }
-    for volume in items(&spec["volumes"]) {
-        check("volume with", &volume["secret"]["secretName"])?;
-    }
-    check_containers("initContainers", "init container")?;
-    check_containers("containers", "container")?;
-    let pull_secrets = items(&spec["imagePullSecrets"]).iter();
-    let mut pull_secrets = pull_secrets.map(|one| &one["name"]).enumerate();
-    match pull_secrets.find(|(_, secret)| lacks("imagePullSecrets", secret)) {
-        Some((index, secret)) => Err(format!(
-            "imagePullSecrets[{index}].name={secret} is not allowed because service account {name} does not reference that imagePullSecret"
-        )),
-        None => Ok(()),
-    }
+    Ok(())
+}
+
+/// The place in Kubernetes' words. None for the places that Kubernetes does not restrict.
+fn describe(place: Place<'_>) -> Option<String> {
+    Some(match place {
+        Place::Volume => "volume with secret.secretName".to_owned(),
+        Place::Environment {
+            kind,
+            container,
+            variable,
+        } => {
+            let kind = match kind {
+                ContainerKind::Init => "init container",
+                ContainerKind::Regular => "container",
+                ContainerKind::Ephemeral => "ephemeral container",
+            };
+            let source = variable.map_or("envFrom".to_owned(), |name| format!("envVar {name}"));
+            format!("{kind} {container} with {source} referencing secret.secretName")
+        }
+        Place::ImagePullSecret(index) => format!("imagePullSecrets[{index}].name"),
+        Place::Projection | Place::VolumeCredentials | Place::Pod => return None,
+    })
 }
