@@ -21,6 +21,7 @@ use types::pod::Pod;
 
 use super::{NodeContext, pod_cgroup};
 use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem};
+use crate::pods::setup_error::SetupError;
 use crate::runtime::isolation::Isolation;
 use crate::runtime::logs;
 use crate::runtime::{PodSummary, RuntimeError, configs};
@@ -154,15 +155,14 @@ impl ActionRunner {
                 self.memory.pod_problem = None;
                 return Outcome::All;
             }
-            Ok(Err(error)) => error.to_string(),
-            Err(panic) => panic.to_string(),
+            Ok(Err(error)) => SetupError::from(error),
+            Err(panic) => panic.to_string().into(),
         };
-        let waits_for_server = failed.ends_with("has not arrived yet");
-        if !waits_for_server {
+        if !failed.waits_for_server {
             self.event(
                 "Warning",
                 "FailedMount",
-                format!("MountVolume.SetUp failed: {failed}"),
+                format!("MountVolume.SetUp failed: {}", failed.message),
                 "",
             );
         }
@@ -170,7 +170,7 @@ impl ActionRunner {
             self.memory.pod_problem.as_ref(),
             "ContainerCreating",
             "ContainerCreating",
-            failed,
+            failed.message,
         );
         self.memory.pod_problem = Some(problem);
         Outcome::BackingOff
@@ -293,10 +293,8 @@ impl ActionRunner {
         message: String,
     ) -> Problem {
         let now = self.context.now();
-        // What the server will send in a moment is not to be waited for long.
-        let soon = message.ends_with("has not arrived yet")
-            || reason == "CreateContainerConfigError"
-            || reason == "ContainerCreating";
+        // These are the reasons of a pod that waits for an object, which may arrive at any moment.
+        let soon = reason == "CreateContainerConfigError" || reason == "ContainerCreating";
         let first = if soon { 1 } else { BACKOFF_FIRST_S };
         let backoff_s = before.map_or(first, |before| {
             (before.backoff_s * 2).clamp(first, BACKOFF_LONGEST_S)

@@ -16,6 +16,7 @@ use super::records::{Phase, Record};
 use super::requests::{Requests, Source, is_read_only};
 use super::server::Details;
 use super::{Csi, PodContext, expand};
+use crate::pods::setup_error::SetupError;
 use crate::storage::volumes::{self, Prepared};
 use crate::unix_grpc::{describe, is_final, within};
 
@@ -36,7 +37,7 @@ impl Csi {
         at: &PodContext<'_>,
         is_running: bool,
         interrupt: &CancellationToken,
-    ) -> Result<(), String> {
+    ) -> Result<(), SetupError> {
         let pod = at.pod;
         for volume in &pod.spec.volumes {
             if volume.csi.is_none() && volume.claim_name(&pod.metadata.name).is_none() {
@@ -49,7 +50,8 @@ impl Csi {
                 continue;
             }
             let bound = volumes::bound_volume(pod, volume, at.objects);
-            let bound = bound.map_err(|error| format!("MountVolume.SetUp failed: {error}"))?;
+            let bound = bound
+                .map_err(|error| SetupError::from(error).context("MountVolume.SetUp failed"))?;
             let persistent = bound.as_deref().unwrap_or(&Value::Null);
             if let Some(source) = Source::of(pod, volume, persistent) {
                 self.mount(at, volume, &source, interrupt).await?;

@@ -15,12 +15,19 @@ use super::VolumeError;
 /// As long as the kubelet waits for a pod's volumes.
 const TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
-const MAX_OUTPUT_BYTES: u64 = 2048;
+/// The output of a failed program becomes part of an Event.
+const MAX_ERROR_BYTES: u64 = 2048;
+const MAX_OUTPUT_BYTES: u64 = 64 << 20;
 
 /// Fails with the program's output unless it exits with 0.
 pub(super) fn run(command: &mut Command) -> Result<(), VolumeError> {
+    output(command).map(drop)
+}
+
+/// As `run`, and returns what the program wrote.
+pub(super) fn output(command: &mut Command) -> Result<String, VolumeError> {
     match status(command)? {
-        (status, _) if status.success() => Ok(()),
+        (status, output) if status.success() => Ok(output),
         (status, output) => Err(failure(command, format!("{status}: {output}"))),
     }
 }
@@ -47,7 +54,12 @@ fn wait(command: &mut Command, limit: Duration) -> io::Result<(ExitStatus, Strin
         if let Some(status) = child.try_wait()? {
             let mut text = Vec::new();
             output.rewind()?;
-            output.take(MAX_OUTPUT_BYTES).read_to_end(&mut text)?;
+            let max = if status.success() {
+                MAX_OUTPUT_BYTES
+            } else {
+                MAX_ERROR_BYTES
+            };
+            output.take(max).read_to_end(&mut text)?;
             return Ok((status, String::from_utf8_lossy(&text).trim().to_owned()));
         }
         std::thread::sleep(POLL_INTERVAL);

@@ -112,17 +112,23 @@ impl Ctr {
 
     fn remove(&self, target: &Path) -> Result<(), VolumeError> {
         let (name, snapshotter) = (&*target.to_string_lossy(), self.snapshotter.as_str());
-        for mut removal in [
-            self.command(&["snapshots", "--snapshotter", snapshotter, "rm", name]),
-            self.command(&["leases", "rm", name]),
+        for noun in [
+            &["snapshots", "--snapshotter", snapshotter][..],
+            &["leases"],
         ] {
-            let (status, output) = command::status(&mut removal)?;
-            if !status.success() && !output.ends_with("not found") {
-                return Err(command::failure(&removal, output));
+            // The exit status of `rm` does not tell a missing object from a failure.
+            if is_listed(&command::output(self.command(noun).arg("ls"))?, name) {
+                command::run(self.command(noun).args(["rm", name]))?;
             }
         }
         Ok(())
     }
+}
+
+/// Whether a table of `ctr` has `name`, which may contain spaces, in its first column.
+fn is_listed(table: &str, name: &str) -> bool {
+    let mut rests = table.lines().filter_map(|row| row.strip_prefix(name));
+    rests.any(|rest| rest.starts_with([' ', '\t']))
 }
 
 #[cfg(test)]
@@ -141,5 +147,16 @@ mod tests {
         ] {
             assert_eq!(ImageSupport::of_version(version), expected, "{version}");
         }
+    }
+
+    #[test]
+    fn a_view_is_found_by_its_whole_name_in_a_long_table() {
+        let script = "echo KEY PARENT KIND; seq 5000; echo '/my pods/data  sha256:1 View'";
+        let table = command::output(Command::new("sh").args(["-c", script])).unwrap();
+        let names = ["/my pods/data", "/my pods/dat", "sha256:1"];
+        assert_eq!(
+            names.map(|name| is_listed(&table, name)),
+            [true, false, false]
+        );
     }
 }

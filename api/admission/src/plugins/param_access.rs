@@ -67,7 +67,7 @@ fn check_policy(requester: &dyn Requester, kind: &Value, cluster: &Overlay) -> R
     };
     match requester.decide(requester.user(), &access) {
         Decision::Allow(_) => Ok(()),
-        Decision::Error(error) => Err(error),
+        Decision::Error(error) | Decision::Unconfirmed(error) => Err(error),
         Decision::Deny(_) | Decision::NoOpinion(_) => Err(format!(
             "user {} must have \"get\" permission on all objects of the referenced paramKind (kind={}, apiVersion={})",
             go_user(requester.user()),
@@ -100,7 +100,9 @@ fn check_binding(
     );
     let unknown = match (requester.decide(requester.user(), &access), kind) {
         (Decision::Allow(_), _) => return Ok(()),
-        (Decision::Error(error), _) => return Err(format!("failed to authorize request: {error}")),
+        (Decision::Error(error) | Decision::Unconfirmed(error), _) => {
+            return Err(format!("failed to authorize request: {error}"));
+        }
         (_, None) => format!("get policy {policy_name}"),
         (_, Some(kind)) if !kind.is_null() && access.resource == "*" => {
             let (version, kind) = (text(&kind["apiVersion"]), text(&kind["kind"]));

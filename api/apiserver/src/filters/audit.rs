@@ -85,7 +85,10 @@ impl Observed<'_> {
             let annotations = annotations.unwrap_or_else(PoisonError::into_inner);
             matches!(error.code, 401 | 403)
                 || annotations.contains_key(REFUSED_BY)
-                || matches!(self.decision.get(), Some(Decision::Error(_)))
+                || matches!(
+                    self.decision.get(),
+                    Some(Decision::Error(_) | Decision::Unconfirmed(_))
+                )
         });
         let refusal = || is_refused.then(|| self.record(&self.audited_access(), Level::Metadata));
         let mut record = record.or_else(refusal)?;
@@ -176,7 +179,7 @@ impl Record {
             None => return,
             Some(Decision::Allow(reason)) => ("allow", reason.as_str()),
             Some(Decision::Deny(reason) | Decision::NoOpinion(reason)) => ("forbid", &**reason),
-            Some(Decision::Error(_)) => ("", "internal error"),
+            Some(Decision::Error(_) | Decision::Unconfirmed(_)) => ("", "internal error"),
         };
         self.annotate("authorization.k8s.io/decision", decision.to_owned());
         self.annotate("authorization.k8s.io/reason", reason.to_owned());

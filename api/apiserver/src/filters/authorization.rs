@@ -15,8 +15,6 @@ use types::names;
 
 pub(crate) use crate::authorizers::is_master;
 
-/// Starts the error of a decision that another server may be able to make.
-const UNCONFIRMED: &str = "failed to confirm the user's rights with the leader";
 const UNANSWERED: &str = "the authorization webhook has not been asked yet";
 
 /// What a request asks to do.
@@ -68,7 +66,7 @@ fn selected_name(selector: &str) -> String {
 pub async fn decide(api: &ApiState, user: &User, asked: &Access) -> Decision {
     verdict(api, user, asked)
         .await
-        .map_or_else(Decision::Error, Verdict::into_decision)
+        .map_or_else(Decision::Unconfirmed, Verdict::into_decision)
 }
 
 pub(crate) async fn verdict(
@@ -81,7 +79,7 @@ pub(crate) async fn verdict(
         .authorizers
         .decide(api.replica(), user, asked)
         .await;
-    verdict.map_err(|why| format!("{UNCONFIRMED}: {why}"))
+    verdict.map_err(|why| format!("failed to confirm the user's rights with the leader: {why}"))
 }
 
 /// As `decide`, with no read index: for a caller that has taken a linearizable view during this request.
@@ -127,9 +125,7 @@ fn require(user: &User, asked: &Access, decision: &Decision) -> Result<(), Statu
 /// The response to a request that was not allowed: 403, or 500 if an authorizer failed, or 503 if there is no leader.
 pub fn forbidden(user: &User, asked: &Access, decision: &Decision) -> StatusError {
     let reason = match decision {
-        Decision::Error(why) if why.starts_with(UNCONFIRMED) => {
-            return errors::unavailable_for(why);
-        }
+        Decision::Unconfirmed(why) => return errors::unavailable_for(why),
         Decision::Error(why) => return StatusError::internal(why),
         Decision::Allow(reason) | Decision::Deny(reason) | Decision::NoOpinion(reason) => reason,
     };
@@ -214,5 +210,19 @@ mod tests {
             let refusal = forbidden(&ann, &asked, &Decision::NoOpinion(String::new()));
             assert_eq!(refusal.message, expected, "{request}");
         }
+    }
+
+    #[test]
+    fn the_status_follows_the_decision_and_not_its_text() {
+        let decisions = [Decision::Deny, Decision::Error, Decision::Unconfirmed];
+        let codes = decisions.map(|decision| {
+            forbidden(
+                &User::default(),
+                &Access::default(),
+                &decision("why".into()),
+            )
+            .code
+        });
+        assert_eq!(codes, [403, 500, 503]);
     }
 }

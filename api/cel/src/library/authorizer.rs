@@ -50,7 +50,7 @@ fn read<'a>(name: &str, decision: &Decision, budget: &mut Budget) -> Outcome<'a>
         Decision::Allow(reason) | Decision::Deny(reason) | Decision::NoOpinion(reason) => {
             (reason.as_str(), None)
         }
-        Decision::Error(error) => ("", Some(error.as_str())),
+        Decision::Error(error) | Decision::Unconfirmed(error) => ("", Some(error.as_str())),
     };
     match name {
         "allowed" => Ok(Value::Bool(decision.is_allowed())),

@@ -186,7 +186,7 @@ impl Viewer {
             memo.collections.clear();
         }
         let decision = decide_now(&caller.api, &caller.user, access);
-        if matches!(decision, Decision::Error(_)) {
+        if matches!(decision, Decision::Error(_) | Decision::Unconfirmed(_)) {
             if memo.unconfirmed.len() == MAX_UNCONFIRMED {
                 return false;
             }
@@ -210,7 +210,7 @@ impl Viewer {
             match decide_confirmed(&caller.api, &caller.user, &access).await {
                 Decision::Allow(_) => allowed.push((access, true)),
                 Decision::Deny(_) | Decision::NoOpinion(_) => {}
-                Decision::Error(_) => break,
+                Decision::Error(_) | Decision::Unconfirmed(_) => break,
             }
         }
         if allowed.is_empty() {

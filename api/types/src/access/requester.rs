@@ -48,6 +48,8 @@ pub enum Decision {
     NoOpinion(String),
     /// An authorizer failed, and no other allowed the request.
     Error(String),
+    /// This server failed to confirm a refusal with the leader. Another server may be able to decide.
+    Unconfirmed(String),
 }
 
 impl Decision {

@@ -6,6 +6,7 @@ use types::pod::Container;
 use super::ActionRunner;
 use super::start::Failure;
 use crate::env;
+use crate::pods::setup_error::SetupError;
 use crate::runtime::isolation::Isolation;
 use crate::runtime::{Image, configs, unsupported};
 use crate::storage::volumes;
@@ -38,7 +39,13 @@ impl ActionRunner {
             let provided = tokio::task::spawn_blocking(provide).await;
             provided
                 .unwrap_or_else(|panic| Err(panic.to_string()))
-                .map_err(|message| ("CreateContainerError", "CreateContainerError", message))?;
+                .map_err(|message| {
+                    (
+                        "CreateContainerError",
+                        "CreateContainerError",
+                        message.into(),
+                    )
+                })?;
         }
         Ok(())
     }
@@ -50,13 +57,13 @@ impl ActionRunner {
         image: &Image,
         attempt: u32,
         backoff_s: u32,
-    ) -> Result<cri::ContainerConfig, String> {
+    ) -> Result<cri::ContainerConfig, SetupError> {
         let (pod, facts) = (&self.pod, &self.context.facts);
         let isolation = Isolation::of_sandbox(&self.dirs);
         let handler = facts.features.handler(&isolation.handler);
         let refused = unsupported::of_ephemeral(pod, spec, &facts.features, handler);
         if !refused.is_empty() {
-            return Err(refused.join("; "));
+            return Err(refused.join("; ").into());
         }
         configs::check_non_root(pod, spec, image)?;
         let env = self.environment(spec)?;
@@ -67,10 +74,10 @@ impl ActionRunner {
             backoff_s,
             image,
             env,
-            mounts: mounts.map_err(|error| error.to_string())?,
+            mounts: mounts?,
         };
         let mut config = configs::container(pod, spec, attempt, facts);
-        let devices = volumes::devices(spec, &self.dirs).map_err(|error| error.to_string())?;
+        let devices = volumes::devices(spec, &self.dirs)?;
         config.devices.extend(devices);
         isolation.apply_to_container(&mut config);
         // The kernel cannot map the IDs of an overlay, so an image's files belong to nobody. They are read-only anyway.
@@ -85,19 +92,18 @@ impl ActionRunner {
         Ok(config)
     }
 
-    fn environment(&self, spec: &Container) -> Result<Vec<(String, String)>, String> {
+    fn environment(&self, spec: &Container) -> Result<Vec<(String, String)>, SetupError> {
         let (pod, network) = (&self.pod, &self.context.facts.network);
         let from_file = |wanted: &types::pod::FileKeyRef| {
             volumes::env_file_value(&self.dirs, pod, wanted).map_err(|error| error.to_string())
         };
-        let env = env::environment(
+        let mut env = env::environment(
             spec,
             network.service_env(pod),
             &self.context.downward(pod, &self.ips),
             &self.context.objects,
             &from_file,
-        );
-        let mut env = env.map_err(|error| error.to_string())?;
+        )?;
         // On the host's network the runtime sets the host's name.
         if !pod.spec.host_network && !env.iter().any(|(name, _)| name == "HOSTNAME") {
             let hostname = volumes::hosts::kernel_hostname(pod, network.cluster_domain());

@@ -13,8 +13,13 @@ impl ActionRunner {
     /// The image, pulled if its policy asks for it.
     pub(super) async fn image(&self, spec: &Container) -> Result<Image, Failure> {
         let reference = &spec.image;
-        let look =
-            |error: RuntimeError| ("ImageInspectError", "ImageInspectError", error.to_string());
+        let look = |error: RuntimeError| {
+            (
+                "ImageInspectError",
+                "ImageInspectError",
+                error.to_string().into(),
+            )
+        };
         let mut present = self.context.runtime.image(reference).await.map_err(look)?;
         if present.is_none() {
             self.import_archives().await;
@@ -30,24 +35,20 @@ impl ActionRunner {
                 let message = format!(
                     "Container image \"{reference}\" is not present with pull policy of Never"
                 );
-                return Err(("ErrImageNeverPull", "ErrImageNeverPull", message));
+                return Err(("ErrImageNeverPull", "ErrImageNeverPull", message.into()));
             }
             _ => {}
         }
-        let keyring = self.keyring().map_err(|missing| {
-            (
-                "ContainerCreating",
-                "ContainerCreating",
-                missing.to_string(),
-            )
-        })?;
+        let keyring = self
+            .keyring()
+            .map_err(|missing| ("ContainerCreating", "ContainerCreating", missing.into()))?;
         self.event(
             "Normal",
             "Pulling",
             format!("Pulling image \"{reference}\""),
             &spec.name,
         );
-        let failed = |message: String| ("ErrImagePull", "ImagePullBackOff", message);
+        let failed = |message: String| ("ErrImagePull", "ImagePullBackOff", message.into());
         let pulled = tokio::select! {
             pulled = self.pull(reference, keyring.lookup(reference)) => pulled,
             () = self.interrupt.cancelled() => return Err(failed("the pod is being deleted".to_owned())),

@@ -2,6 +2,7 @@
 
 use super::{ActionRunner, Outcome};
 use crate::pods::plan::Failure;
+use crate::pods::setup_error::SetupError;
 use crate::resources::devices::AllocationError;
 use crate::storage::csi::PodContext;
 
@@ -14,8 +15,8 @@ impl ActionRunner {
             true => Ok(()),
             false => plugins.devices.allocate(&self.pod).await,
         };
-        let (reason, message) = match allocated {
-            Err(AllocationError::NotYet(why)) => ("DevicesUnavailable", why),
+        let (reason, error): (_, SetupError) = match allocated {
+            Err(AllocationError::NotYet(why)) => ("DevicesUnavailable", why.into()),
             Err(AllocationError::Failed(why)) => {
                 let reason = "UnexpectedAdmissionError";
                 let message = format!("Allocate failed due to {why}, which is unexpected");
@@ -25,7 +26,7 @@ impl ActionRunner {
                     message: format!("Pod was rejected: {message}"),
                     ..Failure::default()
                 });
-                (reason, message)
+                (reason, message.into())
             }
             Ok(()) => {
                 let event = |kind: &str, reason: &str, message: String| {
@@ -41,11 +42,11 @@ impl ActionRunner {
                 ("FailedMount", mounted.await.err()?)
             }
         };
-        if !self.interrupt.is_cancelled() && !message.ends_with("has not arrived yet") {
-            self.event("Warning", reason, message.clone(), "");
+        if !self.interrupt.is_cancelled() && !error.waits_for_server {
+            self.event("Warning", reason, error.message.clone(), "");
         }
         let (before, waiting) = (self.memory.pod_problem.as_ref(), "ContainerCreating");
-        self.memory.pod_problem = Some(self.problem(before, waiting, waiting, message));
+        self.memory.pod_problem = Some(self.problem(before, waiting, waiting, error.message));
         Some(Outcome::BackingOff)
     }
 

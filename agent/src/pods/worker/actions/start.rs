@@ -3,10 +3,11 @@
 
 use super::stop::POST_START_ERROR;
 use super::{ActionRunner, Outcome};
+use crate::pods::setup_error::SetupError;
 use types::pod::Container;
 
-/// (reason, reason once its back-off is waited for, message)
-pub(super) type Failure = (&'static str, &'static str, String);
+/// (reason, reason once its back-off is waited for, cause)
+pub(super) type Failure = (&'static str, &'static str, SetupError);
 
 impl ActionRunner {
     pub(super) async fn start_container(
@@ -27,15 +28,15 @@ impl ActionRunner {
                 Outcome::All
             }
             Err(_) if self.interrupt.is_cancelled() => Outcome::All,
-            Err((reason, later, message)) => {
+            Err((reason, later, error)) => {
+                let message = error.message;
                 let told = match reason {
                     "ErrImagePull" | "ErrImageNeverPull" | "ImageInspectError" => {
                         format!("Error: {reason}")
                     }
                     _ => format!("Error: {message}"),
                 };
-                // What the server sends in a moment is no failure.
-                if !message.ends_with("has not arrived yet") && reason != POST_START_ERROR {
+                if !error.waits_for_server && reason != POST_START_ERROR {
                     self.event("Warning", "Failed", told, name);
                 }
                 let before = self
@@ -61,14 +62,20 @@ impl ActionRunner {
         self.provide_image_volumes(spec).await?;
         let refused = "CreateContainerConfigError";
         let config = self.container_config(spec, &image, attempt, backoff_s);
-        let mut config = config.map_err(|message| (refused, refused, message))?;
-        let create = |message: String| ("CreateContainerError", "CreateContainerError", message);
+        let mut config = config.map_err(|error| (refused, refused, error))?;
+        let create = |message: String| {
+            (
+                "CreateContainerError",
+                "CreateContainerError",
+                message.into(),
+            )
+        };
         let _ = std::fs::create_dir_all(self.log_dir().join(&spec.name));
         let joined = self.join_target(spec, &mut config).await;
-        joined.map_err(|message| (refused, refused, message))?;
+        joined.map_err(|message| (refused, refused, message.into()))?;
         let (devices, uid) = (&self.context.plugins.devices, &self.pod.metadata.uid);
         let configured = devices.configure(uid, &spec.name, &mut config).await;
-        configured.map_err(|message| (refused, refused, message))?;
+        configured.map_err(|message| (refused, refused, message.into()))?;
         let runtime = &self.context.runtime;
         let id = runtime
             .create_container(sandbox_id, config, self.sandbox_config(0))

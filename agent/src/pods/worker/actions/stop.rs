@@ -119,7 +119,7 @@ impl ActionRunner {
         if let Err(error) = self.stop(&stop, &watch::Sender::default()).await {
             tracing::warn!(pod = self.pod.path(), %error, "failed to stop a container after its postStart hook failed");
         }
-        Err((POST_START_ERROR, POST_START_ERROR, message))
+        Err((POST_START_ERROR, POST_START_ERROR, message.into()))
     }
 
     async fn run_hook(

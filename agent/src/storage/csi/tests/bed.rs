@@ -213,6 +213,7 @@ impl Bed {
         self.csi
             .set_up(&at, is_running, &CancellationToken::new())
             .await
+            .map_err(|error| error.message)
     }
 
     /// Returns the reasons of the Events.

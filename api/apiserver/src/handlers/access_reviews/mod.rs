@@ -62,7 +62,8 @@ pub(super) async fn access(
     let (Decision::Allow(reason)
     | Decision::Deny(reason)
     | Decision::NoOpinion(reason)
-    | Decision::Error(reason)) = verdict.decision;
+    | Decision::Error(reason)
+    | Decision::Unconfirmed(reason)) = verdict.decision;
     let errors = Vec::from_iter(verdict.error.into_iter().chain(ignored)).join("; ");
     for (field, value) in [("reason", reason), ("evaluationError", errors)] {
         if !value.is_empty() {
