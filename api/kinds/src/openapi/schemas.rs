@@ -28,10 +28,10 @@ pub(super) fn schemas(
         }
     }
     found.retain(|name, _| !only_custom || SchemaSet::builtin().get(name).is_none());
-    let mut descriptions = (!only_custom).then(Descriptions::unpack);
+    let descriptions = (!only_custom).then(Descriptions::load);
     let described = |(name, schema): (&String, &Schema)| {
         let mut rendered = render(schema, format);
-        if let Some(descriptions) = &mut descriptions {
+        if let Some(descriptions) = &descriptions {
             descriptions.add(name, &mut rendered, format);
         }
         (name.clone(), rendered)

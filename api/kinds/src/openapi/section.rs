@@ -1,6 +1,5 @@
 //! Some kinds whose OpenAPI is rendered together: a v3 document, or a share of the v2 document. Each form is rendered on first use.
 
-use super::descriptions::PACKED;
 use super::format::Format::{self, V2, V3};
 use super::paths::{self, Listing};
 use super::{protobuf, schemas};
@@ -39,8 +38,7 @@ impl Section {
     /// A digest of what the documents are made from, so that it is known without rendering them.
     pub fn hash(&self) -> &str {
         static BUILD: LazyLock<Sha256> = LazyLock::new(|| {
-            let mut digest =
-                Sha256::new_with_prefix(env!("CARGO_PKG_VERSION")).chain_update(PACKED);
+            let mut digest = Sha256::new_with_prefix(env!("CARGO_PKG_VERSION"));
             SchemaSet::builtin()
                 .schemas()
                 .for_each(|schema| digest.update(schema.row.to_string()));

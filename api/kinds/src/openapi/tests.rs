@@ -71,15 +71,42 @@ fn descriptions_are_those_of_kubernetes() {
         .unwrap();
     let (expected, found) = (parse(&bytes), parse(&Catalog::builtin().openapi().v2()));
     for (name, schema) in entries(&found["definitions"]) {
+        // k8s-openapi does not describe lists, so their texts are Reckon's own.
+        if name.ends_with("List") && schema["properties"]["items"].is_object() {
+            continue;
+        }
         let expected = &expected["definitions"][name];
         assert_eq!(schema["description"], expected["description"], "{name}");
         for (field, property) in entries(&schema["properties"]) {
+            // kube-apiserver appends a list of the values of `enum`, which k8s-openapi lacks.
+            let expected = text(&expected["properties"][field]["description"]);
+            let expected = expected.split("Possible enum values:").next().unwrap();
             assert_eq!(
-                property["description"], expected["properties"][field]["description"],
+                text(&property["description"]).trim_end(),
+                expected.trim_end(),
                 "{name} {field}"
             );
         }
     }
+}
+
+#[test]
+fn every_schema_and_nearly_every_field_is_described() {
+    let v2 = parse(&Catalog::builtin().openapi().v2());
+    let (mut fields, mut missing) = (0, Vec::new());
+    for (name, schema) in entries(&v2["definitions"]) {
+        let mut found = Vec::new();
+        find(schema, "description", &mut found);
+        assert!(!found.is_empty(), "{name}");
+        for (field, property) in entries(&schema["properties"]) {
+            fields += 1;
+            if text(&property["description"]).is_empty() {
+                missing.push(format!("{name}.{field}"));
+            }
+        }
+    }
+    // Kubernetes leaves some fields undescribed, most of them in JSONSchemaProps.
+    assert!(missing.len() * 30 < fields, "of {fields}: {missing:?}");
 }
 
 #[test]
