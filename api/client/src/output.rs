@@ -55,9 +55,8 @@ pub fn eprint_line(text: &str) {
 
 /// Block style, no line folded: what other tools' simple readers take too.
 pub fn yaml(value: &impl Serialize) -> Result<String> {
-    let mut options = serde_saphyr::SerializerOptions::default();
-    options.folded_wrap_chars = 1 << 20;
-    serde_saphyr::to_string_with_options(value, options).context("failed to encode YAML")
+    let value = serde_json::to_value(value).context("failed to encode YAML")?;
+    Ok(encoding::yaml::to_string_unsorted(&value))
 }
 
 /// Columns as kubectl prints them: a header in capitals, three blanks between. Cells are escaped.

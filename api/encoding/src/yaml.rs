@@ -1,10 +1,12 @@
-//! YAML bodies, read as Kubernetes reads them, and YAML answers.
+//! The one YAML parser and writer. [`parse`] reads a request's body, and [`mod@file`] the files on a machine.
 //!
 //! Kubernetes' parser follows YAML 1.1 and is more lenient than the YAML 1.2 parsers of Rust, so the parser is here: `on` is true, `010`
 //! is 8, a quoted string may continue at any indentation, and only the first document counts. Errors have Kubernetes' texts.
 
 mod cursor;
+mod deserializer;
 mod emit;
+pub mod file;
 mod flow;
 mod parser;
 mod resolve;
@@ -12,24 +14,47 @@ mod scalars;
 #[cfg(test)]
 mod tests;
 
-pub use emit::to_string;
+pub use emit::{to_string, to_string_unsorted};
 pub use parser::{MAX_ALIAS_BYTES, MAX_DEPTH};
 
 use super::json;
 use serde_json::Value;
 use std::borrow::Cow;
 
+/// How a text is read. All but `Request` have the syntax that [`mod@file`] describes.
+#[derive(Clone, Copy, PartialEq)]
+enum Dialect {
+    Request,
+    File,
+    /// Every plain scalar but null is a string.
+    FileAsText,
+    /// Scalars mean what they did in release 0.2.
+    LegacyFile,
+}
+
 /// The value, and a line for each key that came twice; the last one counts.
 pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
-    // Most of what is sent as YAML is JSON, such as kubectl's server-side apply.
-    if text.trim_ascii_start().starts_with(b"{")
-        && let Ok(mut parsed) = json::parse(text)
-        && parsed.duplicates.is_empty()
-    {
-        whole_numbers(&mut parsed.value);
-        return Ok((parsed.value, Vec::new()));
+    if let Some(value) = as_json(text, Dialect::Request) {
+        return Ok((value, Vec::new()));
     }
-    parser::parse(&normalized(text)?)
+    let text = decode_text(text).map_err(|_| "yaml: invalid Unicode character")?;
+    let text = text.replace("\r\n", "\n").replace(['\r', '\u{85}'], "\n");
+    if text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t')) {
+        return Err("yaml: control characters are not allowed".to_owned());
+    }
+    parser::parse(&text)
+}
+
+/// Most of what is sent as YAML is JSON, such as kubectl's server-side apply.
+fn as_json(text: &[u8], dialect: Dialect) -> Option<Value> {
+    if !text.trim_ascii_start().starts_with(b"{") {
+        return None;
+    }
+    let mut parsed = json::parse(text).ok()?;
+    if dialect != Dialect::LegacyFile {
+        whole_numbers(&mut parsed.value);
+    }
+    parsed.duplicates.is_empty().then_some(parsed.value)
 }
 
 /// The error of strict validation for repeated keys.
@@ -37,29 +62,21 @@ pub fn strict_error(repeated: &[String]) -> String {
     format!("yaml: unmarshal errors:\n  {}", repeated.join("\n  "))
 }
 
-/// The text without a byte order mark, and with `\n` for every line break.
-fn normalized(bytes: &[u8]) -> Result<String, String> {
+/// The text without its byte order mark, which chooses between UTF-8 and UTF-16.
+pub fn decode_text(bytes: &[u8]) -> Result<Cow<'_, str>, file::Error> {
     let utf16 = |rest: &[u8], unit: fn([u8; 2]) -> u16| {
-        let units = rest.chunks_exact(2).map(|pair| unit([pair[0], pair[1]]));
-        char::decode_utf16(units)
-            .collect::<Result<String, _>>()
-            .ok()
-            .map(Cow::Owned)
+        let (pairs, odd) = rest.as_chunks();
+        let text: Result<String, _> = char::decode_utf16(pairs.iter().copied().map(unit)).collect();
+        let text = text.ok().filter(|_| odd.is_empty());
+        text.map(Cow::Owned).ok_or(file::Error::Encoding("UTF-16"))
     };
-    let text = match bytes {
+    match bytes {
         [0xff, 0xfe, rest @ ..] => utf16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf16(rest, u16::from_be_bytes),
-        [0xef, 0xbb, 0xbf, rest @ ..] | rest => std::str::from_utf8(rest).ok().map(Cow::Borrowed),
-    };
-    let text = text.ok_or("yaml: invalid Unicode character")?;
-    let text = text.replace("\r\n", "\n").replace(['\r', '\u{85}'], "\n");
-    if text
-        .chars()
-        .any(|c| c.is_control() && !matches!(c, '\n' | '\t'))
-    {
-        return Err("yaml: control characters are not allowed".to_owned());
+        [0xef, 0xbb, 0xbf, rest @ ..] | rest => std::str::from_utf8(rest)
+            .map(Cow::Borrowed)
+            .map_err(|_| file::Error::Encoding("UTF-8")),
     }
-    Ok(text)
 }
 
 /// `1.0` becomes `1`, which an integer field takes.

@@ -31,7 +31,7 @@ pub struct Answer {
 impl Api {
     pub fn new(kubeconfig: &Path, url: &str) -> Self {
         let config: Value =
-            serde_saphyr::from_str(&std::fs::read_to_string(kubeconfig).unwrap()).unwrap();
+            encoding::yaml::file::value(&std::fs::read(kubeconfig).unwrap()).unwrap();
         let pem = |value: &Value| STANDARD.decode(value.as_str().unwrap()).unwrap();
         let user = &config["users"][0]["user"];
         let mut roots = rustls::RootCertStore::empty();

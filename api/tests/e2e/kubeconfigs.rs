@@ -77,7 +77,7 @@ const USERS: [(&str, &str); 15] = [
     ("!cat user.key", "did not print an ExecCredential"),
     (
         "client-certificate-data: $CERT, client-key-data: [$KEY]",
-        "at line 8",
+        "at users[1].user.client-key-data",
     ),
     (
         "client-certificate-data: $CERT, client-key-data: '$KEY",
@@ -167,7 +167,7 @@ fn commands_take_the_kubeconfigs_that_kubectl_takes() {
 impl<'a> Site<'a> {
     fn new(cluster: &'a Cluster, folder: &'a Path) -> Self {
         let own: Value =
-            serde_saphyr::from_slice(&fs::read(cluster.kubeconfig()).unwrap()).unwrap();
+            encoding::yaml::file::value(&fs::read(cluster.kubeconfig()).unwrap()).unwrap();
         let [ca, cert, key] = [
             "/clusters/0/cluster/certificate-authority-data",
             "/users/0/user/client-certificate-data",

@@ -57,10 +57,10 @@ const LAYERS: &[(&str, &str)] = &[
     ("benchmarks", ""),
     ("web", ""),
     ("prerequisites", ""),
-    ("client", "eventstore kinds outbound protocol types web"),
+    ("client", "encoding eventstore kinds outbound protocol types web"),
     (
         "reckon",
-        "agent apiserver client eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "agent apiserver client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 

@@ -6,6 +6,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use encoding::yaml;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use types::json::{drop_nulls, ensure_list, ensure_map, text};
@@ -138,7 +139,23 @@ fn read(path: &Path) -> io::Result<Vec<u8>> {
 }
 
 fn parse(content: &[u8], node_name: &str, validate: Validate) -> Result<StaticPod, String> {
-    let mut object: Value = serde_saphyr::from_slice(content).map_err(|error| error.to_string())?;
+    let object = yaml::file::value(content).map_err(|error| error.to_string())?;
+    let mut legacy = yaml::file::legacy_value(content).map_err(|error| error.to_string())?;
+    drop_nulls(&mut legacy);
+    // Taken before the defaults, which may change with a release.
+    let digest = Sha256::digest(format!("{node_name}\0{legacy}"));
+    let uid = String::from_iter(digest[..16].iter().map(|byte| format!("{byte:02x}")));
+    // An upgrade must not stop a pod whose manifest only release 0.2 took, such as one with `value: 01_02`.
+    let build = |object| build(object, uid.clone(), node_name, validate);
+    build(object).or_else(|error| build(legacy).map_err(|_| error))
+}
+
+fn build(
+    mut object: Value,
+    uid: String,
+    node_name: &str,
+    validate: Validate,
+) -> Result<StaticPod, String> {
     drop_nulls(&mut object);
     if object["apiVersion"] != "v1" || object["kind"] != "Pod" || !object["spec"].is_object() {
         return Err("expected a Pod with apiVersion v1 and a spec".to_owned());
@@ -151,11 +168,6 @@ fn parse(content: &[u8], node_name: &str, validate: Validate) -> Result<StaticPo
         "" => "default".to_owned(),
         namespace => namespace.to_owned(),
     };
-    // Taken before the defaults, which may change with a release.
-    let digest = Sha256::digest(format!("{node_name}\0{object}"));
-    let uid: String =
-        Vec::from_iter(digest[..16].iter().map(|byte| format!("{byte:02x}"))).concat();
-
     let metadata = &object["metadata"];
     let mut annotations = metadata["annotations"].clone();
     let added = ensure_map(&mut annotations);
@@ -255,5 +267,57 @@ mod tests {
         assert_eq!(self::manifests(path.join("a.yaml")).scan(), Some(edited));
         fs::remove_file(path.join("a.yaml")).unwrap();
         assert_eq!(manifests.scan(), Some(Vec::new()));
+    }
+
+    const HEAD: &str = "apiVersion: v1\nkind: Pod\nmetadata: {name: web}\nspec:\n";
+
+    #[test]
+    fn values_are_read_as_the_api_reads_them() {
+        for (field, expected) in [
+            ("0440\n", json!(288)),
+            ("x\n---\n", json!("x")),
+            ("123e4567\n", json!("123e4567")),
+            ("\"goes\n  on\"\n", json!("goes on")),
+            ("|\n    x", json!("x")),
+        ] {
+            let text = format!("\u{feff}{HEAD}  field: {field}");
+            let pod = parse(text.as_bytes(), "n1", Ok).unwrap();
+            assert_eq!(pod.object["spec"]["field"], expected);
+            let (in_api, _) = yaml::parse(text.as_bytes()).unwrap();
+            assert_eq!(in_api["spec"]["field"], expected);
+            let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_le_bytes));
+            assert_eq!(parse(&utf16, "n1", Ok), Ok(pod));
+        }
+    }
+
+    /// The uids are those of release 0.2.
+    #[test]
+    fn manifests_that_the_api_reads_differently_keep_their_uids() {
+        #[rustfmt::skip]
+        let rows = [
+            ("cpu: 1.0", "ba8bbfa92dc8c5b6a6c11a9e46fd2bc6"),
+            ("script: |\n    x", "9ecf356efc37e82380075dfd37605566"),
+            ("selector: {on: a, 1.10: b}", "c2c89a1bf765635d7ed87d969b34d5d0"),
+            ("containers: [&a {name: a, image: i}, {name: b, <<: *a, tty: true}]", "7fafd53c06dce05d59cdd65e9d8cea87"),
+            ("value: 01_02", "555f4980e11437494d0c3df1c0a8a92f"),
+        ];
+        for (spec, uid) in rows {
+            let pod = parse(format!("{HEAD}  {spec}").as_bytes(), "n1", Ok);
+            assert_eq!(pod.unwrap().uid, uid, "{spec}");
+        }
+    }
+
+    #[test]
+    fn a_manifest_that_only_the_legacy_reading_makes_valid_still_runs() {
+        let validate: Validate = |pod| match &pod["spec"]["value"] {
+            Value::String(_) => Ok(pod),
+            other => Err(other.to_string()),
+        };
+        let value = |text: &str| {
+            parse(format!("{HEAD}  value: {text}").as_bytes(), "n1", validate)
+                .map(|pod| pod.object["spec"]["value"].clone())
+        };
+        assert_eq!(value("01_02"), Ok(json!("01_02")));
+        assert_eq!(value("010"), Err("8".to_owned()));
     }
 }

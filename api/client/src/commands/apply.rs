@@ -83,18 +83,19 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> Result<()> {
     let failed = || format!("failed to read {}", path.display());
     if !path.is_dir() {
-        let mut text = String::new();
+        let mut bytes = Vec::new();
         match path == Path::new("-") {
             true => drop(
                 std::io::stdin()
-                    .read_to_string(&mut text)
+                    .read_to_end(&mut bytes)
                     .with_context(failed)?,
             ),
-            false => text = fs::read_to_string(path).with_context(failed)?,
+            false => bytes = fs::read(path).with_context(failed)?,
         }
+        let text = encoding::yaml::decode_text(&bytes).with_context(failed)?;
         files.push(Manifest {
             name: path.to_string_lossy().into_owned(),
-            text,
+            text: text.into_owned(),
         });
         return Ok(());
     }

@@ -6,15 +6,6 @@ use kube::config::{KubeconfigError, LoadDataError};
 
 pub fn of_kubeconfig(error: KubeconfigError) -> Error {
     match error {
-        KubeconfigError::ReadConfig(error, _) => error.into(),
-        KubeconfigError::Parse(error) => match error.location() {
-            Some(at) => anyhow!(
-                "not a valid kubeconfig: invalid YAML, a missing field or a value of the wrong type at line {}, column {}",
-                at.line(),
-                at.column()
-            ),
-            None => anyhow!("not a valid kubeconfig"),
-        },
         KubeconfigError::LoadClusterOfContext(name) => {
             anyhow!("the kubeconfig has no cluster '{name}'")
         }

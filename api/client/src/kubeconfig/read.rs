@@ -1,8 +1,9 @@
-//! Reads and merges kubeconfig files with kube-rs, and accepts the spellings that kubectl takes and kube-rs does not.
+//! Reads and merges kubeconfig files into kube-rs' types, and accepts the spellings that kubectl takes and kube-rs does not.
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, anyhow};
+use encoding::yaml;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -27,41 +28,49 @@ pub fn read(paths: &[PathBuf]) -> Result<Kubeconfig> {
     }
     let mut merged = Kubeconfig::default();
     for path in existing {
-        let file = read_one(path).with_context(|| {
+        let documents = read_one(path).with_context(|| {
             format!(
                 "failed to load the kubeconfig {}: pass another with --kubeconfig, or start a cluster with 'reckon up'",
                 path.display()
             )
         })?;
-        merged = merged.merge(file).map_err(errors::of_kubeconfig)?;
+        for document in documents {
+            merged = merged.merge(document).map_err(errors::of_kubeconfig)?;
+        }
     }
     Ok(merged)
 }
 
-fn read_one(path: &Path) -> Result<Kubeconfig> {
-    // kube-rs panics on such a file. A pipe can be read only once, and is left to it.
-    if path.is_file() && is_truncated_utf16(&std::fs::read(path)?) {
-        bail!("the file is not valid UTF-16");
+fn read_one(path: &Path) -> Result<Vec<Kubeconfig>> {
+    let mut documents: Vec<Kubeconfig> = yaml::file::read_all(&std::fs::read(path)?)
+        .map_err(|error| anyhow!("not a valid kubeconfig: {}", error.redacted()))?;
+    let directory = path.parent().unwrap_or(Path::new(""));
+    for config in &mut documents {
+        // Nothing reads these, and a merge fails if they differ.
+        (config.kind, config.api_version) = (None, None);
+        config.current_context.take_if(|name| name.is_empty());
+        for entry in &mut config.clusters {
+            normalize(entry.cluster.get_or_insert_default(), directory)?;
+        }
+        for entry in &mut config.auth_infos {
+            let user = entry.auth_info.get_or_insert_default();
+            normalize(user, directory)?;
+            // A bare name is looked up in $PATH.
+            let command = user.exec.as_mut().and_then(|exec| exec.command.as_mut());
+            if let Some(command) = command.filter(|it| it.contains(std::path::MAIN_SEPARATOR)) {
+                start_in(directory, command);
+            }
+        }
     }
-    let mut config = Kubeconfig::read_from(path).map_err(errors::of_kubeconfig)?;
-    // Nothing reads these, and a merge fails if they differ.
-    (config.kind, config.api_version) = (None, None);
-    config.current_context.take_if(|name| name.is_empty());
-    for entry in &mut config.clusters {
-        normalize(entry.cluster.get_or_insert_default())?;
-    }
-    for entry in &mut config.auth_infos {
-        normalize(entry.auth_info.get_or_insert_default())?;
-    }
-    Ok(config)
+    Ok(documents)
 }
 
-fn is_truncated_utf16(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..]) && bytes.len() % 2 == 1
+fn start_in(directory: &Path, path: &mut String) {
+    *path = directory.join(&*path).to_string_lossy().into_owned();
 }
 
-/// Unsets the fields of a cluster or a user that are empty, and joins base64 that is wrapped over lines.
-fn normalize<T: Serialize + DeserializeOwned>(entry: &mut T) -> Result<()> {
+/// Unsets the fields of a cluster or a user that are empty, joins base64 that is wrapped over lines, and starts paths in `directory`.
+fn normalize<T: Serialize + DeserializeOwned>(entry: &mut T, directory: &Path) -> Result<()> {
     let Value::Object(mut fields) = serde_json::to_value(&*entry)? else {
         return Ok(());
     };
@@ -72,9 +81,10 @@ fn normalize<T: Serialize + DeserializeOwned>(entry: &mut T) -> Result<()> {
         if name.ends_with("-data") {
             text.retain(|c| !c.is_ascii_whitespace());
         }
-        // The loader has prefixed an empty path with the kubeconfig's directory.
-        let is_empty_path = FILE_FIELDS.contains(&name.as_str()) && text.ends_with('/');
-        !text.is_empty() && !is_empty_path
+        if FILE_FIELDS.contains(&name.as_str()) && !text.is_empty() {
+            start_in(directory, text);
+        }
+        !text.is_empty()
     });
     *entry = serde_json::from_value(Value::Object(fields))?;
     Ok(())
@@ -147,5 +157,34 @@ mod tests {
                 }
             }
         }
+    }
+
+    #[test]
+    fn documents_are_merged_and_paths_start_beside_the_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let paths = [folder.path().join("config")];
+        let text = "users: [{name: 007, user: {client-key: '', tokenFile: /t, exec: {command: bin/login, interactiveMode: Never}}}]\n\
+        ---\nusers: [{name: b, user: {exec: {command: login, args: [1.10], env: null}}}]";
+        std::fs::write(&paths[0], text).unwrap();
+        let users = serde_json::to_value(read(&paths).unwrap().auth_infos).unwrap();
+        for (pointer, expected) in [
+            ("/0/name", Some("007")),
+            ("/0/user/client-key", None),
+            ("/0/user/tokenFile", Some("/t")),
+            (
+                "/0/user/exec/command",
+                folder.path().join("bin/login").to_str(),
+            ),
+            ("/1/user/exec/command", Some("login")),
+            ("/1/user/exec/args/0", Some("1.10")),
+        ] {
+            assert_eq!(users.pointer(pointer).and_then(Value::as_str), expected);
+        }
+        std::fs::write(&paths[0], "users: [{user: {client-key-data: [secret]}}]").unwrap();
+        let error = format!("{:#}", read(&paths).unwrap_err());
+        assert!(
+            error.ends_with("wrong type at users[0].user.client-key-data"),
+            "{error}"
+        );
     }
 }

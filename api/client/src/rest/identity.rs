@@ -96,7 +96,7 @@ mod tests {
     async fn lines(user: &str) -> Result<Vec<String>> {
         let mut config = Config::new("https://server:6443".parse()?);
         config.accept_invalid_certs = true;
-        config.auth_info = serde_saphyr::from_str(user)?;
+        config.auth_info = encoding::yaml::file::read(user.as_bytes())?;
         let headers = Identity::new(&config)?.headers().await?;
         let lines = headers.iter();
         let lines = lines.map(|(name, value)| format!("{name}: {}", value.to_str().unwrap()));

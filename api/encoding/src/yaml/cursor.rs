@@ -1,11 +1,14 @@
 //! A position in YAML text, with its line and column.
 
+use super::Dialect;
+
 /// What [`Cursor::peek`] gives at the end. The text has no such byte.
 pub(super) const END: u8 = 0;
 
 #[derive(Clone, Copy)]
 pub(super) struct Cursor<'a> {
     text: &'a str,
+    pub dialect: Dialect,
     pub at: usize,
     /// From 0.
     pub line: usize,
@@ -15,9 +18,10 @@ pub(super) struct Cursor<'a> {
 }
 
 impl<'a> Cursor<'a> {
-    pub fn new(text: &'a str) -> Self {
+    pub fn new(text: &'a str, dialect: Dialect) -> Self {
         let mut cursor = Self {
             text,
+            dialect,
             at: 0,
             line: 0,
             line_start: 0,
@@ -25,6 +29,22 @@ impl<'a> Cursor<'a> {
         };
         cursor.start_line();
         cursor
+    }
+
+    pub fn is_in_file(&self) -> bool {
+        self.dialect != Dialect::Request
+    }
+
+    /// At a tab where indentation is expected. In a file, a tab may precede a comment or the line's end.
+    pub fn is_at_indenting_tab(&self) -> bool {
+        let mut after = *self;
+        after.blanks().starts_with('\t') && !(self.is_in_file() && after.is_at_line_end())
+    }
+
+    /// At a colon that ends a key in brackets. In a file it needs no space before a comma or a bracket.
+    pub fn is_at_flow_colon(&self) -> bool {
+        self.is_at(b':')
+            || (self.is_in_file() && self.peek() == b':' && b",[]{}".contains(&self.ahead(1)))
     }
 
     pub fn peek(&self) -> u8 {
@@ -100,7 +120,8 @@ impl<'a> Cursor<'a> {
     pub fn skip(&mut self, in_flow: bool) -> Result<(), String> {
         loop {
             self.take_while(|at| at.peek() == b' ');
-            if self.peek() == b'\t' && self.is_first() && !in_flow {
+            let allows_tab = in_flow || (self.is_in_file() && self.column() > 0);
+            if self.is_at_indenting_tab() && self.is_first() && !allows_tab {
                 return Err(self.error("found character that cannot start any token"));
             }
             self.blanks();

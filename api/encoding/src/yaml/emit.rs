@@ -1,4 +1,4 @@
-//! Writes a value as YAML that parsers of YAML 1.1 and 1.2 read back unchanged. Keys are sorted, as in Kubernetes.
+//! Writes a value as YAML that parsers of YAML 1.1 and 1.2 read back unchanged.
 
 use super::resolve::not_a_string;
 use serde_json::{Map, Value};
@@ -8,27 +8,39 @@ const MAX_INDENT: usize = 64;
 /// Parsers look only 1,024 characters ahead for a key's colon. A longer key is announced by `?`.
 const MAX_KEY_BYTES: usize = 1_000;
 
+type Order = fn(&Map<String, Value>) -> Vec<(&String, &Value)>;
+
+/// Keys are sorted, as in Kubernetes.
 pub fn to_string(value: &Value) -> String {
+    document(value, sorted)
+}
+
+/// Keys keep their order.
+pub fn to_string_unsorted(value: &Value) -> String {
+    document(value, |map| map.iter().collect())
+}
+
+fn document(value: &Value, order: Order) -> String {
     let mut out = String::new();
-    block(&mut out, value, 0);
+    block(&mut out, value, 0, order);
     out
 }
 
 /// Writes a node whose first line is already indented, and ends the line.
-fn block(out: &mut String, value: &Value, indent: usize) {
+fn block(out: &mut String, value: &Value, indent: usize, order: Order) {
     let start = |out: &mut String, index: usize| pad(out, if index == 0 { 0 } else { indent });
     match value {
         Value::Array(items) if is_block(value, indent) => {
             for (index, item) in items.iter().enumerate() {
                 start(out, index);
                 out.push_str("- ");
-                block(out, item, indent + 2);
+                block(out, item, indent + 2, order);
             }
         }
         Value::Object(map) if is_block(value, indent) => {
-            for (index, (key, value)) in sorted(map).into_iter().enumerate() {
+            for (index, (key, value)) in order(map).into_iter().enumerate() {
                 start(out, index);
-                entry(out, key, value, indent);
+                entry(out, key, value, indent, order);
             }
         }
         Value::String(text) if indent > 0 && fits_literal(text) => {
@@ -41,49 +53,49 @@ fn block(out: &mut String, value: &Value, indent: usize) {
         }
         Value::String(text) => out.extend([&string(text), "\n"]),
         _ => {
-            flow(out, value);
+            flow(out, value, order);
             out.push('\n');
         }
     }
 }
 
-fn entry(out: &mut String, key: &str, value: &Value, indent: usize) {
+fn entry(out: &mut String, key: &str, value: &Value, indent: usize, order: Order) {
     let key = string(key);
     if key.len() > MAX_KEY_BYTES {
         out.extend(["? ", &key, "\n"]);
         pad(out, indent);
         out.push_str(": ");
-        return block(out, value, indent + 2);
+        return block(out, value, indent + 2, order);
     }
     out.extend([&key, ":"]);
     if !is_block(value, indent + 2) {
         out.push(' ');
-        return block(out, value, indent + 2);
+        return block(out, value, indent + 2, order);
     }
     let inner = if value.is_array() { indent } else { indent + 2 };
     out.push('\n');
     pad(out, inner);
-    block(out, value, inner);
+    block(out, value, inner, order);
 }
 
-fn flow(out: &mut String, value: &Value) {
+fn flow(out: &mut String, value: &Value, order: Order) {
     let comma = |index: usize| if index == 0 { "" } else { ", " };
     match value {
         Value::Array(items) => {
             out.push('[');
             for (index, item) in items.iter().enumerate() {
                 out.push_str(comma(index));
-                flow(out, item);
+                flow(out, item, order);
             }
             out.push(']');
         }
         Value::Object(map) => {
             out.push('{');
-            for (index, (key, value)) in sorted(map).into_iter().enumerate() {
+            for (index, (key, value)) in order(map).into_iter().enumerate() {
                 let key = quoted(key);
                 let mark = if key.len() > MAX_KEY_BYTES { "? " } else { "" };
                 out.extend([comma(index), mark, &key, ": "]);
-                flow(out, value);
+                flow(out, value, order);
             }
             out.push('}');
         }

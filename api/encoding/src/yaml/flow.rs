@@ -28,7 +28,7 @@ impl Parser<'_> {
                     .error("found character that cannot start any token"));
             }
             b'-' => stands_alone,
-            b'?' | b':' => stands_alone || in_flow,
+            b'?' | b':' => stands_alone || (in_flow && !self.cursor.is_in_file()),
             b',' | b']' | b'}' | b'&' | b'!' | b'#' | b'\n' | END => true,
             _ => false,
         };
@@ -51,7 +51,7 @@ impl Parser<'_> {
                 (key, Some(value), line) => {
                     let mut pair = Object::new();
                     self.insert(&mut pair, key, value, line)?;
-                    pair.into()
+                    self.merged(pair)
                 }
             });
         }
@@ -66,7 +66,8 @@ impl Parser<'_> {
             let (key, value, line) = self.flow_entry(false)?;
             self.insert(&mut map, key, value.unwrap_or(Node::NULL), line)?;
         }
-        Ok(self.leave(map.into()))
+        let map = self.merged(map);
+        Ok(self.leave(map))
     }
 
     /// Passes the comma before an entry, or the closing bracket.
@@ -88,12 +89,14 @@ impl Parser<'_> {
 
     /// In a sequence, an entry with a value is a map of its own, and so one level deeper.
     fn flow_entry(&mut self, in_sequence: bool) -> Parsed<Entry> {
-        let is_explicit = self.cursor.peek() == b'?';
+        let is_explicit =
+            self.cursor.is_at(b'?') || (self.cursor.peek() == b'?' && !self.cursor.is_in_file());
         self.cursor.at += usize::from(is_explicit);
         let line = self.cursor.line;
         let key = self.flow_node()?;
         self.cursor.skip(true)?;
-        if self.cursor.peek() != b':' || (self.cursor.line != line && !is_explicit) {
+        let may_span_lines = is_explicit || self.cursor.is_in_file();
+        if self.cursor.peek() != b':' || (self.cursor.line != line && !may_span_lines) {
             return Ok((key, is_explicit.then_some(Node::NULL), line));
         }
         self.cursor.at += 1;

@@ -4,7 +4,7 @@
 
 use super::cursor::{Cursor, END, at_line, is_space};
 use super::resolve::{self, Node};
-use super::scalars;
+use super::{Dialect, scalars};
 use crate::go::go_quote;
 use crate::json::MAX_STRICT_ERRORS;
 use serde_json::{Map, Value};
@@ -26,6 +26,8 @@ pub(super) struct Parser<'a> {
     anchors: BTreeMap<&'a str, Option<Node>>,
     copied_bytes: usize,
     repeated: Vec<String>,
+    /// In a file, the maps that wait to be merged into the open mapping of each depth.
+    merges: BTreeMap<usize, Vec<Object>>,
 }
 
 /// An anchor and a tag, which stand before a node.
@@ -54,24 +56,56 @@ enum After {
 }
 
 pub(super) fn parse(text: &str) -> Parsed<(Value, Vec<String>)> {
-    let mut parser = Parser {
-        cursor: Cursor::new(text),
-        depth: 0,
-        anchors: BTreeMap::new(),
-        copied_bytes: 0,
-        repeated: Vec::new(),
-    };
-    parser.document_start()?;
-    let value = parser.block(-1, After::Key)?.into_value()?;
-    Ok((value, parser.repeated))
+    let mut parser = Parser::new(text, Dialect::Request);
+    Ok((parser.document()?, parser.repeated))
 }
 
 impl<'a> Parser<'a> {
+    pub fn new(text: &'a str, dialect: Dialect) -> Self {
+        Self {
+            cursor: Cursor::new(text, dialect),
+            depth: 0,
+            anchors: BTreeMap::new(),
+            copied_bytes: 0,
+            repeated: Vec::new(),
+            merges: BTreeMap::new(),
+        }
+    }
+
+    /// Every document that is not empty. A repeated key and stray text are errors.
+    pub fn documents(&mut self) -> Parsed<Vec<Value>> {
+        let mut documents = Vec::new();
+        while self.cursor.peek() != END {
+            documents.extend(Some(self.document()?).filter(|value| !value.is_null()));
+            self.cursor.skip(false)?;
+            if !self.cursor.is_at_document_end() {
+                return Err(self.cursor.error("did not find expected <document start>"));
+            }
+            if self.cursor.peek() == b'.' {
+                self.cursor.at += 3;
+                // As in a request, text after `...` is ignored unless it announces a document.
+                self.cursor.skip(true)?;
+                if !self.cursor.is_at_marker() && self.cursor.peek() != b'%' {
+                    break;
+                }
+            }
+        }
+        Ok(documents)
+    }
+
+    fn document(&mut self) -> Parsed<Value> {
+        self.document_start()?;
+        self.block(-1, After::Key)?.into_value()
+    }
+
     fn document_start(&mut self) -> Parsed<()> {
         self.cursor.skip(false)?;
         while self.cursor.peek() == b'%' && self.cursor.column() == 0 {
             let mut words = self.cursor.rest_of_line().split_whitespace();
-            if words.next() == Some("%YAML") && words.next() != Some("1.1") {
+            if words.next() == Some("%YAML")
+                && words.next() != Some("1.1")
+                && !self.cursor.is_in_file()
+            {
                 return Err(at_line(
                     self.cursor.line,
                     "found incompatible YAML document",
@@ -205,7 +239,8 @@ impl<'a> Parser<'a> {
             }
             self.insert(&mut map, key, value, line)?;
             if self.has_ended(column)? {
-                return Ok(self.leave(map.into()));
+                let map = self.merged(map);
+                return Ok(self.leave(map));
             }
             if !self.is_aligned(column) || self.cursor.is_at(b'-') {
                 return Err(self.cursor.unexpected("key"));
@@ -236,30 +271,49 @@ impl<'a> Parser<'a> {
         Ok((self.finish(properties, content)?, Some(After::Key)))
     }
 
-    /// `line` is the value's. A merged key replaces an earlier one, and the first of several merged maps wins.
+    /// `line` is the value's. In a request, a merged key replaces an earlier one, and the first of several merged maps wins.
     pub fn insert(&mut self, map: &mut Object, key: Node, value: Node, line: usize) -> Parsed<()> {
         let value = value.into_value()?;
         if !matches!(key, Node::Merge) {
             let (key, is_string) = key.into_key()?;
             self.set(map, key, is_string, value, line);
-            return Ok(());
+            return match self.repeated.first() {
+                Some(repeated) if self.cursor.is_in_file() => Err(format!("yaml: {repeated}")),
+                _ => Ok(()),
+            };
         }
         let sources = match value {
             Value::Array(sources) => sources,
+            Value::Null if self.cursor.is_in_file() => Vec::new(),
             one => vec![one],
         };
-        for source in sources.into_iter().rev() {
+        let mut maps = Vec::new();
+        for source in sources {
             let Value::Object(source) = source else {
                 return Err(
                     "yaml: map merge requires map or sequence of maps as the value".to_owned(),
                 );
             };
             self.charge(source.len() * NODE_BYTES)?;
-            for (key, value) in source {
+            maps.push(source);
+        }
+        if self.cursor.is_in_file() {
+            self.merges.entry(self.depth).or_default().extend(maps);
+        } else {
+            for (key, value) in maps.into_iter().rev().flatten() {
                 self.set(map, key, true, value, line);
             }
         }
         Ok(())
+    }
+
+    /// Ends a mapping. In a file, merged keys follow its own and never replace them.
+    pub fn merged(&mut self, mut map: Object) -> Value {
+        let sources = self.merges.remove(&self.depth).unwrap_or_default();
+        for (key, value) in sources.into_iter().flatten() {
+            map.entry(key).or_insert(value);
+        }
+        map.into()
     }
 
     fn set(&mut self, map: &mut Object, key: String, is_string: bool, value: Value, line: usize) {
@@ -316,9 +370,12 @@ impl<'a> Parser<'a> {
     /// The name after `&` or `*`.
     fn name(&mut self) -> Parsed<&'a str> {
         self.cursor.at += 1;
-        let name = self
-            .cursor
-            .take_while(|at| at.peek().is_ascii_alphanumeric() || matches!(at.peek(), b'_' | b'-'));
+        let name = self.cursor.take_while(|at| match at.peek() {
+            byte if at.is_in_file() => {
+                !(is_space(byte) || b",[]{}".contains(&byte) || at.is_at(b':'))
+            }
+            byte => byte.is_ascii_alphanumeric() || matches!(byte, b'_' | b'-'),
+        });
         let next = self.cursor.peek();
         if name.is_empty() || !(is_space(next) || b"?:,]}%@`".contains(&next)) {
             return Err(self
@@ -345,9 +402,9 @@ impl<'a> Parser<'a> {
         let node = match (content, properties.tag) {
             (Content::Done(node), _) => node,
             (Content::Plain(text) | Content::Quoted(text), Some(tag)) => {
-                resolve::tagged(tag, text)?
+                resolve::tagged(tag, text, self.cursor.dialect)?
             }
-            (Content::Plain(text), None) => resolve::plain(text),
+            (Content::Plain(text), None) => resolve::untagged(text, self.cursor.dialect),
             (Content::Quoted(text), None) => Node::Value(text.into()),
         };
         if let Some(name) = properties.anchor {
@@ -382,6 +439,7 @@ impl Properties<'_> {
 fn measure_node(node: &Node) -> (usize, usize) {
     match node {
         Node::Value(value) => measure(value),
+        Node::Spelled(text, _) => (NODE_BYTES + text.len(), 0),
         Node::Float(_) | Node::Merge => (NODE_BYTES, 0),
     }
 }

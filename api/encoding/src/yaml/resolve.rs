@@ -1,5 +1,6 @@
 //! What a scalar's text means in YAML 1.1 as Kubernetes reads it, as a value and as a map's key.
 
+use super::Dialect;
 use crate::go::go_json;
 use crate::json::from_float;
 use base64::Engine;
@@ -13,6 +14,8 @@ pub(super) enum Node {
     Float(f64),
     /// The plain scalar `<<`.
     Merge,
+    /// A plain scalar of a file: its text, which counts in a key, and its meaning as a value.
+    Spelled(String, Box<Node>),
 }
 
 impl Node {
@@ -23,13 +26,14 @@ impl Node {
             Self::Value(value) => Ok(value),
             Self::Float(float) => from_float(float),
             Self::Merge => Ok("<<".into()),
+            Self::Spelled(_, node) => node.into_value(),
         }
     }
 
     /// The key in JSON, and whether it was a string in YAML.
     pub fn into_key(self) -> Result<(String, bool), String> {
         match self {
-            Self::Value(Value::String(text)) => Ok((text, true)),
+            Self::Value(Value::String(text)) | Self::Spelled(text, _) => Ok((text, true)),
             Self::Value(Value::Null) => {
                 Err("unsupported map key of type: %!s(<nil>), key: <nil>".to_owned())
             }
@@ -50,12 +54,13 @@ impl Node {
             Self::Value(_) => "str",
             Self::Float(_) => "float",
             Self::Merge => "merge",
+            Self::Spelled(_, node) => node.tag(),
         }
     }
 }
 
 /// A scalar with a tag, such as `!!int`. An unknown tag makes it a string.
-pub(super) fn tagged(tag: &str, text: String) -> Result<Node, String> {
+pub(super) fn tagged(tag: &str, text: String, dialect: Dialect) -> Result<Node, String> {
     let long = tag
         .strip_prefix("!<tag:yaml.org,2002:")
         .and_then(|name| name.strip_suffix('>'));
@@ -65,6 +70,8 @@ pub(super) fn tagged(tag: &str, text: String) -> Result<Node, String> {
             let bytes = bytes.map_err(|_| "yaml: !!binary value contains invalid base64 data")?;
             Ok(Node::Value(String::from_utf8_lossy(&bytes).into()))
         }
+        "float" if dialect == Dialect::LegacyFile => Ok(Node::Value(legacy_float(&text))),
+        "" if dialect == Dialect::LegacyFile && tag != "!" => Ok(Node::Value(legacy(&text))),
         wanted @ ("null" | "bool" | "int" | "float" | "merge") => {
             let node = plain(text.clone());
             match (node.tag(), wanted) {
@@ -79,7 +86,36 @@ pub(super) fn tagged(tag: &str, text: String) -> Result<Node, String> {
     }
 }
 
-pub(super) fn plain(text: String) -> Node {
+pub(super) fn untagged(text: String, dialect: Dialect) -> Node {
+    let meaning = match (dialect, not_a_string(&text)) {
+        (_, Some(Node::Merge)) => return Node::Merge,
+        (Dialect::Request, Some(node)) => return node,
+        (Dialect::LegacyFile, _) => Node::Value(legacy(&text)),
+        (Dialect::File, Some(node)) | (_, Some(node @ Node::Value(Value::Null))) => node,
+        _ => return Node::Value(text.into()),
+    };
+    Node::Spelled(text, Box::new(meaning))
+}
+
+/// A plain scalar in release 0.2: words ignore case, a leading 0 is not octal, `_` must be between digits, and `1.0` stays a float.
+pub(super) fn legacy(text: &str) -> Value {
+    let digits = text.trim_start_matches(['+', '-']).as_bytes();
+    let is_no_integer = matches!(
+        digits,
+        [b'_', ..] | [.., b'_'] | [b'0', b'0'..=b'9' | b'_', ..] | [b'0', _, b'_', ..]
+    ) || text.contains("__");
+    match not_a_string(&text.to_ascii_lowercase()) {
+        Some(Node::Value(value)) if !is_no_integer => value,
+        _ => legacy_float(text),
+    }
+}
+
+fn legacy_float(text: &str) -> Value {
+    let float = text.parse().ok().and_then(serde_json::Number::from_f64);
+    float.map_or_else(|| text.into(), Value::Number)
+}
+
+fn plain(text: String) -> Node {
     not_a_string(&text).unwrap_or(Node::Value(Value::String(text)))
 }
 

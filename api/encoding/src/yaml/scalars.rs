@@ -1,5 +1,6 @@
 //! Reads the text of plain, quoted and block scalars. `parent` is the column of the enclosing block collection, or -1.
 
+use super::Dialect;
 use super::cursor::{Cursor, END, is_space};
 
 /// Leaves the cursor right after the scalar's last character.
@@ -13,7 +14,9 @@ pub(super) fn plain(
     let (mut blanks, mut breaks) = ("", 0);
     while !next.is_at_marker() && next.peek() != b'#' {
         let word = next.take_while(|at| {
-            let ends_in_flow = matches!(at.peek(), b',' | b'?' | b'[' | b']' | b'{' | b'}');
+            let ends_in_flow = matches!(at.peek(), b',' | b'[' | b']' | b'{' | b'}')
+                || at.is_at_flow_colon()
+                || (at.peek() == b'?' && !at.is_in_file());
             !(is_space(at.peek()) || at.is_at(b':') || (in_flow && ends_in_flow))
         });
         if word.is_empty() {
@@ -26,7 +29,7 @@ pub(super) fn plain(
         while next.line_break() {
             breaks += 1;
             next.take_while(|at| at.peek() == b' ');
-            if next.peek() == b'\t' && next.column() <= parent && !in_flow {
+            if next.is_at_indenting_tab() && next.column() <= parent && !in_flow {
                 return Err(next.error("found a tab character that violates indentation"));
             }
             next.blanks();
@@ -97,6 +100,21 @@ fn line_breaks(cursor: &mut Cursor<'_>) -> usize {
 }
 
 fn escape(cursor: &mut Cursor<'_>) -> Result<char, String> {
+    let code = escaped_code(cursor)?;
+    // A file may write a character as a pair of UTF-16 units, as JSON does.
+    let is_pair = cursor.is_in_file()
+        && (0xd800..0xdc00).contains(&code)
+        && [cursor.peek(), cursor.ahead(1)] == *b"\\u";
+    let found = match is_pair {
+        true => char::decode_utf16([code as u16, escaped_code(cursor)? as u16])
+            .next()
+            .and_then(Result::ok),
+        false => char::from_u32(code),
+    };
+    found.ok_or_else(|| cursor.error("found invalid Unicode character escape code"))
+}
+
+fn escaped_code(cursor: &mut Cursor<'_>) -> Result<u32, String> {
     let (mut code, digits) = match cursor.ahead(1) {
         b'0' => (0, 0),
         b'a' => (0x07, 0),
@@ -124,7 +142,7 @@ fn escape(cursor: &mut Cursor<'_>) -> Result<char, String> {
             | digit.ok_or_else(|| cursor.error("did not find expected hexdecimal number"))?;
         cursor.at += 1;
     }
-    char::from_u32(code).ok_or_else(|| cursor.error("found invalid Unicode character escape code"))
+    Ok(code)
 }
 
 /// A scalar after `|` or `>`.
@@ -148,6 +166,7 @@ pub(super) fn block(cursor: &mut Cursor<'_>, parent: isize) -> Result<String, St
         (has_break, was_indented) = (cursor.line_break(), is_indented);
         empty = empty_lines(cursor, indent)?.0;
     }
+    has_break |= cursor.dialect == Dialect::LegacyFile && !text.is_empty();
     match chomping {
         Some(b'-') => {}
         Some(_) => push_breaks(&mut text, usize::from(has_break) + empty),
@@ -187,7 +206,7 @@ fn empty_lines(cursor: &mut Cursor<'_>, indent: isize) -> Result<(usize, isize),
     loop {
         cursor.take_while(|at| at.peek() == b' ' && at.column() < indent);
         deepest = deepest.max(cursor.column());
-        if cursor.peek() == b'\t' && cursor.column() < indent {
+        if cursor.peek() == b'\t' && cursor.column() < indent && !cursor.is_in_file() {
             return Err(
                 cursor.error("found a tab character where an indentation space is expected")
             );

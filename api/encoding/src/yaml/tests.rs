@@ -184,4 +184,9 @@ fn answers_are_block_style_with_ambiguous_strings_quoted() {
     let expected = "data:\n  at: \"2024-01-02T03:04:05Z\"\n  cpu: 500m\n  \"on\": \"010\"\n  script: |\n    a\n      b\n\
         items:\n- a: 1\n  b: {}\n- - x y\n- null\nkind: A\n";
     assert_eq!(to_string(&value), expected);
+    let unsorted = to_string_unsorted(&value);
+    assert_eq!(
+        parse(unsorted.as_bytes()).unwrap().0.to_string(),
+        value.to_string()
+    );
 }

@@ -8,7 +8,8 @@ pub mod signing_request;
 use serde_json::{Value, json};
 
 pub fn yaml(source: &str) -> Value {
-    serde_saphyr::from_str(source).unwrap_or_else(|error| panic!("{source}: {error}"))
+    encoding::yaml::file::value(source.as_bytes())
+        .unwrap_or_else(|error| panic!("{source}: {error}"))
 }
 
 pub fn patched(object: &Value, patch: &str) -> Value {

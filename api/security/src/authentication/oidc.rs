@@ -58,7 +58,7 @@ impl Oidc {
 
 /// Issuers that `previous` has too keep their keys, so a reload does not depend on reaching them.
 fn load(content: &[u8], reserved: &[String], previous: Option<&Loaded>) -> Result<Loaded, String> {
-    let file = serde_saphyr::from_slice(content).map_err(|error| error.to_string())?;
+    let file = encoding::yaml::file::read(content).map_err(|error| error.to_string())?;
     let Configuration { jwt, anonymous } = Configuration::compile(file, reserved)?;
     if previous.is_some_and(|previous| previous.anonymous != anonymous) {
         return Err("anonymous: a change needs a restart".to_owned());

@@ -90,3 +90,23 @@ fn claims_become_a_user_or_a_refusal() {
         }
     }
 }
+
+#[test]
+fn a_file_may_have_empty_fields_and_unquoted_numbers_and_be_utf16() {
+    let text = "\u{feff}apiVersion: apiserver.config.k8s.io/v1
+kind: AuthenticationConfiguration
+jwt:
+- issuer: {url: https://issuer.example, audiences: [0123]}
+  claimMappings: {username: {claim: sub, prefix: ''}}
+  claimValidationRules:
+  - expression: claims.admin == true
+    message:
+---
+";
+    let utf16 = Vec::from_iter(text.encode_utf16().flat_map(u16::to_be_bytes));
+    for content in [text.as_bytes(), &utf16] {
+        let file = encoding::yaml::file::read(content).unwrap();
+        let (issuer, _) = &Configuration::compile(file, &[]).unwrap().jwt[0];
+        assert_eq!(issuer.audiences, ["0123"]);
+    }
+}

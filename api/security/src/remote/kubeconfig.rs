@@ -12,8 +12,7 @@ const UNSUPPORTED_OF_USER: [&str; 4] = ["exec", "auth-provider", "as", "as-group
 
 pub(super) fn read(path: &Path) -> Result<(String, Credentials), String> {
     let content = std::fs::read(path).map_err(|error| error.to_string())?;
-    // The parser's own message quotes the file, which holds credentials.
-    let file: Value = serde_saphyr::from_slice(&content).map_err(|_| "the file is not YAML")?;
+    let file = encoding::yaml::file::value(&content).map_err(|error| error.redacted())?;
     parse(&file, path.parent().unwrap_or(Path::new("")))
 }
 
@@ -131,6 +130,25 @@ mod tests {
                 "users": [{"name": "u", "user": user}],
             });
             let found = parse(&file, Path::new("/etc")).map(|(url, _)| url);
+            assert_eq!(found.as_deref().map_err(String::as_str), expected);
+        }
+    }
+
+    #[test]
+    fn the_file_is_read_as_yaml_and_never_quoted() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        for (text, expected) in [
+            (
+                "clusters: [{cluster: {server: https://hook.example/?a}}]\n---\n",
+                Ok("https://hook.example/?a"),
+            ),
+            (
+                "token: *secret",
+                Err("invalid YAML or a repeated key at line 1"),
+            ),
+        ] {
+            std::fs::write(&file, text).unwrap();
+            let found = read(file.path()).map(|(url, _)| url);
             assert_eq!(found.as_deref().map_err(String::as_str), expected);
         }
     }

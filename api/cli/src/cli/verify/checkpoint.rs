@@ -70,7 +70,7 @@ impl Flags {
         let Some(path) = &self.checkpoint else {
             return Ok(None);
         };
-        let checkpoint: Checkpoint = serde_saphyr::from_str(&read(path)?)
+        let checkpoint: Checkpoint = encoding::yaml::file::read(read(path)?.as_bytes())
             .with_context(|| format!("{} is not a checkpoint", path.display()))?;
         let ca = match &self.ca {
             Some(path) => read(path)?,

@@ -26,7 +26,7 @@ pub struct Bearer {
 impl Bearer {
     pub fn new(cluster: &Cluster, server: u16) -> Self {
         let config = std::fs::read_to_string(cluster.kubeconfig()).unwrap();
-        let config: Value = serde_saphyr::from_str(&config).unwrap();
+        let config: Value = encoding::yaml::file::value(config.as_bytes()).unwrap();
         let authority = &config["clusters"][0]["cluster"]["certificate-authority-data"];
         let authority = STANDARD.decode(authority.as_str().unwrap()).unwrap();
         let authority = CertificateDer::from_pem_slice(&authority).unwrap();
