@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 /// Names are without `reckon-`. A row names only rows above it, so the table has no cycle. Tests may use more.
 const LAYERS: &[(&str, &str)] = &[
     ("base2histogram", ""),
+    ("atomic-file", ""),
     ("seams", ""),
-    ("raft-storage", "seams"),
+    ("raft-storage", "atomic-file seams"),
     ("raft-grpc", "seams"),
     ("raft", "seams"),
     ("eventstore", ""),
@@ -25,14 +26,14 @@ const LAYERS: &[(&str, &str)] = &[
     ("agent-streaming", "agent-protocol"),
     (
         "agent",
-        "agent-dns agent-network agent-protocol agent-streaming encoding tasks types",
+        "agent-dns agent-network agent-protocol agent-streaming atomic-file encoding tasks types",
     ),
     ("replica", "eventstore eventstore-disk raft seams"),
     ("admission", "cel encoding eventstore kinds schema types"),
     ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams types",
+        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams types",
     ),
     (
         "history",
@@ -57,10 +58,13 @@ const LAYERS: &[(&str, &str)] = &[
     ("benchmarks", ""),
     ("web", ""),
     ("prerequisites", ""),
-    ("client", "encoding eventstore kinds outbound protocol types web"),
+    (
+        "client",
+        "encoding eventstore kinds outbound protocol types web",
+    ),
     (
         "reckon",
-        "agent apiserver client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "agent apiserver atomic-file client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 
