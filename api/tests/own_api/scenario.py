@@ -110,7 +110,9 @@ def writes(session: Session) -> None:
     # An object that admission mutates, that goes with its namespace, and whose finalizer then keeps a restore from replacing it.
     group = "admissionregistration.k8s.io/v1"
     rule = {"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["secrets"]}
-    patch = {"expression": '[JSONPatch{op: "add", path: "/metadata/finalizers", value: ["example.test/keep"]}]'}
+    added = {"finalizers": ["example.test/keep"], "labels": {f"label-{number:02}": "x" for number in range(21)}}
+    steps = [f'JSONPatch{{op: "add", path: "/metadata/{field}", value: {json.dumps(value)}}}' for field, value in added.items()]
+    patch = {"expression": f"[{', '.join(steps)}]"}
     spec = {"matchConstraints": {"resourceRules": [rule]}, "reinvocationPolicy": "Never", "mutations": [{"patchType": "JSONPatch", "jsonPatch": patch}]}
     policy = manifest(group, "MutatingAdmissionPolicy", "p", spec=spec)
     binding = manifest(group, "MutatingAdmissionPolicyBinding", "b", spec={"policyName": "p"})
@@ -122,7 +124,7 @@ def writes(session: Session) -> None:
     for route in ["changes?unfold=true", "why?state=true"]:
         session.record(f"GET {route}&resource=secrets&namespace=gone&name=s", by_type="address id term")
     secret = {"namespace": "gone", "resource": "secrets", "name": "s"}
-    session.record("POST restore", secret | {"at": created["resourceVersion"], "waitSeconds": 0})
+    session.record("POST restore?lines=true", secret | {"at": created["resourceVersion"], "waitSeconds": 1}, by_type="plans")
 
 
 def decisions(session: Session) -> None:

@@ -107,7 +107,7 @@ class Session(contextlib.ExitStack):
         if text.startswith("-----BEGIN"):
             return text.splitlines()[0]
         if re.fullmatch(r"\d{4}-\d\d-\d\dT[\d:.]+Z", text):
-            hours = (datetime.fromisoformat(text.replace("Z", "+00:00")).timestamp() - self.started) / 3600
+            hours = (datetime.fromisoformat(text).timestamp() - self.started) / 3600
             if hours > -0.1:
                 return f"<in {round(hours)} h, as {re.sub('[0-9]', '0', text)}>"
         return text
