@@ -1,7 +1,7 @@
-//! The bytes of entries, votes and memberships, on disk and between servers.
+//! The encoding of entries, votes and memberships, on disk and on the wire.
 //!
-//! The shapes here are frozen: each value begins with a version byte, and a change of shape is a new version beside the
-//! old. They are our own and not openraft's, whose shapes may move with its releases while logs stay.
+//! The formats are frozen: each value begins with a version byte, and a change needs a new version beside the old one. openraft's own
+//! serialisation is not used, because it may change between its releases while stored logs must stay readable.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -15,23 +15,23 @@ use crate::types::{
 };
 
 const VERSION: u8 = 1;
-/// What the head of a message of entries fits into.
+/// The capacity reserved for the header of a message with entries.
 const USUAL_HEAD_BYTES: usize = 512;
 
-/// Before the body of an entry: version, kind, term, index.
+/// An entry's header: version, kind, term and index.
 const ENTRY_HEAD_BYTES: usize = 1 + 1 + 8 + 8;
 const KIND_BLANK: u8 = 0;
 const KIND_PAYLOAD: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
 
-/// An entry as it lies in the log and travels.
+/// Encodes an entry for the log and the wire.
 pub(crate) fn encode_entry(entry: &Entry) -> Bytes {
     let mut bytes = BytesMut::with_capacity(entry_bytes(entry));
     put_entry(&mut bytes, entry);
     bytes.freeze()
 }
 
-/// The same, behind what is there.
+/// Appends the encoded entry to `bytes`.
 pub(crate) fn put_entry(bytes: &mut BytesMut, entry: &Entry) {
     let body = match &entry.payload {
         EntryPayload::Blank => Bytes::new(),
@@ -51,13 +51,13 @@ pub(crate) fn put_entry(bytes: &mut BytesMut, entry: &Entry) {
     bytes.put_slice(&body);
 }
 
-/// How many bytes [`encode_entry`] makes of a payload's entry.
+/// The length of [`encode_entry`]'s output. Exact, except for a membership entry.
 pub(crate) fn entry_bytes(entry: &Entry) -> usize {
     ENTRY_HEAD_BYTES
         + match &entry.payload {
             EntryPayload::Normal(payload) => payload.0.len(),
             EntryPayload::Blank => 0,
-            // Rare and small; an estimate does for a bound.
+            // Rare and small, so an estimate is enough for size limits.
             EntryPayload::Membership(membership) => 64 * membership.nodes().count(),
         }
 }
@@ -87,7 +87,7 @@ pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
     })
 }
 
-/// A vote, flat.
+/// A vote in its stored and wire form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FlatVote {
     term: u64,
@@ -116,7 +116,7 @@ impl From<FlatVote> for Vote {
     }
 }
 
-/// A membership, flat: joint configurations of voters, and where everyone is.
+/// A membership in its stored and wire form: the joint configurations of voters, and every member's address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FlatMembership {
     configs: Vec<BTreeSet<u64>>,
@@ -154,7 +154,7 @@ pub(crate) fn encode_membership(stored: &StoredMembership) -> Bytes {
     encode(&FlatStoredMembership::from(stored))
 }
 
-/// The membership that [`encode_membership`] made these bytes of; no bytes are no membership yet.
+/// The inverse of [`encode_membership`]. Empty input means that there is no membership yet.
 pub(crate) fn decode_membership(bytes: &Bytes) -> io::Result<StoredMembership> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());
@@ -164,7 +164,7 @@ pub(crate) fn decode_membership(bytes: &Bytes) -> io::Result<StoredMembership> {
 
 impl From<&StoredMembership> for FlatStoredMembership {
     fn from(stored: &StoredMembership) -> Self {
-        // A cluster not yet formed has a membership without any configuration, which can't be built by hand.
+        // Before bootstrap the membership has no configuration, and cannot be rebuilt with `Membership::new`.
         let formed = !stored.membership().get_joint_config().is_empty();
         Self {
             position: stored.log_id().map(Position::from),
@@ -187,7 +187,7 @@ impl TryFrom<FlatStoredMembership> for StoredMembership {
     }
 }
 
-/// Any flat value, with the version in front.
+/// Encodes a value with bincode, after the version byte.
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     let mut bytes = vec![VERSION];
     bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard())
@@ -195,7 +195,7 @@ pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     Bytes::from(bytes)
 }
 
-/// What [`encode`] makes of a struct whose fields are those of `head` and then a list of encoded entries, each copied once.
+/// Produces the same bytes as [`encode`] of `head`'s fields followed by a list of encoded entries, but copies each entry only once.
 pub(crate) fn encode_with_entries<T: Serialize>(head: &T, entries: &[Entry]) -> Bytes {
     let len: usize = entries.iter().map(|entry| 16 + entry_bytes(entry)).sum();
     let mut bytes = BytesMut::with_capacity(USUAL_HEAD_BYTES + len);
@@ -218,7 +218,7 @@ fn put<T: Serialize>(bytes: &mut BytesMut, value: &T) {
         .expect("encoding a flat value into memory cannot fail");
 }
 
-/// Such a struct's head and entries, which share the message's bytes.
+/// The inverse of [`encode_with_entries`]. The entries share the message's buffer.
 pub(crate) fn decode_with_entries<T: DeserializeOwned>(
     bytes: &Bytes,
 ) -> io::Result<(T, Vec<Entry>)> {
@@ -240,7 +240,7 @@ pub(crate) fn decode_with_entries<T: DeserializeOwned>(
     }
 }
 
-/// Reads a value off the front.
+/// Decodes one value and advances `bytes` past it.
 fn take<T: DeserializeOwned>(bytes: &mut Bytes) -> io::Result<T> {
     let config = bincode::config::standard().with_limit::<{ seams::MESSAGE_BYTES_MAX }>();
     let (value, read) = bincode::serde::decode_from_slice(bytes, config)

@@ -1,38 +1,38 @@
-//! How long something took, counted: a histogram as plain numbers, for whoever shows metrics.
+//! A latency histogram that is independent of any metrics library.
 //!
-//! What measures must not depend on how it is shown, and a count must cost nothing where it is taken, which is within a disk's write
-//! or a lock: an atomic addition or two. Durations are shown to people; nothing may ever be decided by them.
+//! Recording costs two atomic additions, because it happens in disk writes and under locks. The values are for monitoring only: no decision
+//! may depend on them.
 
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use tokio::time::Instant;
 
-/// The buckets' upper bounds: a sync of a good disk takes a tenth of a millisecond, one that takes seconds is ill.
+/// The buckets' upper bounds, from the sync of a fast disk (0.1 ms) to that of a failing one (seconds).
 const BOUNDS_US: [u64; 16] = [
     100, 250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 500_000,
     1_000_000, 2_500_000, 5_000_000, 10_000_000,
 ];
 
-/// A histogram that any thread adds to.
+/// A thread-safe histogram of durations.
 #[derive(Debug, Default)]
 pub struct Durations {
-    /// The last is for what is above every bound.
+    /// The last bucket counts the durations above every bound.
     counts: [AtomicU64; BOUNDS_US.len() + 1],
     sum_us: AtomicU64,
 }
 
-/// What was counted up to a moment.
+/// A histogram's values at one point in time.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Counted {
-    /// For each bucket, its upper bound in seconds (the last has none: infinity) and how many fell into it alone.
+    /// Each bucket's upper bound in seconds (infinity for the last) and its count, which is not cumulative.
     pub buckets: Vec<(f64, u64)>,
     pub sum_s: f64,
     pub count: u64,
 }
 
 impl Durations {
-    /// It took from then until now.
+    /// Records the time elapsed since `started`.
     pub fn since(&self, started: Instant) {
         let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.counts[BOUNDS_US.partition_point(|bound| *bound < us)].fetch_add(1, Relaxed);

@@ -28,7 +28,7 @@
 //! Imports point down the table, except that `offline` stands on top. Disk, network, wall clock, threads and randomness come from
 //! [`seams::Seams`], so the simulation runs this code unchanged. No openraft type appears in the public API.
 
-// The tests' machine is written for users of this crate, and serves the unit tests too.
+// Lets the unit tests reuse the integration tests' state machine, which imports this crate by name.
 #[cfg(test)]
 extern crate self as raft;
 

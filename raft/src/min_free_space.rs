@@ -11,34 +11,35 @@ use std::time::Duration;
 use seams::Directory;
 use tokio::time::Instant;
 
-/// The disk is measured so often at the most; what was taken since is counted.
+/// The shortest interval between measurements of free space. Bytes accepted in between are subtracted.
 const MEASURE_EVERY: Duration = Duration::from_millis(250);
-/// A leader that has not said for so long that it needs this server has gone, or does not any more.
+/// How long the leader's notice that the quorum needs this server is valid. If it is not renewed, the leader or the need is gone.
 const NEEDED_FOR: Duration = Duration::from_secs(10);
-/// What a snapshot has to find free, for it flushes what is in memory: one that fails ends its server.
+/// The free space required to take a snapshot, which flushes the memtables. A failed snapshot stops the server.
 const SNAPSHOT_BYTES: u64 = 32 << 20;
-/// What is kept for others leaves so many times the floor, which is a quarter of what users' writes have to leave.
+/// Log retention for followers leaves this multiple of the minimum free, which is the free space that users' writes require.
 const SPARED: u64 = 4;
 
-/// How often a leader tries again with a server that has no room for entries, and with one that has none for a snapshot.
+/// How often the leader retries entries, and a snapshot, with a follower that is out of disk space.
 pub(crate) const ENTRIES_EVERY: Duration = Duration::from_secs(1);
 pub(crate) const SNAPSHOT_EVERY: Duration = Duration::from_secs(10);
-/// What is not asked for again within so many times as long is no longer refused.
+/// A refusal is no longer reported after this many retry intervals without a retry.
 const TRIES: u32 = 3;
 
 pub(crate) struct MinFreeSpace {
     directory: Arc<dyn Directory>,
-    /// In bytes; zero for none.
+    /// The minimum in bytes. Zero disables it.
     keep_free: Arc<AtomicU64>,
     state: Mutex<State>,
 }
 
 #[derive(Default)]
 struct State {
-    /// When, and what was free then, less what was taken since. A disk that can't be measured has room: its writes tell soon enough.
+    /// The time of the last measurement, and the free bytes less those accepted since. A failed measurement counts as unlimited space,
+    /// because writes will reveal a full disk.
     measured: Option<(Instant, u64)>,
     needed: Option<Instant>,
-    /// What was refused last and why, and until when that counts.
+    /// The reason for the last refusal, and when it expires.
     refused: Option<(String, Instant)>,
 }
 
@@ -51,23 +52,23 @@ impl MinFreeSpace {
         }
     }
 
-    /// What may still be filled for others, in bytes: that one is away must not be why no user can write.
+    /// The bytes available for retaining the log for followers. A follower that is down must not cause users' writes to be refused.
     pub(crate) fn spare(&self) -> u64 {
         let free = self.free(&mut self.lock());
         free.saturating_sub(self.bytes().saturating_mul(SPARED))
     }
 
-    /// Whether a snapshot can be taken.
+    /// Whether there is enough free space to take a snapshot.
     pub(crate) fn takes_snapshot(&self) -> bool {
         self.free(&mut self.lock()) >= SNAPSHOT_BYTES
     }
 
-    /// The leader says whether there is a majority without this server.
+    /// Records the leader's notice of whether the quorum needs this server.
     pub(crate) fn is_needed(&self, needed: bool) {
         self.lock().needed = needed.then(Instant::now);
     }
 
-    /// Whether entries of so many bytes are taken.
+    /// Decides whether to accept `bytes` of entries, and accounts for them if so.
     pub(crate) fn takes(&self, bytes: u64) -> bool {
         let mut state = self.lock();
         let (free, floor) = (self.free(&mut state), self.bytes());
@@ -88,7 +89,7 @@ impl MinFreeSpace {
         false
     }
 
-    /// Why there is no room for a snapshot of so many bytes.
+    /// Checks that an incoming snapshot of this size fits.
     pub(crate) fn fits(&self, bytes: u64) -> Result<(), String> {
         let mut state = self.lock();
         state.measured = None;
@@ -107,7 +108,7 @@ impl MinFreeSpace {
         Err(why)
     }
 
-    /// Why this server falls behind the others, if it does for want of room.
+    /// The reason, if this server is refusing replication for lack of disk space.
     pub(crate) fn refusal(&self) -> Option<String> {
         let state = self.lock();
         let refused = state.refused.as_ref();
@@ -168,7 +169,7 @@ mod tests {
             let keep_free = Arc::new(AtomicU64::new(keep_free));
             MinFreeSpace::new(directory.clone(), keep_free).spare()
         };
-        // Far from a quarter, for others write to this disk too.
+        // Wide margins around a quarter, because other processes write to this disk too.
         assert!(spare(free / 8) > 0);
         assert_eq!(spare(free / 2), 0);
         assert_eq!(spare(u64::MAX), 0);

@@ -22,15 +22,15 @@ use crate::types::{
     Address, Entry, EntryPayload, LogId, Member, Membership, NodeId, Payload, Position, Vote,
 };
 
-/// Entries read at once.
+/// The limits of one read.
 const PIECE: u64 = 1_000;
 const PIECE_BYTES: usize = 16 << 20;
 
-/// Whose a directory is.
+/// The server and cluster that a data directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct DiskIdentity {
     pub id: NodeId,
-    /// The cluster's name, as [`crate::Node::cluster`] says it.
+    /// The cluster's id, as [`crate::Node::cluster`] returns it.
     pub cluster: String,
 }
 
@@ -45,7 +45,7 @@ impl DiskIdentity {
     }
 }
 
-/// The log of a server that does not run.
+/// The log of a stopped server.
 pub struct Offline {
     directory: Arc<dyn Directory>,
     disk: Arc<dyn Disk>,
@@ -57,12 +57,12 @@ pub struct Offline {
 }
 
 impl Offline {
-    /// Reads and verifies a server's log. An error where there is none, or where it is damaged.
+    /// Reads and verifies a server's log. Fails if it is missing or corrupt.
     pub fn open(directory: Arc<dyn Directory>) -> io::Result<Self> {
         Self::open_with(directory, &DiskOptions::with_wal())
     }
 
-    /// The same, to look at it only: one that an earlier release has written stays one that this release can read.
+    /// Like [`Self::open`], but does not migrate the log, so the release that wrote it can still read it.
     pub fn look_at(directory: Arc<dyn Directory>) -> io::Result<Self> {
         Self::open_with(directory, &DiskOptions::with_wal().read_only())
     }
@@ -110,12 +110,12 @@ impl Offline {
         self.last
     }
 
-    /// The last entry that this server is known to have heard is committed. There may be more: the mark is not synced.
+    /// The stored commit index. Later entries may be committed too, because it is written lazily.
     pub fn committed(&self) -> Option<Position> {
         self.committed
     }
 
-    /// Hands over the entries behind `after`, in order and in pieces.
+    /// Calls `each` for every entry after `after`, in order. Reads in batches.
     pub fn entries<E: From<io::Error>>(
         &self,
         after: Option<Position>,
@@ -143,7 +143,7 @@ impl Offline {
         Ok(())
     }
 
-    /// The members as of the last entry, by what the machine has applied and the log behind it.
+    /// The members as of the last entry: the applied membership, updated by later entries.
     pub fn members(&self, applied: &Applied) -> io::Result<Vec<Member>> {
         let mut stored = decode_membership(&applied.membership)?;
         self.entries(applied.position, |committed| {
@@ -160,7 +160,7 @@ impl Offline {
         Ok(members.collect())
     }
 
-    /// Where a recovery says who the members are; what is given to it follows from the next index on.
+    /// The position at which [`Self::recover`] writes the new membership. Its payloads follow from the next index.
     pub fn recovers_at(&self, applied: &Applied) -> Position {
         let before = self.last.max(applied.position);
         Position {
@@ -169,8 +169,8 @@ impl Offline {
         }
     }
 
-    /// Makes this server the only member, of a cluster of a new name, whose log goes on with `payloads`; synced when it returns. What it is
-    /// called and where it is found stay. Done again after it broke off it is merely done once more.
+    /// Makes this server the only member of a cluster with a new id, appends `payloads`, and syncs. The server keeps its name and address.
+    /// It is safe to repeat after an interruption.
     pub fn recover(
         &self,
         applied: &Applied,
@@ -184,7 +184,7 @@ impl Offline {
                 "this server is not in the last known membership: recover from another server's disk",
             ));
         };
-        // The name first: the other old servers must never take what comes then for their own cluster's.
+        // The cluster id changes first, so that the former members can never accept the new entries as their own cluster's.
         let identity = Identity {
             cluster: format!(
                 "{}{RECOVERED}{:016x}",
@@ -206,7 +206,7 @@ impl Offline {
         let entries = (index..).zip(once(EntryPayload::Membership(alone)).chain(payloads));
         let mut batch = Batch::new();
         if self.last < applied.position {
-            // A snapshot was installed and the log had not followed yet.
+            // A snapshot was installed, but the log was not purged yet.
             batch.delete_range(entry_key(0), AFTER_ENTRIES);
             batch.put(
                 PURGED_KEY,
@@ -221,7 +221,7 @@ impl Offline {
             let log_id = LogId::from(Position { term, index });
             batch.put(entry_key(index), entry_value(&Entry { log_id, payload }));
         }
-        // Whoever was with it before stays behind.
+        // Marks every other known server as removed.
         let seen = stored::read_known(&*self.disk)?.into_keys();
         let others = members.iter().map(|member| member.peer.id).chain(seen);
         for other in others.filter(|other| *other != id) {
@@ -237,8 +237,8 @@ impl Offline {
     }
 }
 
-/// Makes a directory whose state is there already, and is of no server yet, the one of a cluster's only member; synced when it returns.
-/// What was left of an earlier try goes.
+/// Bootstraps a single-member cluster in a directory that has a state but no identity yet, and syncs. Replaces the log of any earlier
+/// attempt.
 pub fn begin_alone(
     directory: &dyn Directory,
     cluster: &str,
@@ -270,7 +270,7 @@ pub fn begin_alone(
         .open(LOG, &DiskOptions::with_wal())
         .map_err(io::Error::other)?;
     disk.write(batch, Synced::Yes).map_err(io::Error::other)?;
-    // Servers of the cluster whose state it was must never take this one for one of theirs.
+    // A new id, so that the servers of the original cluster never accept this one as a member.
     let cluster = format!("{cluster}{RECOVERED}{:016x}", entropy.next_u64());
     let identity = Identity::settle(directory, entropy, &cluster, me.id)?;
     Ok(DiskIdentity {

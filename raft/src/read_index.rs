@@ -22,22 +22,22 @@ use crate::transport::TransportShared;
 use crate::transport::messages::{READ, READ_BY};
 use crate::types::{LogId, NodeId, Position, Types, Vote};
 
-/// How long a read waits in all, for the round and for this server to apply.
+/// A read's total deadline, for confirmation and for the local apply.
 const READ_DEADLINE: Duration = Duration::from_secs(5);
-/// After a round that no leader confirmed. An election is over in less than a second, and a read outlasts it.
+/// The delay after a round that no leader confirmed. An election takes less than a second, so retries outlast it.
 const AGAIN_AFTER: Duration = Duration::from_millis(25);
 /// How long the leader is given for one round.
 const ROUND_DEADLINE: Duration = Duration::from_secs(1);
-/// Reads that may wait at once.
+/// The most reads that may wait at once.
 const READS_MAX: usize = 100_000;
 
-/// Why a read has no index.
+/// Why a linearizable read failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReadError {
-    /// For all that time there was no leader known, or it could not be reached or confirmed.
+    /// Until the deadline, no leader was known, reachable and confirmed by a majority.
     #[error("no leader confirmed the read: {0}")]
     NoLeader(String),
-    /// This server did not get there in time.
+    /// This server did not apply the read index before the deadline.
     #[error("this server did not apply entry {index} in time")]
     Behind { index: u64 },
     #[error("more than {READS_MAX} reads are waiting")]
@@ -46,7 +46,7 @@ pub enum ReadError {
     Stopped,
 }
 
-/// The rounds of one server; clones are handles on the same.
+/// Batches a server's reads into confirmation rounds. Clones share the queues.
 #[derive(Clone)]
 pub(crate) struct ReadIndex {
     id: NodeId,
@@ -54,7 +54,7 @@ pub(crate) struct ReadIndex {
     log: LogStore,
     transport: Arc<TransportShared>,
     applied: watch::Receiver<Option<Position>>,
-    /// Rounds as any server makes them, and rounds as the leader, which followers ask for.
+    /// The queue of local reads, and that of followers' requests to this leader.
     any: Arc<Mutex<Waiting>>,
     leader: Arc<Mutex<Waiting>>,
 }
@@ -84,7 +84,7 @@ impl ReadIndex {
         }
     }
 
-    /// An index that covers all that was acknowledged before the call, and that is applied here.
+    /// Returns an index that covers every entry acknowledged before the call, once this server has applied it.
     pub(crate) async fn read(&self) -> Result<u64, ReadError> {
         let mut index = None;
         let mut unconfirmed = "timed out".to_owned();
@@ -112,7 +112,7 @@ impl ReadIndex {
         }
     }
 
-    /// The read index, if this server leads; asked by a member whose vote this was after its reads began.
+    /// The read index for `member`, if this server leads. `vote` is the member's vote, read after its reads began.
     pub(crate) async fn asked_by(&self, member: NodeId, vote: Vote) -> Result<u64, ReadError> {
         let leader = self.id;
         let committed = move |state: &RaftState<Types>| {
@@ -146,13 +146,13 @@ impl ReadIndex {
             !std::mem::replace(&mut waiting.running, true)
         };
         if start {
-            // A task of its own, so that no reader that goes away takes the others' round with it.
+            // A separate task, so that a cancelled reader does not cancel the round for the others.
             tokio::spawn(self.clone().rounds(waiting.clone(), as_leader));
         }
         receiver.await.map_err(|_| ReadError::Stopped)?
     }
 
-    /// Round after round, until nobody waits.
+    /// Runs rounds until no read is waiting.
     async fn rounds(self, waiting: Arc<Mutex<Waiting>>, as_leader: bool) {
         loop {
             let readers = {
@@ -165,7 +165,7 @@ impl ReadIndex {
             };
             let result = self.round(as_leader).await;
             for reader in readers {
-                // It may have given up.
+                // The reader may have timed out.
                 let _ = reader.send(result.clone());
             }
         }
@@ -213,7 +213,7 @@ impl ReadIndex {
     }
 
     async fn confirm(&self) -> Result<u64, ReadError> {
-        // Followers answer once what they have been sent is on their disks, which may be slow.
+        // Followers respond only after syncing the entries sent before, which can be slow.
         let confirmed =
             LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(ROUND_DEADLINE);
         match self.raft.get_read_linearizer(confirmed).await {
@@ -240,8 +240,7 @@ impl ReadIndex {
     }
 }
 
-/// Whether this server leads, as far as the two know who voted so, and knows how far the log is committed: once an entry of its own
-/// term is.
+/// Whether both votes name this server as the leader, and its commit index is current, which requires a committed entry of its own term.
 fn leads(me: NodeId, mine: &Vote, others: &Vote, committed: LogId) -> bool {
     let leader = mine.leader_id();
     mine.is_committed()
@@ -250,7 +249,7 @@ fn leads(me: NodeId, mine: &Vote, others: &Vote, committed: LogId) -> bool {
         && leader.term == committed.leader_id.term
 }
 
-/// Of each of the configurations, as a change of members asks for.
+/// Whether `members` are a majority of every configuration, as joint consensus requires.
 fn are_majority(members: &BTreeSet<NodeId>, configurations: &[BTreeSet<NodeId>]) -> bool {
     !configurations.is_empty()
         && configurations
@@ -268,18 +267,18 @@ mod tests {
         let (mine, voted) = (Vote::new_committed(4, 1), Vote::new(4, 1));
         for (mine, others, term, expected) in [
             (mine, mine, 4, true),
-            // It voted, and has not heard yet that a majority did.
+            // The follower has voted, but does not know the result yet.
             (mine, voted, 4, true),
-            // Elected, and nothing of its own is committed yet.
+            // The leader has committed no entry of its term yet.
             (mine, mine, 3, false),
-            // It came back from a death as one that was elected.
+            // The leader has restarted, so its vote is no longer committed.
             (voted, mine, 4, false),
-            // The other has heard of a later leader, or voted for one.
+            // The follower has voted for a later leader, or heard from one.
             (mine, Vote::new(5, 3), 4, false),
             (mine, Vote::new_committed(5, 3), 4, false),
-            // The other's leader is an earlier one.
+            // The follower still follows an earlier leader.
             (mine, Vote::new_committed(3, 2), 4, false),
-            // This one follows.
+            // This server is a follower.
             (
                 Vote::new_committed(4, 2),
                 Vote::new_committed(4, 2),

@@ -7,12 +7,12 @@ use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
 use seams::{Joined, TaskError};
 
-/// openraft gives a heartbeat only until the next one, and a vote only the shortest election timeout, and has no setting for either. With a
-/// longer round trip no leader would ever be confirmed, and with a slower sync none elected. Each call has a deadline of the transport's, below
-/// this.
+/// Overrides openraft's RPC timeouts, which are not configurable: one heartbeat interval for a heartbeat, and the shortest election timeout
+/// for a vote. With a longer round trip no leader would be confirmed, and with a slower sync none elected. The transport gives each call a
+/// deadline below this.
 const TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
-/// All but how tasks are begun and calls given up is as openraft has it for tokio.
+/// openraft's tokio runtime, except for `spawn` and `timeout`.
 #[derive(Debug)]
 pub struct TaskGroupRuntime(TokioRuntime);
 

@@ -1,4 +1,4 @@
-//! What a node knows of itself and the cluster, for everyone above to watch.
+//! The status that a node publishes about itself and the cluster.
 
 use openraft::ServerState;
 use seams::Peer;
@@ -6,17 +6,17 @@ use tokio::time::Instant;
 
 use crate::types::{LogId, Member, NodeId, Position, StoredMembership, Types};
 
-/// A moment of a node.
+/// A node's state at one point in time.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     pub id: NodeId,
     pub term: u64,
     pub role: Role,
-    /// Who leads this term, as far as is known here.
+    /// The leader of this term, if known.
     pub leader: Option<Peer>,
-    /// How often a server came to lead, as far as was seen here since the start.
+    /// The number of leader changes that this server has seen since its start.
     pub leader_changes: u64,
-    /// Whom the last of them made leader, and in which term.
+    /// The term and leader of the last counted change.
     led: Option<(u64, NodeId)>,
     /// The last entry in the log here, committed or not.
     pub last_log: Option<u64>,
@@ -24,20 +24,18 @@ pub struct Status {
     pub applied: Option<Position>,
     /// The newest snapshot.
     pub snapshot: Option<Position>,
-    /// Up to where the log has been cut off.
+    /// The last purged entry.
     pub purged: Option<Position>,
     pub members: Vec<Member>,
-    /// Since when term, role and leader are these.
+    /// When the term, role or leader last changed.
     pub since: Instant,
-    /// All that this server may have served before it was started last is applied again: from now on it may be read
-    /// without asking the leader, and is never older than before.
+    /// Everything that this server may have served before its restart is applied again, so local reads cannot go back in time.
     pub recovered: bool,
-    /// Why this node has stopped for good, if it has: it can't write its log, could
-    /// not apply an entry, or is not who the others know it to be.
+    /// Why this node has stopped permanently, if it has: a log write or an apply failed, or its peers refuse it.
     pub failed: Option<String>,
 }
 
-/// What a node does in its term.
+/// A node's Raft role.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     /// Receives the log, and doesn't vote.
@@ -76,7 +74,7 @@ impl Status {
         self.role == Role::Leader
     }
 
-    /// Takes over the members. True: they are others than before.
+    /// Updates the members. Returns whether they changed.
     pub(crate) fn take_members(&mut self, membership: &StoredMembership) -> bool {
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let members: Vec<_> = membership
@@ -91,7 +89,7 @@ impl Status {
         changed
     }
 
-    /// Takes over what openraft publishes, but the members. True: something is other than before.
+    /// Updates everything but the members from openraft's metrics. Returns whether anything changed.
     pub(crate) fn update(&mut self, metrics: &openraft::RaftMetrics<Types>) -> bool {
         let address = |id: NodeId| metrics.membership_config.get_node(&id);
         let role = match metrics.state {

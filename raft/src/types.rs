@@ -1,7 +1,7 @@
-//! openraft's types filled in, and the few of our own that stand at the facade in their place.
+//! openraft's type configuration, and the types that replace openraft's in the public API.
 //!
-//! Standard Raft: at most one leader a term, so (term, index) names an entry. openraft's own randomness, which sets its
-//! election timeouts, is seeded from the server's [`seams::Entropy`] when the node starts.
+//! As in standard Raft, a term has at most one leader, so (term, index) identifies an entry. openraft's randomness, which sets its election
+//! timeouts, is seeded from the server's [`seams::Entropy`] when the node starts.
 
 use std::fmt;
 
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::runtime::TaskGroupRuntime;
 
-/// A server's id. Never used again for another disk, not even after its removal.
+/// A server's id. It is never reused for another disk, even after the server's removal.
 pub type NodeId = u64;
 
 /// An entry's place in the log.
@@ -37,11 +37,11 @@ impl fmt::Display for Position {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Member {
     pub peer: Peer,
-    /// Counts for majorities. One that doesn't is on its way in.
+    /// False for a learner.
     pub voter: bool,
 }
 
-/// Where a server is found; what openraft keeps of it in the membership.
+/// A server's name and address, as stored in openraft's membership.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Address {
     pub name: String,
@@ -67,7 +67,7 @@ impl From<&Peer> for Address {
     }
 }
 
-/// What an entry carries: bytes that mean nothing here.
+/// An entry's content, which is opaque to this crate.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Payload(pub Bytes);
 
@@ -87,7 +87,7 @@ openraft::declare_raft_types!(
         AsyncRuntime = Seeded,
 );
 
-/// The runtime, with randomness from a seed that is set where the node starts.
+/// The runtime, with randomness that is seeded when the node starts.
 pub(crate) type Seeded = DeterministicRng<TaskGroupRuntime>;
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;

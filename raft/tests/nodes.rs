@@ -1,4 +1,4 @@
-//! Three nodes in one process do what a cluster must: elect, append, lose and regain members, catch up, hand over, read.
+//! Integration tests of in-process clusters: elections, appends, crashes, catching up, leadership transfers and reads.
 
 #![allow(clippy::unwrap_used, reason = "a test, helpers included")]
 
@@ -56,8 +56,8 @@ async fn many_append_at_once_and_all_apply_the_same() {
     assert!(all.iter().all(|payloads| payloads == &all[0]));
 }
 
-/// A process that is killed loses nothing even without syncs, so they are counted: each acknowledgement, taken alone, must
-/// have one on a majority that lies between the append and it.
+/// Killing a process loses no unsynced data, so this counts syncs instead: a majority must sync between each append and its
+/// acknowledgement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_acknowledgement_follows_a_sync_on_a_majority() {
     let cluster = Cluster::start(3, calm).await;
@@ -107,7 +107,7 @@ async fn a_leader_that_dies_is_replaced_and_nothing_acknowledged_is_lost() {
     cluster.applied(last.index).await;
     for (id, seen) in &cluster.seen {
         let mut payloads = seen.payloads();
-        // One that was tried again may be there twice: what makes that harmless is the layer above.
+        // A retried append can appear twice. The layer above deduplicates proposals.
         payloads.dedup();
         assert_eq!(payloads, acknowledged, "server {id}");
     }
@@ -139,7 +139,7 @@ async fn all_killed_at_once_come_back_with_all_that_was_acknowledged() {
     }
 }
 
-/// A start reads all of its log; what a kill leaves is as long as it was.
+/// A start reads the whole log, so a clean stop purges it. A crash does not.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_clean_stop_leaves_a_short_log() {
     let mut cluster = Cluster::start(3, |config| config.keep_bytes = 160_000).await;
@@ -202,7 +202,7 @@ async fn leadership_moves_on_request_and_on_a_clean_stop() {
     cluster.append(payload(1)).await;
 }
 
-/// All are stopped at once, and it is the last.
+/// As for the last server when a whole cluster is stopped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn nobody_is_waited_for_to_lead_where_no_majority_is_left() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -234,7 +234,7 @@ async fn a_read_on_any_server_sees_what_was_acknowledged() {
     }
 }
 
-/// A leader's question takes as long as a follower's, however many reads a busy machine begins meanwhile.
+/// Delays the leader's confirmation rounds as much as the followers' requests, so that batching does not depend on the machine's load.
 struct Unhurried;
 
 #[async_trait]
@@ -250,14 +250,14 @@ impl Screen for Unhurried {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn reads_that_wait_share_a_round() {
     const READS: usize = 1_000;
-    /// On any machine: a round is two messages at least, and a thousand reads are begun in the time of a few.
+    /// Holds on any machine: a round takes at least two messages, and a thousand reads start within a few rounds.
     const ROUNDS_MAX: usize = 100;
     let (sent, between) = tapped();
     let between = move |network| screened(between(network), Unhurried);
     let cluster = Cluster::start_between(3, |_| {}, between).await;
     let leader = cluster.leader().await;
     cluster.append(payload(0)).await;
-    // A follower asks the leader, the leader asks its followers, of whom one may do; an idle cluster's own messages are among these.
+    // A follower asks the leader, and the leader asks its followers, of which one is enough. The counts include ordinary heartbeats.
     for id in 1..=3 {
         let node = cluster.node(id);
         eventually(async || node.read_index().await.ok()).await;
@@ -282,7 +282,7 @@ async fn reads_that_wait_share_a_round() {
     }
 }
 
-/// In the release before nobody said how he voted when he asked for a read index.
+/// Acts as an earlier release, whose read index requests carry no vote.
 struct Earlier;
 
 #[async_trait]
@@ -325,7 +325,7 @@ async fn a_read_outlasts_an_election() {
         let began = Instant::now();
         match node.read_index().await {
             Ok(index) => assert!(index >= position.index, "server {id}"),
-            // On a disk so slow that nobody was elected in all that time.
+            // Allowed only if the disk is so slow that no leader was elected before the deadline.
             Err(error) => assert!(
                 began.elapsed() >= Duration::from_secs(5),
                 "server {id}: {error} after {:?}",
@@ -360,7 +360,7 @@ async fn appends_that_can_not_be_are_refused() {
     let follower = cluster.node((1..=3).find(|id| *id != leader).unwrap());
     let node = cluster.node(leader);
     let term = node.status().term;
-    // A majority followed, and it may have been the other.
+    // The leader's majority may not include this follower yet.
     eventually(async || follower.status().leader).await;
     match follower.append(payload(0), None).await {
         Err(AppendError::NotLeader {

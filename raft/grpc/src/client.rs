@@ -26,25 +26,25 @@ use crate::service::PeerService;
 use crate::status::{cause, failure};
 use crate::warnings::Warnings;
 
-/// Bodies above this use the second connection.
+/// Larger bodies use the bulk connection.
 const BULK_BYTES: usize = 64 << 10;
-/// Bodies above this go by themselves: a stream's window is small beside them.
+/// Larger bodies are not multiplexed, because they would fill the shared stream's flow control window.
 const STREAMED_BYTES_MAX: usize = 1 << 20;
-/// Connections kept, three a peer. Members are few; the bound is for addresses that change.
+/// The most cached connections, at three per peer. Members are few, but their addresses can change.
 const CONNECTIONS_MAX: usize = 64;
 /// How long a connection may take to come up.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
-/// A connection with calls open is probed this often, and given up when the answer takes longer than this.
+/// The interval and timeout of keep-alive pings on a connection with open calls.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(2);
 const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(3);
-/// HTTP/2's default of 64 KiB would cost a round trip for every so many bytes.
+/// HTTP/2's default window would cost a round trip per 64 KiB.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 8 << 20;
 
-/// What a server shows and trusts, as PEM.
+/// A server's TLS credentials and trust root, as PEM.
 #[derive(Clone)]
 pub struct PeerTls {
-    /// The cluster's authority.
+    /// The cluster's CA certificate.
     pub ca: String,
     /// This server's certificate, good for client and server use.
     pub certificate: String,
@@ -69,7 +69,7 @@ enum Traffic {
     Duplex,
 }
 
-/// To one peer, for one kind of traffic.
+/// A connection to one peer, for one kind of traffic.
 struct Connection {
     name: String,
     address: String,
@@ -79,7 +79,7 @@ struct Connection {
 }
 
 impl TonicNetwork {
-    /// Connections for small messages are tasks of this task group.
+    /// The connections for small messages run in `task_group`.
     pub fn new(tls: PeerTls, task_group: TaskGroup) -> Self {
         let tls = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(tls.ca))
@@ -93,7 +93,7 @@ impl TonicNetwork {
         }
     }
 
-    /// Later calls use new connections, with this certificate and key (PEM) and this check of the peer's. Calls under way finish.
+    /// Replaces the certificate and key (PEM) and the verifier of peers. Later calls use new connections; calls in flight finish.
     pub fn set_tls(&self, certificate: &[u8], key: &[u8], verifier: Arc<dyn ServerCertVerifier>) {
         let tls = ClientTlsConfig::new().identity(Identity::from_pem(certificate, key));
         let connections = self.connections.lock();
@@ -102,14 +102,14 @@ impl TonicNetwork {
         connections.clear();
     }
 
-    /// What the listener mounts. It answers as soon as [`Network::serve`] has been called.
+    /// The service for the listener to mount. It refuses calls until [`Network::serve`] has been called.
     pub fn service(&self) -> PeerService {
         PeerService {
             handlers: self.handlers.clone(),
         }
     }
 
-    /// The connection to a peer, which is made when first used, and again whenever it broke.
+    /// The cached connection to a peer. It connects on first use, and reconnects after a failure.
     fn connection(&self, to: &Peer, traffic: Traffic) -> Result<Arc<Connection>, NetworkError> {
         let mut connections = self
             .connections
@@ -289,7 +289,7 @@ impl Network for TonicNetwork {
     }
 }
 
-/// tonic would break the connection's stream in place of naming the reason.
+/// Rejects an oversized message, for which tonic would reset the stream without giving the reason.
 fn fits(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
     if body.len() <= MESSAGE_BYTES_MAX {
         return Ok(());

@@ -6,7 +6,7 @@ use bytes::{Buf, BufMut, Bytes};
 use tonic::Status;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 
-/// What goes over the wire as it is, without protobuf.
+/// A message with its own wire encoding.
 pub(crate) trait RawMessage: Sized + Send + 'static {
     fn put(self, into: &mut EncodeBuf<'_>);
     fn take(from: &mut DecodeBuf<'_>) -> Result<Self, Status>;
@@ -23,7 +23,7 @@ impl RawMessage for Bytes {
     }
 }
 
-/// Messages of one kind.
+/// The codec for one [`RawMessage`] type.
 pub(crate) struct RawCodec<T>(PhantomData<T>);
 
 impl<T> RawCodec<T> {

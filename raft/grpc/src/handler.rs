@@ -11,7 +11,7 @@ use tonic::{Request, Response, Status};
 
 use crate::status::refuse;
 
-/// Who answers calls, once there is someone.
+/// The handler of incoming calls, once it is registered.
 pub(crate) type Handlers = Arc<RwLock<Option<Arc<dyn Handler>>>>;
 
 pub(crate) fn handler(handlers: &Handlers) -> Result<Arc<dyn Handler>, Refusal> {

@@ -33,18 +33,18 @@ use crate::handler::{Handlers, handler};
 use crate::paths::{CALLS_PATH, path};
 use crate::status::{code_from_wire, code_to_wire, failure};
 
-/// Calls of one stream that may wait to be sent, and for their answers. Those beyond either go by themselves.
+/// The most calls that may be queued, or await responses, on one stream. Further calls fall back to unary gRPC.
 const CALLS_MAX: usize = 1_024;
-/// The number of no question. A peer of an earlier release answers it all the same, to nobody.
+/// The call number of a notification. A peer of an earlier release responds anyway, and that response is dropped.
 const NOTIFICATION: u64 = 0;
-/// A peer of an earlier release does not know of this; it is asked again after so long, for it may have been exchanged.
+/// How long to use unary calls with a peer whose release has no multiplexing. It is then probed again, because it may have been upgraded.
 const EARLIER_RELEASE: Duration = Duration::from_secs(10);
 
-/// The way of calls to one peer.
+/// The client side, for one connection.
 pub(crate) struct Multiplexer {
     task_group: TaskGroup,
     state: Mutex<State>,
-    /// One opens it for all.
+    /// Ensures that only one caller opens the stream.
     opening: tokio::sync::Mutex<()>,
 }
 
@@ -54,9 +54,9 @@ struct State {
     unknown_until: Option<Instant>,
 }
 
-/// A stream that is open.
+/// An established stream and its pending calls.
 struct OpenStream {
-    /// It holds no more than `CALLS_MAX` questions, and for each of them perhaps that nobody waits any more.
+    /// Bounded by `CALLS_MAX` requests, plus one cancellation for each.
     questions: mpsc::UnboundedSender<Frame>,
     queued: Arc<AtomicUsize>,
     waiting: Arc<Mutex<PendingCalls>>,
@@ -78,7 +78,7 @@ impl Multiplexer {
         }
     }
 
-    /// The answer to a call; None: this one has to go by itself.
+    /// Makes a call. `None` means that it was not sent, and must fall back to unary gRPC.
     pub(crate) async fn call(
         &self,
         to: &Peer,
@@ -111,7 +111,7 @@ impl Multiplexer {
         })
     }
 
-    /// Whether a notification is on its way: only where the stream is open and has room.
+    /// Queues a notification. Returns false if the stream is not open or its queue is full.
     pub(crate) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
         let Usable::OpenStream(open) = self.usable() else {
             return false;
@@ -188,13 +188,13 @@ impl Multiplexer {
 
 enum Usable {
     OpenStream(Arc<OpenStream>),
-    /// It can be opened.
+    /// No stream is open, but one can be opened.
     Later,
-    /// The peer does not know of it.
+    /// The peer does not support multiplexing.
     Never,
 }
 
-/// Gives the answers to those who wait for them. It holds nothing of the way there: that ends with its lane.
+/// Delivers responses to their callers. It does not hold the request sender, so the stream ends when its connection is dropped.
 async fn dispatch_responses(
     mut answers: Streaming<Frame>,
     waiting: Arc<Mutex<PendingCalls>>,
@@ -204,7 +204,7 @@ async fn dispatch_responses(
         match answers.message().await {
             Ok(Some(answer)) => {
                 let caller = lock(&waiting).answers.remove(&answer.number);
-                // One that went away meanwhile needs no answer.
+                // The caller may have been cancelled.
                 let _ = caller.map(|caller| caller.send(Ok(answer)));
             }
             Ok(None) => {
@@ -231,7 +231,7 @@ impl OpenStream {
         self.queued.fetch_add(1, Ordering::Relaxed);
         let head = Bytes::from_static(method.as_bytes());
         let frame = Frame { number, head, body };
-        // Where nobody takes it, the stream has ended, and the answers with it.
+        // This fails only if the stream has ended, which fails the pending calls too.
         let _ = self.questions.send(frame);
     }
 
@@ -244,7 +244,7 @@ impl OpenStream {
         }
         waiting.asked += 1;
         let number = waiting.asked;
-        // After its end nobody answers; whoever waits is told when this is dropped.
+        // If the stream has ended, dropping `sender` fails the call.
         if !waiting.ended {
             waiting.answers.insert(number, sender);
         }
@@ -258,7 +258,7 @@ impl OpenStream {
     }
 }
 
-/// A call that was sent. Dropped before its answer came, it tells the peer.
+/// A call in flight. Dropping it before the response cancels it on the peer.
 struct PendingCall {
     open: Arc<OpenStream>,
     number: u64,
@@ -293,7 +293,7 @@ impl Drop for PendingCall {
     }
 }
 
-/// What is asked, as the request's body.
+/// The outgoing frames, as the gRPC request's body.
 struct RequestStream {
     frames: mpsc::UnboundedReceiver<Frame>,
     queued: Arc<AtomicUsize>,
@@ -313,7 +313,7 @@ impl Stream for RequestStream {
     }
 }
 
-/// Answers the calls of a stream, as the response's body: they run where it is polled.
+/// The gRPC response's body. Polling it runs the handlers of the stream's calls.
 pub(crate) struct ResponseStream {
     handlers: Handlers,
     from: PeerIdentity,
@@ -367,7 +367,7 @@ impl Stream for ResponseStream {
             while self.running.len() < CALLS_MAX {
                 match self.questions.poll_next_unpin(context) {
                     Poll::Ready(Some(Ok(question))) => self.begin(question),
-                    // Nobody is there to be answered.
+                    // The caller has disconnected.
                     Poll::Ready(Some(Err(_)) | None) => return Poll::Ready(None),
                     Poll::Pending => break,
                 }
@@ -408,7 +408,7 @@ impl tonic::server::StreamingService<Frame> for MultiplexService {
     }
 }
 
-/// A question or an answer.
+/// A request or a response.
 #[derive(Debug)]
 pub(crate) struct Frame {
     number: u64,

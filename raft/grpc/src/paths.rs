@@ -2,7 +2,7 @@
 
 use http::uri::PathAndQuery;
 
-/// Every path of [`PeerService`] begins like this.
+/// The prefix of every path of [`crate::PeerService`].
 pub const PEER_PATH_PREFIX: &str = "/reckon.peer.v1.";
 pub(crate) const CALL_PATH: &str = "/reckon.peer.v1.Peer/";
 pub(crate) const CALLS_PATH: &str = "/reckon.peer.v1.PeerCalls/";

@@ -20,7 +20,7 @@ pub(crate) fn failure(to: &Peer, status: &Status) -> NetworkError {
             code,
             message: status.message().to_owned(),
         },
-        // The listener's answers and this crate's own limits: a peer was there, and won't have this message.
+        // These come from the listener or from the size limits: the peer was reached, and rejected the message.
         (None, Code::Unimplemented) => refused(peer, RefusalCode::UnknownMethod, status),
         (None, Code::Unauthenticated | Code::PermissionDenied) => {
             refused(peer, RefusalCode::Forbidden, status)

@@ -29,7 +29,7 @@ use tokio_rustls::TlsAcceptor;
 
 const PATIENCE: Duration = Duration::from_secs(10);
 
-/// Signs one server's certificate after another.
+/// A CA that issues server certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
 
 impl Authority {
@@ -59,7 +59,7 @@ impl Authority {
 
 static HELD: AtomicUsize = AtomicUsize::new(0);
 
-/// Counts calls that run.
+/// A guard that counts the running calls.
 struct Held;
 
 impl Held {
@@ -75,7 +75,7 @@ impl Drop for Held {
     }
 }
 
-/// Answers as its method says.
+/// A handler whose behaviour is selected by the method name.
 struct Answers;
 
 #[async_trait]
@@ -86,7 +86,7 @@ impl Handler for Answers {
             "who" => Ok(Bytes::from(from.name.clone())),
             "busy" => Err(Refusal::new(RefusalCode::Busy, "too much")),
             "unavailable" => Err(Refusal::new(RefusalCode::Unavailable, "not now")),
-            // Until it is given up.
+            // Runs until it is cancelled.
             "held" => {
                 let held = Held::new();
                 tokio::time::sleep(PATIENCE).await;
@@ -152,7 +152,7 @@ fn acceptor(tls: &PeerTls) -> TlsAcceptor {
     TlsAcceptor::from(Arc::new(config))
 }
 
-/// A listener as the server's: TLS with client certificates, and the peer service behind it.
+/// Starts a listener like a server's: mutual TLS in front of the peer service.
 async fn listen(
     network: &TonicNetwork,
     tls: &PeerTls,
@@ -162,7 +162,7 @@ async fn listen(
     listen_as(network, tls, at, known, false).await
 }
 
-/// The same; `earlier`: as a server of an earlier release, which does not know of calls that share a stream.
+/// Like `listen`. With `earlier`, it acts as a release without multiplexing.
 async fn listen_as(
     network: &TonicNetwork,
     tls: &PeerTls,
@@ -198,7 +198,7 @@ async fn listen_as(
                         tower::ServiceExt::oneshot(service.clone(), request)
                     },
                 );
-                // A connection that breaks is what some rows want.
+                // Some cases break the connection on purpose.
                 let _ = auto::Builder::new(TokioExecutor::new())
                     .serve_connection(TokioIo::new(socket), answer)
                     .await;
@@ -243,7 +243,7 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     let two = peer("server-2", address);
     let call = async |method, body: Bytes| one.call(&two, method, body, PATIENCE).await;
 
-    // Nobody serves yet.
+    // No handler is registered yet.
     assert_eq!(
         refusal(call("echo", Bytes::new()).await),
         RefusalCode::Unavailable
@@ -256,7 +256,7 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     );
     assert_eq!(call("echo", Bytes::new()).await.unwrap(), "");
     assert_eq!(call("who", Bytes::new()).await.unwrap(), "server-1");
-    // The largest entry of the log with room to spare, and what no message may be.
+    // A message well above the largest log entry passes, and one above the limit does not.
     let large = Bytes::from(vec![7; 15 << 20]);
     assert_eq!(call("echo", large.clone()).await.unwrap(), large);
     assert_eq!(
@@ -317,7 +317,7 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     );
 }
 
-/// By rows: whether the other end is of an earlier release.
+/// Runs against a peer with multiplexing, and one without.
 #[tokio::test]
 async fn many_calls_are_under_way_at_once() {
     for earlier in [false, true] {
@@ -331,7 +331,7 @@ async fn many_calls_are_under_way_at_once() {
         let call =
             async |method, body: Bytes, deadline| one.call(&two, method, body, deadline).await;
 
-        // More than may wait on one stream, of sizes that go on either connection, beside some that are not answered in time.
+        // More calls than one stream allows, with sizes for both connections, alongside some that time out.
         let held = (0..5).map(|_| call("held", Bytes::new(), PATIENCE / 2));
         let held = futures::future::join_all(held);
         let echoed = (0..2_000_usize).map(async |number| {
@@ -351,12 +351,12 @@ async fn many_calls_are_under_way_at_once() {
                 "{late:?}"
             );
         }
-        // Whoever asked has gone, and they are given up.
+        // The calls that timed out are cancelled on the peer.
         until_held(&call, "0").await;
     }
 }
 
-/// Waits until so many calls run at the other end.
+/// Waits until `wanted` calls are running on the peer.
 async fn until_held<C>(call: &C, wanted: &str)
 where
     C: AsyncFn(&'static str, Bytes, Duration) -> Result<Bytes, NetworkError>,
@@ -426,12 +426,12 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
         }
     };
     check(&one, peer("server-2", address), true).await;
-    // Another server answers there than the one that was meant.
+    // The server at this address has another name.
     check(&one, peer("server-3", address), false).await;
-    // The caller's certificate is another authority's; the other end's is.
+    // The server does not trust the client's CA, and then the reverse.
     check(&stranger, peer("server-2", address), false).await;
     check(&misled, peer("server-2", address), false).await;
-    // The listener did not find the caller to be a server.
+    // The listener did not identify the caller as a server.
     let refused = one
         .call(
             &peer("server-2", unknown_address),
@@ -443,7 +443,7 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
     assert_eq!(refusal(refused), RefusalCode::Forbidden);
 }
 
-/// Hands on what it is called with, and answers with it.
+/// Sends each body to the test, and echoes it.
 struct Hears(tokio::sync::mpsc::UnboundedSender<Bytes>);
 
 #[async_trait]
@@ -465,7 +465,7 @@ impl Handler for Hears {
 
 #[tokio::test]
 async fn notifications_arrive_once_and_calls_get_their_own_answers() {
-    // The first opens the stream, and there are more than it has room for.
+    // The first notification opens the stream, and the rest overflow its queue.
     for (earlier, count) in [(false, 3_000_u32), (true, 10)] {
         let authority = Authority::new();
         let one = network_with(authority.sign("server-1"));

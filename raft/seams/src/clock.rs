@@ -1,11 +1,11 @@
-//! The wall clock, and nothing else of time.
+//! The wall clock.
 //!
-//! Wall time is read by the leader to steer the log's clock, and to stamp logs for people. It jumps, it goes back, and
-//! servers disagree about it; nothing may measure a duration with it. Durations and sleeps are tokio's.
+//! The leader reads it to steer the log's clock, and it timestamps log lines. It can jump either way and differs between servers, so never
+//! measure a duration with it. Use tokio for durations and sleeps.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
-/// Wall time, as the machine believes it.
+/// A source of wall time.
 pub trait Clock: Send + Sync + 'static {
     /// Milliseconds since 1970-01-01T00:00:00Z. May jump either way between two calls.
     fn wall_ms(&self) -> u64;
@@ -17,7 +17,7 @@ pub struct SystemClock;
 
 impl Clock for SystemClock {
     fn wall_ms(&self) -> u64 {
-        // A clock before 1970 is a machine that has not been told the time yet: zero is as good an answer as any.
+        // A clock before 1970 has not been set yet, so zero will do.
         SystemTime::now()
             .duration_since(UNIX_EPOCH)
             .map_or(0, |since| since.as_millis() as u64)

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 
 use crate::disk::{Batch, Directory, Disk, DiskOptions, Order, Range, Reader, Synced};
 
-/// All that is asked of a database, with a WAL and without, and with keys apart.
+/// Checks the contract of [`Disk`]: with a WAL, without one, and with ordered prefixes.
 pub fn disk(directory: &dyn Directory) {
     for (name, options) in [
         ("with-wal", DiskOptions::with_wal()),
@@ -38,7 +38,7 @@ pub fn disk(directory: &dyn Directory) {
     checkpoints_are_copies(directory, &DiskOptions::without_wal().in_order(b"a"));
 }
 
-/// All that is asked of a directory besides its databases.
+/// Checks the contract of [`Directory`], apart from opening databases.
 pub fn directory(directory: &dyn Directory) {
     assert_eq!(directory.read_file("small").unwrap(), None);
     directory.write_file("small", b"one").unwrap();
@@ -84,7 +84,7 @@ fn put(pairs: &[(&'static str, &'static str)]) -> Batch {
     batch
 }
 
-/// All that can be read.
+/// Reads every key and value.
 pub fn content(reader: &(impl Reader + ?Sized)) -> BTreeMap<Vec<u8>, Vec<u8>> {
     let pairs = reader.iterate(&Range::all(), Order::Ascending).unwrap();
     pairs
@@ -234,7 +234,7 @@ fn checkpoints_are_copies(directory: &dyn Directory, options: &DiskOptions) {
     assert!(disk.checkpoint("second").is_err(), "it is there already");
     disk.write(put(&[("a", "later")]), Synced::No).unwrap();
 
-    // Read file by file and put together again elsewhere, as a snapshot travels.
+    // Copies the checkpoint file by file, as a snapshot transfer does.
     for file in directory.files("second").unwrap() {
         let mut offset = 0;
         while offset < file.len || file.len == 0 {

@@ -8,7 +8,7 @@ use bytes::Bytes;
 
 use crate::disk::{Batch, Disk, DiskError, Order, Pairs, Range, Reader, Statistics, Synced};
 
-/// Damage found.
+/// Counts corruption errors, and keeps the first one's description.
 #[derive(Debug, Default)]
 pub struct Damages {
     first: Mutex<Option<String>>,
@@ -16,7 +16,7 @@ pub struct Damages {
 }
 
 impl Damages {
-    /// One more time. The first is said in the log: what comes after it is most often the same once more.
+    /// Records an error. Only the first is logged, because later ones usually repeat it.
     pub fn note(&self, what: impl Display) {
         self.found.fetch_add(1, Ordering::Relaxed);
         let mut first = self.lock();
@@ -26,7 +26,7 @@ impl Damages {
         }
     }
 
-    /// Says more of what was noted last: what stood where it could not be read.
+    /// Adds context, such as the affected event, to the first description: replaces it with `what` if that quotes it.
     pub fn explain(&self, what: impl Display) {
         let what = what.to_string();
         let mut first = self.lock();
@@ -35,12 +35,12 @@ impl Damages {
         }
     }
 
-    /// The first that was found.
+    /// The description of the first error.
     pub fn first(&self) -> Option<String> {
         self.lock().clone()
     }
 
-    /// How often something was.
+    /// The number of errors recorded.
     pub fn found(&self) -> u64 {
         self.found.load(Ordering::Relaxed)
     }
@@ -59,7 +59,7 @@ impl Damages {
     }
 }
 
-/// A database whose damage is noted, whoever comes upon it.
+/// Wraps a database, so that every corruption error from it or its views is recorded.
 pub fn noting(disk: Arc<dyn Disk>, damages: Arc<Damages>) -> Arc<dyn Disk> {
     Arc::new(Noting { of: disk, damages })
 }

@@ -1,16 +1,14 @@
-//! What a server keeps: a directory of small files and databases.
+//! A server's storage: a directory of small files and databases.
 //!
-//! A database is one map of ordered keys, for that is what RocksDB, an ordered map in memory and a plain argument about
-//! crashes have in common. Everything here blocks; async code calls it through a [`crate::Runtime`] worker where the
-//! call may take long.
+//! A database is one ordered map, because RocksDB and an in-memory map can both provide that, and its behaviour in a crash is easy to
+//! state. Every call blocks, so async code makes slow calls on a [`crate::Runtime`] worker.
 //!
 //! # The contract after a crash
 //!
-//! Each database comes back with a prefix of the batches written to it, each whole or not at all: at least up to the
-//! last `write` with [`Synced::Yes`] or the last `flush` that returned `Ok`, possibly further. Small files come back as
-//! one of the versions written, at least the last whose `write_file` returned. Nothing is promised about the order
-//! between two databases. An error from `write`, `flush` or `write_file` leaves open whether it happened; the caller
-//! must stop writing to that database and open it again.
+//! Each database recovers a prefix of the batches written to it, each atomically. The prefix reaches at least to the last successful
+//! `flush` or `write` with [`Synced::Yes`]. A small file recovers one of its written versions, no older than the last `write_file` that
+//! returned. There is no ordering between databases. After an error from `write`, `flush` or `write_file` the outcome is unknown: the
+//! caller must stop writing to that database and reopen it.
 
 use std::fmt;
 use std::io;
@@ -20,7 +18,7 @@ use bytes::Bytes;
 
 /// A server's data directory, held by one process at a time.
 ///
-/// Names are single path components of `[a-z0-9._-]`. Small files and databases share one name space.
+/// Names are single path components of `[a-z0-9._-]`. Small files and databases share one namespace.
 pub trait Directory: Send + Sync + 'static {
     /// Opens a database, creating an empty one where there is none. A name is open at most once at a time.
     fn open(&self, name: &str, options: &DiskOptions) -> Result<Arc<dyn Disk>, DiskError>;
@@ -28,7 +26,7 @@ pub trait Directory: Send + Sync + 'static {
     /// Whether there is a database or checkpoint of this name.
     fn exists(&self, name: &str) -> Result<bool, DiskError>;
 
-    /// Removes a database or checkpoint that is not open. Nothing there is fine.
+    /// Removes a database or checkpoint that is not open. Succeeds if it does not exist.
     fn remove(&self, name: &str) -> Result<(), DiskError>;
 
     /// Names of all databases and checkpoints, in order.
@@ -37,16 +35,16 @@ pub trait Directory: Send + Sync + 'static {
     /// A small file's content.
     fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>, DiskError>;
 
-    /// Replaces a small file: whole or not at all, and durable when this returns.
+    /// Replaces a small file atomically and durably.
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError>;
 
-    /// The room on the device that it lies on.
+    /// The total and free space of the directory's file system.
     fn room(&self) -> Result<Room, DiskError>;
 
     /// The files of a checkpoint, or of a database that is not open, by name.
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError>;
 
-    /// How many bytes this checkpoint alone still holds: what it shared with its database, and the database has given up since.
+    /// The size of the files that this checkpoint once shared with its database, and that only it still references.
     fn held_alone(&self, _name: &str) -> Result<u64, DiskError> {
         Ok(0)
     }
@@ -54,12 +52,11 @@ pub trait Directory: Send + Sync + 'static {
     /// Up to `len` bytes of one of those files from `offset`; fewer only at its end.
     fn read_at(&self, name: &str, file: &str, offset: u64, len: usize) -> Result<Bytes, DiskError>;
 
-    /// Reads all of a checkpoint, or of a database without a write-ahead log that is not open. An error names the file that is not what
-    /// was written.
+    /// Verifies all of a checkpoint, or of a closed database without a write-ahead log. An error says where the corruption is.
     fn verify(&self, name: &str) -> Result<(), DiskError>;
 
-    /// Appends to a file of a database that is being put together, creating both where missing. `offset` is what has
-    /// been appended so far: an offset of zero starts the file again, any other must be its length.
+    /// Appends to a file of a database that is being assembled, creating both if necessary. An `offset` of zero truncates the file; any
+    /// other must equal its length.
     fn append_at(
         &self,
         name: &str,
@@ -72,15 +69,15 @@ pub trait Directory: Send + Sync + 'static {
     fn sync(&self, name: &str) -> Result<(), DiskError>;
 }
 
-/// How much a device holds, in bytes.
+/// A file system's capacity, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Room {
     pub total: u64,
-    /// What this process may still fill.
+    /// The space available to this process.
     pub free: u64,
 }
 
-/// A buffer that has to be flushed before something goes on, as before a checkpoint, still takes no more than a twentieth of a second.
+/// High enough that a flush that a caller waits for, as before a checkpoint, takes about 50 ms.
 const BACKGROUND_BYTES_PER_S: u64 = 256 << 20;
 
 /// How a database is opened.
@@ -89,17 +86,16 @@ pub struct DiskOptions {
     /// With a write-ahead log a write can be synced by itself. Without one, writes are durable only after `flush`,
     /// which costs far less when whatever is lost can be replayed from elsewhere.
     pub wal: bool,
-    /// Memory for blocks read.
+    /// The size of the block cache.
     pub cache_bytes: usize,
-    /// Writes kept in memory before they go to a file of their own.
+    /// The bytes of writes buffered in memory before they are flushed to a file.
     pub write_buffer_bytes: usize,
-    /// What is flushed and compacted is written no faster, flushes first: far more than callers write for long, and less than a disk takes
-    /// when all that there is is compacted at once.
+    /// The rate limit for flushes and compactions, with priority for flushes. It should be far above the sustained write rate, but keep a
+    /// full compaction from saturating the disk.
     pub background_bytes_per_s: u64,
-    /// First bytes of keys that are written in their order, each once: they can lie by themselves and stay where they were written.
+    /// One-byte prefixes of keys that are written once, in ascending order. Such keys can be stored separately and never rewritten.
     pub in_order: Vec<u8>,
-    /// It is looked at, as whatever release has written it: nothing is brought into a newer form, which the release before could not read.
-    /// Of no other use than to read; writes may fail.
+    /// Opens the database without migrating it, so that the release that wrote it can still read it. Writes may fail.
     pub read_only: bool,
 }
 
@@ -116,8 +112,8 @@ impl DiskOptions {
         }
     }
 
-    /// A database that is durable up to its last flush. What is not yet flushed is what a start has to do again, and what each write's
-    /// place is looked for in: a small buffer makes both cheap.
+    /// A database that is durable up to its last flush. The write buffer is small, because a start replays what was not flushed, and each
+    /// insert searches the buffer.
     pub fn without_wal() -> Self {
         Self {
             wal: false,
@@ -129,7 +125,7 @@ impl DiskOptions {
         }
     }
 
-    /// The same, to be read as it is.
+    /// Sets `read_only`.
     #[must_use]
     pub fn read_only(self) -> Self {
         Self {
@@ -138,7 +134,7 @@ impl DiskOptions {
         }
     }
 
-    /// The same, with keys of these first bytes apart.
+    /// Sets the prefixes of the keys that are written in ascending order.
     #[must_use]
     pub fn in_order(self, first_bytes: &[u8]) -> Self {
         Self {
@@ -151,14 +147,14 @@ impl DiskOptions {
 /// A key and its value.
 pub type Pair = (Bytes, Bytes);
 
-/// Pairs in order, read as they are asked for.
+/// A lazy iterator over pairs in key order.
 pub type Pairs<'a> = Box<dyn Iterator<Item = Result<Pair, DiskError>> + 'a>;
 
-/// What can be read: a database as it is now, or a view of it that stands still.
+/// Read access to a live database, or to a point-in-time view of it.
 pub trait Reader: Send + Sync {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError>;
 
-    /// One result for each key, in the order asked. From a database (not a view) they need not be of one moment.
+    /// One result per key, in the order given. Only a view guarantees that they are from one point in time.
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError>;
 
     /// The pairs of a range. From a database (not a view) it reads as of the moment it was called.
@@ -178,33 +174,31 @@ pub trait Reader: Send + Sync {
 
 /// An open database.
 pub trait Disk: Reader + Send + Sync + 'static {
-    /// A consistent view of this moment, which later writes don't change. It holds back the disk space of what is
-    /// overwritten meanwhile, so it is for the length of a request.
+    /// A consistent point-in-time view. It pins the disk space of overwritten data, so keep it no longer than a request.
     fn view(&self) -> Result<Box<dyn Reader>, DiskError>;
 
     /// Writes all of a batch, or nothing. Visible to readers when it returns; durable too with [`Synced::Yes`] (which
     /// in a database without a WAL is a `flush` after the write).
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError>;
 
-    /// Whether a few KiB that are written now without a sync go into memory and no further: nothing waits there for the disk, so neither
-    /// does who writes.
+    /// Whether an unsynced write of a few KiB would now go only to memory, without waiting for the disk.
     fn takes_at_once(&self) -> bool;
 
     /// Makes everything written so far durable.
     fn flush(&self) -> Result<(), DiskError>;
 
-    /// A durable copy of this moment, beside, under `into`, which must not exist. It can be opened, or read file by
-    /// file. Cheap: it shares the files that don't change.
+    /// Creates a durable point-in-time copy named `into`, which must not exist, in the same directory. It can be opened, or read file by
+    /// file. It is cheap, because it shares the immutable files.
     fn checkpoint(&self, into: &str) -> Result<(), DiskError>;
 
-    /// To be called now and then where much is deleted: gives back the room of it, if it is much by now, even where that means to write
-    /// again what lies beside it. Does not wait for the end of that; for a flush, at the most.
+    /// Frees the space of deleted keys if there are enough of them, even if that rewrites live data. Call it periodically when deleting
+    /// much. It waits for a flush at most; the rest runs in the background.
     fn reclaim(&self) -> Result<(), DiskError> {
         Ok(())
     }
 
-    /// Of what was written last, so many bytes are about to be read: whole files, then, come faster than one piece after another. It is
-    /// only asked for; what goes wrong shows when it is read.
+    /// A hint that about this many of the newest bytes will be read soon. Reading whole files ahead is faster than random reads. Errors are
+    /// left for the reads to report.
     fn prefetch(&self, _newest_bytes: u64) {}
 
     fn statistics(&self) -> Statistics;
@@ -213,7 +207,7 @@ pub trait Disk: Reader + Send + Sync + 'static {
     fn size(&self) -> Result<u64, DiskError>;
 }
 
-/// Whether a write waits until the disk has it.
+/// Whether a write waits until it is durable.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Synced {
     Yes,
@@ -254,7 +248,7 @@ impl Range {
     pub fn prefix(prefix: impl Into<Vec<u8>>) -> Self {
         let from = prefix.into();
         let mut to = from.clone();
-        // The first key behind the prefix: its last byte that can grow, grown. All 0xff has nothing behind it.
+        // The end is the prefix with its last byte below 0xff incremented. A prefix of only 0xff bytes has no end.
         while let Some(last) = to.pop() {
             if last < u8::MAX {
                 to.push(last + 1);
@@ -284,7 +278,7 @@ pub enum Operation {
         from: Bytes,
         to: Bytes,
     },
-    /// The same range, for which the disk may take its time.
+    /// A range deletion that may be deferred ([`Batch::forget`]).
     Forget {
         from: Bytes,
         to: Bytes,
@@ -322,16 +316,18 @@ impl Batch {
         self.operations.push(Operation::DeleteRange { from, to });
     }
 
-    /// As `delete_range`, of keys that nobody reads or writes again but in views of before: they go now or later, and a part of them may
-    /// never. In order they cost least where the first key of their letter is in the range: files that hold nothing else go as they
-    /// are, when [`Disk::reclaim`] is asked. Of one letter only the last range counts.
+    /// Deletes a range lazily: its keys disappear now, later, or in part never. They must not be read or written again, except through
+    /// earlier views.
+    ///
+    /// It is cheapest for an ordered prefix ([`DiskOptions::in_order`]) if the range starts at the prefix's first key: [`Disk::reclaim`]
+    /// then deletes whole files. Only the latest range of each prefix counts.
     pub fn forget(&mut self, from: impl Into<Bytes>, to: impl Into<Bytes>) {
         let (from, to) = (from.into(), to.into());
         self.bytes += from.len() + to.len();
         self.operations.push(Operation::Forget { from, to });
     }
 
-    /// Adds all of another batch behind what is here.
+    /// Appends another batch's operations.
     pub fn append(&mut self, mut other: Self) {
         self.bytes += other.bytes;
         self.operations.append(&mut other.operations);
@@ -349,7 +345,7 @@ impl Batch {
         self.operations.is_empty()
     }
 
-    /// Keys and values together.
+    /// The total size of the keys and values.
     pub fn bytes(&self) -> usize {
         self.bytes
     }
@@ -362,7 +358,7 @@ pub struct FileInfo {
     pub len: u64,
 }
 
-/// Counters since the database was opened. On the real side those of flushes and compactions are RocksDB's own.
+/// Counters since the database was opened. On a real disk, those of flushes and compactions come from RocksDB.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Statistics {
     /// How often the write-ahead log was synced.
@@ -383,20 +379,20 @@ pub struct Statistics {
 pub enum DiskError {
     #[error("{what}: {source}")]
     Io { what: String, source: io::Error },
-    /// What was read is not what was written. Never retried, never served: the server says how it is rebuilt from the others.
+    /// The stored data is corrupt. It is never retried or served; the server explains how to rebuild it from its peers.
     #[error("{what}: corrupt: {detail}")]
     Corrupt { what: String, detail: String },
     #[error("{what}: no space left on the disk")]
     Full { what: String },
     #[error("{path} is in use by {}", Holder(*pid))]
     InUse { path: String, pid: Option<u32> },
-    /// The handle was cut, by a crash in a simulation, or the database was closed.
+    /// The database was closed, or a simulated crash invalidated the handle.
     #[error("{what}: closed")]
     Closed { what: String },
 }
 
 impl DiskError {
-    /// An I/O error with its context, a full disk told apart.
+    /// Adds context to an I/O error. A full disk or an exceeded quota becomes [`Self::Full`].
     pub fn io(what: impl Into<String>, source: io::Error) -> Self {
         let what = what.into();
         match source.kind() {
@@ -412,12 +408,11 @@ impl DiskError {
         }
     }
 
-    /// What was read is not what was written.
     pub fn is_corrupt(&self) -> bool {
         matches!(self, Self::Corrupt { .. })
     }
 
-    /// Whether an I/O error was made of one that is.
+    /// Whether an I/O error wraps a [`Self::Corrupt`], at any depth.
     pub fn makes_corrupt(error: &io::Error) -> bool {
         let Some(inner) = error.get_ref() else {
             return false;

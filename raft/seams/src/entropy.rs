@@ -17,8 +17,8 @@ pub trait Entropy: Send + Sync + 'static {
     }
 }
 
-/// The thread's own generator (ChaCha, seeded by the operating system's): ids and salts are drawn for every proposal, and a system call
-/// for each would cost about what folding it does.
+/// The thread-local generator (ChaCha, seeded by the operating system). Every proposal needs ids and salts, and a system call for each
+/// would cost about as much as folding it.
 #[derive(Debug, Default, Clone, Copy)]
 pub struct SystemEntropy;
 

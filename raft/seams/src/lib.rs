@@ -36,7 +36,7 @@ pub use task_group::{Joined, TaskError, TaskGroup, spawn};
 
 use std::sync::Arc;
 
-/// All that a server gets from outside.
+/// A server's dependencies on its environment.
 #[derive(Clone)]
 pub struct Seams {
     pub directory: Arc<dyn Directory>,
@@ -44,6 +44,6 @@ pub struct Seams {
     pub clock: Arc<dyn Clock>,
     pub runtime: Arc<dyn Runtime>,
     pub entropy: Arc<dyn Entropy>,
-    /// Where the log's tasks run.
+    /// The group in which Raft's tasks run.
     pub task_group: TaskGroup,
 }

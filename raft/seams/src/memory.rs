@@ -1,6 +1,6 @@
-//! A network inside one process, for tests: calls go straight to the other server's handler.
+//! An in-process network for tests, whose calls go straight to the peer's handler.
 //!
-//! It can cut a server off and delay calls, no more; the simulation has its own, with faults drawn from a seed.
+//! It can only partition a server and delay calls. The simulation has its own network, with seeded faults.
 
 #![allow(
     clippy::expect_used,
@@ -18,7 +18,7 @@ use futures::stream::BoxStream;
 
 use crate::network::{ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, RefusalCode};
 
-/// What all the servers of one test are plugged into.
+/// Connects the servers of one test.
 #[derive(Clone, Default)]
 pub struct MemoryHub {
     state: Arc<Mutex<Wiring>>,
@@ -40,7 +40,7 @@ impl MemoryHub {
         })
     }
 
-    /// Cuts a server off from all others, or lets it back.
+    /// Partitions a server from all others, or reconnects it.
     pub fn cut(&self, name: &str, cut: bool) {
         let mut wiring = self.state.lock().expect("held for a look-up only");
         if cut {
@@ -50,7 +50,7 @@ impl MemoryHub {
         }
     }
 
-    /// Takes a server's handler away, as its death does.
+    /// Unregisters a server's handler, as if it had crashed.
     pub fn unplug(&self, name: &str) {
         self.state
             .lock()
@@ -59,13 +59,13 @@ impl MemoryHub {
             .remove(name);
     }
 
-    /// How long each message takes, either way.
+    /// Sets the one-way latency of calls.
     pub fn delay(&self, delay: Duration) {
         self.state.lock().expect("held for a look-up only").delay = delay;
     }
 }
 
-/// One server's plug.
+/// One server's connection to a [`MemoryHub`].
 pub struct MemoryNetwork {
     hub: MemoryHub,
     name: String,
@@ -114,7 +114,7 @@ impl Network for MemoryNetwork {
             if !delay.is_zero() {
                 tokio::time::sleep(delay).await;
             }
-            // A cut loses the answers under way too.
+            // A partition also drops the responses in flight.
             self.find(to)?;
             answer.map_err(|refusal| refused(to, refusal.code, refusal.message))
         };

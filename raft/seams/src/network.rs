@@ -1,7 +1,7 @@
-//! Messages and streams between the servers of a cluster.
+//! Calls and streams between the servers of a cluster.
 //!
-//! A call is bytes there and bytes back, within a deadline; what they mean is for the caller and the handler. There is
-//! no order between calls, none is repeated by itself, and a call that failed may still have been carried out.
+//! A call exchanges opaque bytes within a deadline. Calls are unordered and never retried automatically, and a failed call may still have
+//! been executed.
 
 use std::fmt;
 use std::pin::Pin;
@@ -13,8 +13,8 @@ use bytes::Bytes;
 use futures::Stream;
 use futures::stream::BoxStream;
 
-/// The largest message, either way. Above the largest log entry (9 MiB) with room for its envelope: a message that
-/// can't pass would stop replication for good.
+/// The largest request or response. It must exceed the largest log entry (9 MiB) plus its envelope, because an entry that cannot be sent
+/// would stop replication permanently.
 pub const MESSAGE_BYTES_MAX: usize = 16 << 20;
 
 /// Another server.
@@ -33,7 +33,7 @@ impl fmt::Display for Peer {
     }
 }
 
-/// Who calls, as proven by the client certificate (its CN; the listener has checked the organisation).
+/// The caller's identity: the CN of its client certificate, whose organisation the listener has checked.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PeerIdentity {
     pub name: String,
@@ -42,7 +42,7 @@ pub struct PeerIdentity {
 /// Chunks as they arrive. An error is the last item.
 pub type ByteStream = Pin<Box<dyn Stream<Item = Result<Bytes, NetworkError>> + Send>>;
 
-/// This server's way to the others.
+/// A server's connection to its peers.
 #[async_trait]
 pub trait Network: Send + Sync + 'static {
     /// Asks a peer and waits for its answer until the deadline.
@@ -54,13 +54,13 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Bytes, NetworkError>;
 
-    /// A call of which nobody needs the answer, nor to know that it failed: a notification. It may return before that has arrived.
+    /// Sends a notification: a call whose response and errors are ignored. It may return before delivery.
     async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
         drop(self.call(to, method, body, deadline).await);
     }
 
-    /// Asks a peer for a stream. The deadline is for its opening; a stream that goes silent because the peer is gone
-    /// ends with an error, in the time that keep-alive takes.
+    /// Opens a stream from a peer. The deadline covers only the opening. If the peer disappears, the stream ends with an error after the
+    /// keep-alive timeout.
     async fn stream(
         &self,
         to: &Peer,
@@ -81,11 +81,11 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError>;
 
-    /// Gives incoming calls to this handler, in place of the one before. Until there is one, they are refused.
+    /// Sets or replaces the handler of incoming calls. They are refused until there is one.
     fn serve(&self, handler: Arc<dyn Handler>);
 }
 
-/// What answers the calls of other servers.
+/// Handles the calls of other servers.
 #[async_trait]
 pub trait Handler: Send + Sync + 'static {
     async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal>;
@@ -108,7 +108,7 @@ pub trait Handler: Send + Sync + 'static {
     }
 }
 
-/// What a peer says instead of an answer.
+/// A handler's error response.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{code}: {message}")]
 pub struct Refusal {
@@ -128,17 +128,17 @@ impl Refusal {
 /// The class of a refusal, for the caller to act on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RefusalCode {
-    /// Not now: starting, stopping, or not the one to ask. Try again, perhaps elsewhere.
+    /// The peer is starting, stopping, or the wrong server for this call. Retry, perhaps on another.
     Unavailable,
-    /// Too much at once. Try again, later.
+    /// The peer is overloaded. Retry later.
     Busy,
-    /// Not enough room on the disks.
+    /// There is not enough disk space.
     NoSpace,
     /// The caller is not a server of this cluster.
     Forbidden,
     /// The peer does not know this method: it runs another version.
     UnknownMethod,
-    /// The message can't be read.
+    /// The message is malformed or too large.
     Invalid,
     /// The peer tried and failed.
     Failed,
@@ -158,10 +158,10 @@ impl fmt::Display for RefusalCode {
     }
 }
 
-/// Why there is no answer.
+/// Why a call failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
-    /// No connection, or it broke. The call may have been carried out if it broke under way.
+    /// The connection failed or broke. If it broke during the call, that may have been executed.
     #[error("{peer} is unreachable: {reason}")]
     Unreachable { peer: String, reason: String },
     /// The deadline passed. The call may have been carried out.

@@ -1,8 +1,8 @@
-//! Threads, for work that blocks: syncing a disk, applying a group of entries, folding a round.
+//! Threads for blocking work, such as syncing a disk, applying entries or folding a round.
 //!
-//! Such work must not sit on an async thread, and in a simulation there must be no other thread. So it is handed over
-//! as jobs: the real side runs them on a thread, the simulated side runs them where they are handed over, at once. A job
-//! must therefore never wait for another job or for a task, or a simulation stands still.
+//! Such work must not run on an async thread, and the simulation must have only one thread. So it is submitted as jobs, which production
+//! runs on a worker thread and the simulation runs inline. A job must therefore never wait for another job or a task, or the simulation
+//! deadlocks.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, mpsc};
@@ -23,17 +23,17 @@ pub trait Runtime: Send + Sync + 'static {
     fn worker(&self, name: &str) -> Result<Box<dyn Worker>, WorkerError>;
 }
 
-/// Runs jobs one after another, in the order they were submitted. Dropping it waits until the submitted ones are done, for
-/// a process must not end while one still has a database open; only a job that drops its own worker does not wait.
+/// Runs jobs one at a time, in order. Dropping it waits for the submitted jobs, because the process must not exit while one has a database
+/// open. A job that drops its own worker does not wait.
 pub trait Worker: Send + Sync + 'static {
-    /// Hands a job over. Never blocks on the real side; on the simulated side the job has run when this returns.
+    /// Submits a job. In production this never blocks; in the simulation the job has run when it returns.
     fn submit(&self, job: Job) -> Result<(), WorkerError>;
 
-    /// Whether all that was submitted is done, and the next job would begin in a moment.
+    /// Whether all submitted jobs are done, so that a new one would start at once.
     fn is_idle(&self) -> bool;
 }
 
-/// Why a job could not be handed over.
+/// Why a worker could not run a job.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum WorkerError {
     #[error("failed to start thread {name}: {reason}")]
@@ -53,14 +53,14 @@ where
 {
     let (sender, receiver) = oneshot::channel();
     worker.submit(Box::new(move || {
-        // The one who asked may have gone away; the work was done all the same.
+        // The caller may have been cancelled.
         let _ = sender.send(work());
     }))?;
     receiver.await.map_err(|_| WorkerError::Ended)
 }
 
-/// Runs work that takes long, a read of the disk or much that is computed, where it is, out of the others' way: on a runtime of many
-/// threads their tasks are moved to another thread first, on the simulation's single one they wait. To move them is a wake-up of a thread.
+/// Runs a slow disk read or computation on the calling thread. A multi-threaded runtime first moves its other tasks away, which costs a
+/// thread wake-up. On the simulation's single thread they wait.
 pub fn blocking<T>(work: impl FnOnce() -> T) -> T {
     match Handle::try_current() {
         Ok(handle) if handle.runtime_flavor() == RuntimeFlavor::MultiThread => {
@@ -100,9 +100,9 @@ impl Runtime for ThreadRuntime {
 }
 
 struct Thread {
-    /// Jobs that were submitted and are not done. One that panics never is.
+    /// The number of unfinished jobs. A job that panics stays counted.
     waiting: Arc<AtomicUsize>,
-    /// Both are there until it is dropped.
+    /// This and `thread` are `None` only during drop.
     jobs: Option<mpsc::SyncSender<Job>>,
     thread: Option<thread::JoinHandle<()>>,
 }
@@ -115,7 +115,7 @@ impl Drop for Thread {
             .take()
             .filter(|thread| thread.thread().id() != thread::current().id());
         if let Some(thread) = other {
-            // A job that panicked has said so where it happened.
+            // A panic has already been reported.
             let _ = thread.join();
         }
     }
@@ -159,7 +159,7 @@ mod tests {
         assert_eq!(*seen.lock().unwrap(), (0..100).collect::<Vec<_>>());
     }
 
-    /// With one thread of its own, the runtime would stand still here for good if the others' tasks were not moved.
+    /// With one worker thread, this would deadlock unless the other task were moved.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
     async fn others_go_on_while_one_blocks() {
         let (other_ran, wait) = mpsc::channel();

@@ -19,11 +19,11 @@ use tokio::task::coop;
 type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 tokio::task_local! {
-    /// The task group whose task this is. Weak: a task group ends when nobody else has it any more and its tasks are done.
+    /// The current task's group. It is weak, so that a group ends when its handles are dropped and its tasks are done.
     static CURRENT: mpsc::WeakUnboundedSender<Task>;
 }
 
-/// Where tasks are put that run as one. Clones are the same task group.
+/// A handle for spawning tasks into a group. Clones share the group.
 #[derive(Clone)]
 pub struct TaskGroup(mpsc::UnboundedSender<Task>);
 
@@ -34,39 +34,39 @@ impl fmt::Debug for TaskGroup {
 }
 
 impl TaskGroup {
-    /// A new one, on this runtime.
+    /// Creates a group on the current tokio runtime.
     #[expect(
         clippy::new_without_default,
         reason = "it takes a runtime, which a default may not ask for"
     )]
     pub fn new() -> Self {
         let (sender, begun) = mpsc::unbounded_channel();
-        // They share one task's budget otherwise, and where that is used up none goes on. After each has had its turn, other tasks have
-        // theirs all the same.
+        // Otherwise the members would share one cooperative budget, and all stall when it is spent. `FuturesUnordered` still yields to
+        // other tasks after polling each member.
         let running = coop::unconstrained(run(begun));
         tokio::spawn(CURRENT.scope(sender.downgrade(), running));
         Self(sender)
     }
 
-    /// Begins a task. It goes on though nobody waits for it.
+    /// Spawns a task in this group. Dropping the handle detaches it.
     pub fn spawn<F>(&self, future: F) -> Joined<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
         let (task, joined) = joined(future);
-        // Only a runtime that ends takes the other end away, and its tasks with it.
+        // This fails only while the runtime shuts down, which drops all tasks anyway.
         let _ = self.0.send(Box::pin(task));
         joined
     }
 
-    /// What `future` begins by [`spawn`] is of this task group.
+    /// Runs `future` so that its calls of [`spawn`] use this group.
     pub fn enter<F: Future>(&self, future: F) -> impl Future<Output = F::Output> {
         CURRENT.scope(self.0.downgrade(), future)
     }
 }
 
-/// Begins a task of the task group that the caller is of; where it is of none, a task of tokio's.
+/// Spawns a task in the caller's group, or as a plain tokio task if there is none.
 pub fn spawn<F>(future: F) -> Joined<F::Output>
 where
     F: Future + Send + 'static,
@@ -105,7 +105,7 @@ async fn run(mut begun: mpsc::UnboundedReceiver<Task>) {
     .await;
 }
 
-/// What became of a task.
+/// A future for a spawned task's result.
 pub struct Joined<T>(oneshot::Receiver<Result<T, TaskError>>);
 
 /// Why a task has no result.
@@ -113,7 +113,7 @@ pub struct Joined<T>(oneshot::Receiver<Result<T, TaskError>>);
 pub enum TaskError {
     #[error("the task panicked: {0}")]
     Panicked(String),
-    /// Its runtime has ended.
+    /// The runtime has shut down.
     #[error("the task was dropped")]
     Dropped,
 }
@@ -129,10 +129,10 @@ impl<T> Future for Joined<T> {
 
 fn joined<F: Future>(future: F) -> (impl Future<Output = ()>, Joined<F::Output>) {
     let (sender, receiver) = oneshot::channel();
-    // A panic is one task's end, as tokio has it.
+    // As in tokio, a panic ends only its own task.
     let task = AssertUnwindSafe(future).catch_unwind().map(|result| {
         let result = result.map_err(|panic| TaskError::Panicked(message(&*panic)));
-        // Nobody may wait for it.
+        // The handle may have been dropped.
         let _ = sender.send(result);
     });
     (task, Joined(receiver))
@@ -154,7 +154,7 @@ mod tests {
     use tokio::task::yield_now;
     use tokio::time::timeout;
 
-    /// Two tasks that hand a number to and fro, so many times.
+    /// Two tasks that pass a number back and forth `times` times.
     fn to_and_fro(
         times: u32,
     ) -> (
@@ -281,7 +281,7 @@ mod tests {
         let sees = seen.clone();
         let task = task_group.spawn(async move {
             let number: u32 = receiver.await.unwrap();
-            // Nobody has the task group any more, so this is a task of tokio's.
+            // The group's last handle is gone, so this spawns a plain tokio task.
             spawn(async move {
                 let task_group = CURRENT.try_with(|_| ()).is_ok();
                 *sees.lock().unwrap() = Some(task_group);

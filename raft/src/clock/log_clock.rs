@@ -8,23 +8,23 @@ use std::collections::BTreeMap;
 
 use crate::types::NodeId;
 
-/// The clock slews by one part in so many.
+/// The clock slews by at most 1/100 of the elapsed time.
 const SLEW_DIVISOR: i64 = 100;
-/// A member's wall clock counts for the median only so long after it was heard.
+/// A member's wall clock reading counts towards the median until it is this old.
 const READING_MAX_AGE_US: u64 = 30_000_000;
 
-/// Where a reign begins with the wall clocks, one that answers later counts as well for so long.
+/// If a term's clock was initialised from wall clocks, a member whose first reading arrives within this window can still step it forward.
 const BEGINNING_US: u64 = 30_000_000;
 
-/// A point of monotonic time, in microseconds from an origin of the process's own.
+/// Monotonic time in microseconds since an origin that is local to the process.
 pub(crate) type Monotonic = u64;
 
 /// One server's view of the log's clock.
 #[derive(Debug, Default)]
 pub(crate) struct LogClock {
-    /// What a leader last said, and when.
+    /// The latest known value of a leader's clock.
     heard: Option<Sample>,
-    /// Other members' wall clocks, as last heard.
+    /// The latest wall clock reading of each other member.
     walls: BTreeMap<NodeId, Sample>,
     leading: Option<LeaderTerm>,
 }
@@ -46,25 +46,26 @@ impl Sample {
 struct LeaderTerm {
     term: u64,
     clock: Sample,
-    /// Where it began with what wall clocks say, for no leader had been heard: until when, and by how many.
+    /// Set if no leader's clock was known, so that the term started from the wall clocks' median: the end of the initial window, and the
+    /// number of clocks in that median.
     began_by: Option<(Monotonic, usize)>,
 }
 
 impl LogClock {
-    /// A leader's message has come, with its clock.
+    /// Records the clock in a leader's message.
     pub(crate) fn heard(&mut self, clock_ms: u64, at: Monotonic) {
         let reading = Sample {
             us: clock_ms * 1_000,
             at,
         };
-        // Messages overtake each other; the one that says most is the latest.
+        // Messages can be reordered; the highest value is the newest.
         if self.heard.is_none_or(|before| before.us < reading.us) {
             self.heard = Some(reading);
         }
         self.leading = None;
     }
 
-    /// A member's answer has come, with its wall clock.
+    /// Records the wall clock in a member's response.
     pub(crate) fn answered(&mut self, member: NodeId, wall_ms: u64, at: Monotonic) {
         self.walls.insert(
             member,
@@ -75,13 +76,13 @@ impl LogClock {
         );
     }
 
-    /// Members that are no more don't count.
+    /// Drops the readings of former members.
     pub(crate) fn members(&mut self, members: impl Fn(NodeId) -> bool) {
         self.walls.retain(|id, _| members(*id));
     }
 
-    /// The clock of the leader of this term, in milliseconds. `last_entry_ms` is that of the last entry applied, and an
-    /// entry of this term must have been, so that all that earlier leaders stamped is behind it.
+    /// Advances and returns the clock as the leader of `term`, in milliseconds. `last_entry_ms` is the stamp of the last applied entry. An
+    /// entry of this term must have been applied, so that it is at least every earlier leader's stamp.
     pub(crate) fn lead(
         &mut self,
         term: u64,
@@ -95,7 +96,7 @@ impl LogClock {
             Some(leading) if leading.term == term => {
                 let us = slew(leading.clock, at, median);
                 match leading.began_by.filter(|(until, _)| at < *until) {
-                    // Of two clocks the lower one was taken, and it may have been the wrong one: a third tells.
+                    // The median of two clocks is the lower one, which may be the wrong one. A third clock decides.
                     Some((until, by)) if clocks > by => (us.max(median), Some((until, clocks))),
                     began_by => (us, began_by),
                 }
@@ -112,25 +113,24 @@ impl LogClock {
             clock,
             began_by,
         });
-        // Should this server be led and lead again, it goes on from its own.
+        // If this server loses leadership and regains it, it continues from its own clock.
         self.heard = Some(clock);
         us / 1_000
     }
 
-    /// What the clock is about now, on a server that does not lead: good for a time inside an object's body, not for a
-    /// stamp.
+    /// Estimates the clock on a follower. Good enough for a time inside an object, but not for stamping an entry.
     pub(crate) fn estimate(&self, at: Monotonic, wall_ms: u64, last_entry_ms: u64) -> u64 {
         let clock = self.heard.map_or(wall_ms, |heard| heard.now(at) / 1_000);
         clock.max(last_entry_ms)
     }
 
-    /// By how much a wall clock is ahead of the log's clock. None: no leader has been heard.
+    /// How far the wall clock is ahead of the log's clock. `None` until a leader's clock is known.
     pub(crate) fn off_ms(&self, at: Monotonic, wall_ms: u64) -> Option<i64> {
         let heard = self.heard?.now(at) / 1_000;
         Some(wall_ms as i64 - heard as i64)
     }
 
-    /// The members' median wall clock, this server's own among them; the lower one of two in the middle. And of how many.
+    /// Returns the median of the members' wall clocks, including this server's, and their number. An even number gives the lower median.
     fn median(&self, at: Monotonic, wall_ms: u64) -> (u64, usize) {
         let fresh = self
             .walls
@@ -143,7 +143,7 @@ impl LogClock {
     }
 }
 
-/// The clock run on to `at`, and bent towards `target` by no more than the slew.
+/// Advances the clock to `at`, and moves it towards `target` by at most the slew limit.
 fn slew(clock: Sample, at: Monotonic, target: u64) -> u64 {
     let ran = clock.now(at);
     let most = at.saturating_sub(clock.at) as i64 / SLEW_DIVISOR;
@@ -156,14 +156,14 @@ mod tests {
     use super::*;
 
     const HOUR_MS: u64 = 3_600_000;
-    /// Some afternoon.
+    /// An arbitrary wall time.
     const T: u64 = 1_700_000_000_000;
 
     fn seconds(seconds: u64) -> Monotonic {
         seconds * 1_000_000
     }
 
-    /// A leader of three whose members' clocks jump at 100 s, as in the row: the clock 10 s later.
+    /// Each row makes the wall clocks of three members jump at 100 s, and checks the leader's clock 10 s later.
     #[test]
     fn no_jump_of_one_clock_moves_it() {
         let check = |leader_jump: i64, followers_jump: [i64; 2], want_ms: u64| {
@@ -194,7 +194,7 @@ mod tests {
         check(0, [hour, 0], 110_000);
         check(0, [0, -hour], 110_000);
         check(hour, [-hour, 0], 110_000);
-        // Two of three agree: it follows them, 1 % at most: eleven steps of a second each.
+        // When two of three agree, the clock slews towards them by 1 % of eleven one-second steps.
         check(0, [hour, hour], 110_110);
         check(-hour, [-hour, 0], 109_890);
         check(hour, [hour, hour], 110_110);
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn a_new_leader_goes_on_from_the_last_clock_heard() {
-        // Heard at 50 s; what its wall clock says is an hour off. Leads at 53 s.
+        // The server last hears the leader at 50 s and is elected at 53 s. Its own wall clock may be an hour off.
         let check = |wall_jump: i64, last_entry_ms: u64, want: u64| {
             let mut clock = LogClock::default();
             clock.heard(T, seconds(50));
@@ -212,7 +212,7 @@ mod tests {
         check(0, 0, T + 3_000);
         check(HOUR_MS as i64, 0, T + 3_000);
         check(-(HOUR_MS as i64), 0, T + 3_000);
-        // An entry stamped after the last message that it heard.
+        // An entry was stamped after the last message that this server received.
         check(0, T + 3_500, T + 3_500);
     }
 
@@ -231,7 +231,7 @@ mod tests {
         check([T, T, T], T + 9, T + 9);
     }
 
-    /// Nobody has heard a leader, and the log stands where it stood a day ago: the one that answers first, at 0 s, has a clock that is off.
+    /// No leader's clock is known, the last entry is a day old, and the first member to respond, at 0 s, has a wrong clock.
     #[test]
     fn the_third_clock_tells_which_of_two_was_right() {
         let check = |second_off: i64, third_at: u64, want: u64| {
@@ -241,7 +241,7 @@ mod tests {
             clock.answered(3, T + third_at * 1_000, seconds(third_at));
             let now = clock.lead(7, seconds(third_at), T + third_at * 1_000, long_ago);
             assert_eq!(now, want, "{second_off}, {third_at}");
-            // What is off by the hour later on moves it no more.
+            // Later jumps of an hour no longer step the clock.
             clock.answered(3, T + HOUR_MS, seconds(third_at));
             clock.answered(2, T + HOUR_MS, seconds(third_at));
             assert_eq!(clock.lead(7, seconds(third_at), T, long_ago), want);
@@ -250,7 +250,7 @@ mod tests {
         check(0, 2, T + 2_000);
         check(hour, 2, T + 2_000);
         check(-hour, 2, T + 2_000);
-        // Too late to be the beginning; it slews.
+        // After the initial window the clock only slews.
         check(-hour, 30, T - HOUR_MS + 30_300);
     }
 

@@ -16,7 +16,7 @@ pub(crate) struct Timekeeper {
     wall: Arc<dyn Clock>,
     origin: Instant,
     machine: Arc<MachineHandle>,
-    /// Only what openraft publishes, not openraft itself, which would keep it alive.
+    /// Only openraft's metrics, because a handle on openraft would keep it alive.
     metrics: OnceLock<Metrics>,
 }
 
@@ -32,7 +32,7 @@ impl Timekeeper {
     }
 
     pub(crate) fn follow(&self, metrics: Metrics) {
-        // Set once, where the node starts.
+        // Set once, when the node starts.
         let _ = self.metrics.set(metrics);
     }
 
@@ -48,7 +48,7 @@ impl Timekeeper {
         self.with(|clock, at| clock.answered(member, wall_ms, at));
     }
 
-    /// The leader's clock; none on other servers, nor on a leader that has not yet applied an entry of its term.
+    /// The leader's clock. `None` on other servers, and until the leader has applied an entry of its term.
     pub(crate) fn leader_ms(&self) -> Option<u64> {
         let metrics = self.metrics.get()?;
         let term = {
@@ -73,7 +73,7 @@ impl Timekeeper {
         self.with(|clock, at| clock.estimate(at, wall_ms, last_entry_ms))
     }
 
-    /// By how much this server's wall clock is ahead of the log's clock, as far as that is known here.
+    /// How far this server's wall clock is ahead of the log's clock, if that is known.
     pub(crate) fn off_ms(&self) -> Option<i64> {
         let wall_ms = self.wall.wall_ms();
         self.with(|clock, at| clock.off_ms(at, wall_ms))
@@ -81,7 +81,7 @@ impl Timekeeper {
 
     fn with<T>(&self, work: impl FnOnce(&mut LogClock, Monotonic) -> T) -> T {
         let mut clock = self.clock.lock().unwrap_or_else(PoisonError::into_inner);
-        // Read under the lock, so that two callers can't pass on a later time and then an earlier one.
+        // Read under the lock, so that concurrent callers cannot pass times out of order.
         let at = self.origin.elapsed().as_micros() as Monotonic;
         work(&mut clock, at)
     }

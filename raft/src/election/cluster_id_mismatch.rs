@@ -9,24 +9,24 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// A leader is with one that has just started long before that.
+/// A live leader contacts a newly started server well within this time.
 const LEADER_WAIT: Duration = Duration::from_secs(5);
 
 #[derive(Default)]
 pub(crate) struct ClusterIdMismatch {
     /// There has been a leader since this server was started.
     led: AtomicBool,
-    /// When another cluster refused this server first.
+    /// When a server of another cluster first refused this one.
     refused: OnceLock<Instant>,
 }
 
 impl ClusterIdMismatch {
-    /// A leader of this cluster has called, or is this server.
+    /// Records that a leader of this cluster has called, or that this server is the leader.
     pub(crate) fn heard_leader(&self) {
         self.led.store(true, Ordering::Relaxed);
     }
 
-    /// Another cluster refuses this server. True: and nothing is left of its own.
+    /// Records a refusal by another cluster. Returns true if this server must stop, because its own cluster has shown no leader.
     pub(crate) fn refused(&self, why: &str) -> bool {
         let first = self.refused.get_or_init(|| {
             tracing::warn!(why, "a former member has a different cluster id");
@@ -35,7 +35,7 @@ impl ClusterIdMismatch {
         first.elapsed() >= LEADER_WAIT && self.blocks_election()
     }
 
-    /// Whether no vote may make this server the leader.
+    /// Whether votes granted to this server must be ignored.
     pub(crate) fn blocks_election(&self) -> bool {
         self.refused.get().is_some() && !self.led.load(Ordering::Relaxed)
     }
@@ -45,7 +45,8 @@ impl ClusterIdMismatch {
 mod tests {
     use super::*;
 
-    /// Since the first refusal: whether there is a leader by then; whether votes count, and whether another refusal is the end.
+    /// Columns, timed from the first refusal: when a leader appears, when the check runs, whether votes count, and whether another refusal
+    /// stops the server.
     #[tokio::test(start_paused = true)]
     async fn a_leader_ends_it_and_time_confirms_it() {
         for (leader_after_ms, at_ms, counts, ends) in [

@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep_until};
 use crate::state_machine::Raft;
 use crate::types::NodeId;
 
-/// By how much the turns of two servers are apart: an election takes two questions to a peer and a sync there, which takes longer at a
-/// start, when much else is read and written.
+/// The stagger between two servers' campaigns. An election takes two round trips and a sync on the peer, which is slower during the heavy
+/// I/O of start-up.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Has a server stand for election in its turns, until openraft would have it stand by itself.
+/// Campaigns in this server's time slots until openraft's own election timeout takes over.
 pub(crate) async fn campaign_at_start(
     id: NodeId,
     raft: Raft,

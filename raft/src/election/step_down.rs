@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// Elections are over long before that where anybody else can win.
+/// If any other server can win, an election ends well within this time.
 const STANDS_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct StepDown {
     is_active: AtomicBool,
-    /// When it first refused its vote to one whose log is shorter, with no leader heard since.
+    /// When this server first refused its vote to a candidate with a shorter log. Cleared when it hears from a leader.
     refused: Mutex<Option<Instant>>,
 }
 
@@ -41,7 +41,7 @@ impl StepDown {
         }
     }
 
-    /// This server has refused its vote to one whose log is shorter. True: it is to stand for election itself, or nobody will lead.
+    /// Records a vote refused to a candidate with a shorter log. Returns true if this server must campaign, because no other can win.
     pub(crate) fn refused_shorter(&self) -> bool {
         if !self.is_active() {
             return false;

@@ -4,8 +4,8 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use crate::types::NodeId;
 
-/// Two whose pre-votes cross are both granted theirs, both stand, and split the vote: again and again, where a round trip is as long as
-/// their timeouts differ. So the one with the higher id drops the pre-vote that it has under way.
+/// If two servers' pre-votes cross, both are granted, both campaign, and the vote splits. That repeats when the round trip is as long as
+/// the difference between their timeouts. So the server with the higher id abandons its pending pre-vote.
 #[derive(Default)]
 pub(crate) struct TieBreak {
     /// Pre-votes granted to lower ids.
@@ -18,7 +18,7 @@ impl TieBreak {
             .fetch_add(u64::from(to < by), Ordering::Relaxed);
     }
 
-    /// The answer to a pre-vote of this server's, and whether it has yielded meanwhile.
+    /// Runs this server's pre-vote. Returns its result, and whether a pre-vote was granted to a lower id meanwhile.
     pub(crate) async fn during<T>(&self, pre_vote: impl Future<Output = T>) -> (T, bool) {
         let before = self.yielded.load(Ordering::Relaxed);
         let answer = pre_vote.await;

@@ -1,4 +1,4 @@
-//! The log's real files, torn off at a byte or with a byte flipped, as a crash or a bad disk leaves them.
+//! Tests of the log on real files that are truncated, as by a crash, or have a flipped bit, as on a bad disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -32,7 +32,7 @@ fn open(folder: &Path) -> io::Result<LogStore> {
     LogStore::open(disk.map_err(io::Error::other)?, &ThreadRuntime)
 }
 
-/// The one file that entries are in.
+/// The log's only segment file.
 fn segment(folder: &Path) -> PathBuf {
     let files = fs::read_dir(folder.join("log")).unwrap();
     let files = files.map(|file| file.unwrap().path());
@@ -42,7 +42,7 @@ fn segment(folder: &Path) -> PathBuf {
     newest
 }
 
-/// What has been written to it: behind that it is filled with zeros, to the end of a sector too.
+/// The segment's content without its trailing zeros, rounded up to a whole sector.
 fn content(folder: &Path) -> Vec<u8> {
     let mut content = fs::read(segment(folder)).unwrap();
     let zeros = content.iter().rev().take_while(|byte| **byte == 0).count();
@@ -50,7 +50,7 @@ fn content(folder: &Path) -> Vec<u8> {
     content
 }
 
-/// A log of entries, each synced by itself, and where in the file each of them ends.
+/// Writes a log with one sync per entry. Returns its folder and each entry's end offset.
 async fn written() -> (TempDir, Vec<usize>) {
     let folder = tempfile::tempdir().unwrap();
     let mut log = open(folder.path()).unwrap();
@@ -66,13 +66,13 @@ async fn written() -> (TempDir, Vec<usize>) {
     (folder, ends)
 }
 
-/// The same log with another content of that file.
+/// Copies the log, replacing its segment's content.
 fn with(folder: &Path, content: &[u8]) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     fs::create_dir(copy.path().join("log")).unwrap();
     let name = segment(folder).file_name().unwrap().to_owned();
     fs::write(copy.path().join("log").join(name), content).unwrap();
-    // So that no file is filled for the next segment.
+    // An existing spare avoids preallocating the next segment.
     let spare = fs::File::create(copy.path().join("log/0.spare")).unwrap();
     spare.set_len(8 << 20).unwrap();
     copy
@@ -82,7 +82,7 @@ async fn entries(log: &mut LogStore) -> Vec<Entry> {
     log.try_get_log_entries(..).await.unwrap()
 }
 
-/// What was not synced may be torn, and nothing of it is read; what was, is all there.
+/// A torn entry is discarded entirely, and every complete entry before it is kept.
 #[tokio::test]
 async fn a_torn_write_leaves_whole_entries() {
     let (folder, ends) = written().await;
@@ -96,7 +96,7 @@ async fn a_torn_write_leaves_whole_entries() {
     }
 }
 
-/// It is no torn write, and is not taken for one: what stands behind it was acknowledged.
+/// Corruption must not be mistaken for a torn write, because the entries after it were acknowledged.
 #[tokio::test]
 async fn a_flipped_bit_is_never_read() {
     let (folder, ends) = written().await;
@@ -114,11 +114,11 @@ async fn a_flipped_bit_is_never_read() {
     }
 }
 
-/// The disk loses it under a log that is open: whoever reads it is told which entry that is, and so is whoever asks how the server stands.
+/// An entry is corrupted while the log is open. Both the read error and the server's status name the entry.
 #[tokio::test]
 async fn an_entry_that_is_lost_later_is_never_read() {
     const LOST: u64 = 3;
-    // Longer than what the log keeps in memory for good.
+    // Too long to be stored inline in the write-ahead log's index.
     let long = |index: u64| Entry {
         payload: EntryPayload::Normal(Payload(Bytes::from(vec![index as u8 + 1; 5_000]))),
         ..entry(index)

@@ -1,7 +1,6 @@
-//! Reading entries: the newest from memory, those before from the disk.
+//! Reads entries: the newest from the cache, older ones from disk.
 //!
-//! An entry that the log should have is there or is an error, never passed over: openraft would take a read that is short for the end of what
-//! there is to apply, and go on behind it.
+//! A missing entry is always an error. openraft would take a short read for the end of the entries to apply, and skip the rest.
 
 use std::io;
 use std::ops::{Range, RangeBounds};
@@ -15,7 +14,7 @@ use crate::codec::entry_bytes;
 use crate::types::Entry;
 
 impl LogStore {
-    /// Entries of a range, bounded by bytes but one at least if there is any. [`usize::MAX`]: all.
+    /// Reads a range of entries up to `bytes_max`, but at least one if the range has any. [`usize::MAX`] reads all.
     pub(super) async fn read(
         &self,
         range: impl RangeBounds<u64>,
@@ -26,7 +25,7 @@ impl LogStore {
             let cuts = self.shared.inner.lock().cuts;
             match self.read_once(from, to, bytes_max).await {
                 Err(error) if DiskError::makes_corrupt(&error) => {
-                    // What was cut off meanwhile is missing, and not lost: once more without it.
+                    // Entries that were truncated or purged during the read are not corruption: retry without them.
                     if self.shared.inner.lock().cuts == cuts {
                         self.shared.inner.damages.note(&error);
                         return Err(error);
@@ -64,14 +63,14 @@ impl LogStore {
                 .last()
                 .map_or(from, |entry: &Entry| entry.log_id.index + 1);
             if read_to < cached_from {
-                // The bound was reached on the disk already, or something is missing there.
+                // The disk read reached the byte limit, or an entry is missing on disk.
                 cached.clear();
             }
         }
         entries.append(&mut cached);
         cut(&mut entries, bytes_max);
         consecutive(&entries)?;
-        // Behind the first a bound may have ended it. Whoever reads on finds what is missing there.
+        // With a byte limit only the first entry is required. The next read detects a later gap.
         let whole = if bytes_max == usize::MAX {
             to
         } else {
@@ -87,7 +86,7 @@ impl LogStore {
     }
 }
 
-/// Keeps what fits, one entry at least.
+/// Keeps the entries that fit into `bytes_max`, and at least one.
 fn cut(entries: &mut Vec<Entry>, bytes_max: usize) {
     let mut bytes = 0_usize;
     let fit = entries.iter().take_while(|entry| {
@@ -111,7 +110,7 @@ fn consecutive(entries: &[Entry]) -> io::Result<()> {
     }
 }
 
-/// Of a range, the first that is not among these, which follow one another.
+/// The first index of `needed` that is not in `entries`, which must be consecutive.
 fn first_missing(entries: &[Entry], needed: Range<u64>) -> Option<u64> {
     let begins = entries
         .first()

@@ -10,23 +10,23 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use super::Keep;
 use crate::types::NodeId;
 
-/// What may stay behind a snapshot that is being sent, in bytes of log: a part of its size, for a large one travels long, within these bounds.
-/// Each entry takes memory, and the start after a kill reads all of it.
+/// The log retained for a snapshot's receiver is a tenth of the snapshot's size, because a larger transfer takes longer. It is clamped,
+/// because each entry takes memory and a start after a crash reads the whole log.
 const SENT_PART: u64 = 10;
 const SENT_BYTES_MIN: u64 = 1 << 30;
 const SENT_BYTES_MAX: u64 = 4 << 30;
 
 pub(crate) struct LogRetention {
-    /// What may stay for one that lags or is away, in bytes of log behind what it has.
+    /// The most bytes of log retained for a follower that lags or is down.
     away_bytes: u64,
     needs: Mutex<BTreeMap<NodeId, Need>>,
 }
 
-/// What a follower needs of the log.
+/// The part of the log that one follower still needs.
 struct Need {
-    /// All behind this index: up to here it has it, or will have it by a snapshot.
+    /// The follower has the log up to this index, or will have it from a snapshot. It needs all later entries.
     has: u64,
-    /// With more than this behind it, nothing is kept for it.
+    /// If the later entries exceed this many bytes, none are retained for the follower.
     bytes_max: u64,
 }
 
@@ -38,10 +38,11 @@ impl LogRetention {
         }
     }
 
-    /// A server is being sent a snapshot up to here. One that is sent another, after a try that failed, needs no more than what is behind that.
+    /// Records that `receiver` is being sent a snapshot up to index `snapshot`. After a failed transfer, only the entries after the latest
+    /// snapshot are needed.
     pub(crate) fn send(&self, receiver: NodeId, snapshot: u64) {
         let mut needs = self.lock();
-        // Until its size is known, it is taken to be as large as the one before.
+        // Until its size is known, assume that it is as large as the previous snapshot.
         let before = needs.get(&receiver).map_or(0, |need| need.bytes_max);
         let need = Need {
             has: snapshot,
@@ -50,16 +51,18 @@ impl LogRetention {
         needs.insert(receiver, need);
     }
 
-    /// How large that snapshot is.
+    /// Records the size of the snapshot that `receiver` is being sent.
     pub(crate) fn sized(&self, receiver: NodeId, snapshot_bytes: u64) {
         if let Some(need) = self.lock().get_mut(&receiver) {
             need.bytes_max = (snapshot_bytes / SENT_PART).clamp(SENT_BYTES_MIN, SENT_BYTES_MAX);
         }
     }
 
-    /// Up to where the log can go now. None: somebody needs it. `what`: from where it was cut off last, up to where it is to be. `followers`: up
-    /// to where each has it, once it has told this leader; nobody where another leads. `free`: what may be kept, in bytes. `after`: what of the
-    /// log lies behind an index. Who was sent a snapshot and has as good as all of it needs no more than anybody.
+    /// The index up to which the log can be purged now, or `None` if a follower still needs it.
+    ///
+    /// `wanted` runs from the last purge point to the desired one. `followers` has each follower's match index, once it is known, and is
+    /// empty unless this server leads. `free` gives the disk space available for retention, and `after` the size of the log after an index.
+    /// A snapshot's receiver returns to the ordinary limit once it has nearly caught up.
     pub(crate) fn purge_limit(
         &self,
         what: Range<u64>,
@@ -71,7 +74,7 @@ impl LogRetention {
         let mut needs = self.lock();
         needs.retain(|follower, _| followers.contains_key(follower));
         for (follower, matched) in followers {
-            // One that has not answered this leader yet may have all that was cut off.
+            // Assume that a follower that has not responded to this leader yet has everything up to the last purge.
             let need = needs.entry(*follower).or_insert(Need {
                 has: matched.unwrap_or(what.start),
                 bytes_max: self.away_bytes,
@@ -89,7 +92,7 @@ impl LogRetention {
         };
         let needed = needs.values().filter(is_kept).map(|need| need.has).min();
         let upto = needed.unwrap_or(what.end);
-        // Who lags for good must not keep all of it. A piece at a time, and not each entry that arrives there.
+        // A follower that always lags must not pin the whole log. Purge behind it in batches, not after each entry that it receives.
         let goes = after(what.start).bytes.saturating_sub(after(upto).bytes);
         if needed.is_some() && goes <= keep.bytes {
             return None;
@@ -124,7 +127,7 @@ mod tests {
     /// A log of entries of 1 MiB, of which one follower lacks some.
     struct Log {
         retention: LogRetention,
-        /// Up to where it was cut off.
+        /// The last purged index.
         gone: u64,
         free: u64,
     }
@@ -138,7 +141,7 @@ mod tests {
             }
         }
 
-        /// `matched`: what the follower has, if it has said so; `upto`: what is to go; `last`: where the log ends; `cut`: what goes.
+        /// Arguments: the follower's match index, the desired purge point, the last index, and the expected purge point.
         fn check(&mut self, matched: Option<u64>, upto: u64, last: u64, cut: Option<u64>) {
             let (gone, free) = (self.gone, self.free);
             let after = |index: u64| Keep {
@@ -158,23 +161,23 @@ mod tests {
         let mut log = Log::new(0);
         log.check(Some(0), 100, 110, Some(100));
         log.retention.send(FOLLOWER, 110);
-        // It travels.
+        // The snapshot is in transit.
         log.check(Some(3), 150, 160, None);
         log.check(Some(3), 500, 510, None);
-        // It is there, and what is behind it goes to the receiver by and by.
+        // The snapshot is installed, and the receiver gradually catches up.
         log.check(Some(110), 500, 510, None);
         log.check(Some(250), 500, 510, Some(250));
         log.check(Some(350), 500, 510, None);
         log.check(Some(499), 500, 510, Some(499));
         log.check(Some(500), 600, 610, None);
-        // From now on it is one like any other.
+        // From now on the ordinary limit applies.
         log.check(Some(600), 600, 610, Some(600));
         log.check(Some(600), 650, 660, Some(650));
     }
 
     #[test]
     fn how_much_stays_goes_by_the_size_of_the_snapshot_and_by_what_is_free() {
-        // its size in GiB, once that is known; what stays behind it at most, in MiB
+        // The snapshot's size in GiB, if known, and the most log retained after it in MiB.
         let rows = [
             (None, 1_024),
             (Some(5), 1_024),
@@ -188,7 +191,7 @@ mod tests {
                 log.retention.sized(FOLLOWER, gib << 30);
             }
             log.check(None, most - 10, most, None);
-            // The same is sent once more, after a try that failed.
+            // The same snapshot is resent after a failed transfer.
             log.retention.send(FOLLOWER, 0);
             log.check(None, most - 10, most, None);
             log.check(None, most, most + 1, Some(most));
@@ -205,12 +208,12 @@ mod tests {
         let mut log = Log::new(512 * MIB);
         log.check(Some(50), 500, 562, None);
         log.check(Some(50), 500, 563, Some(500));
-        // For good: the log is short again, and of no use to it.
+        // The log is short again, but the follower can no longer catch up from it.
         log.check(Some(50), 600, 610, Some(600));
         log.retention.send(FOLLOWER, 610);
         log.check(Some(50), 650, 660, None);
         log.check(Some(655), 650, 660, Some(650));
-        // It lags again, and gets on.
+        // The follower lags again, but makes progress.
         log.check(Some(655), 800, 810, None);
         log.check(Some(790), 800, 810, Some(790));
         log.check(Some(790), 1_200, 1_303, Some(1_200));
@@ -224,7 +227,7 @@ mod tests {
         log.check(None, 600, 613, Some(600));
         log.check(None, 700, 710, Some(700));
         log.check(Some(720), 750, 760, None);
-        // Another leads.
+        // Another server is the leader.
         let nobody = BTreeMap::new();
         let cut = log
             .retention

@@ -39,19 +39,19 @@ pub(crate) use vote_grace::VoteGrace;
 
 /// The name of the log's database in the data directory.
 pub(crate) const LOG: &str = "log";
-/// Entries kept in memory behind the last, for replication and apply to read without touching the disk.
+/// The size of the cache of newest entries, which replication and apply read without touching the disk.
 const CACHE_BYTES_MAX: usize = 8 << 20;
-/// How far the log is committed is written alone when nothing has taken it along for so long. Each write costs the disk a sync, and entries
-/// that come meanwhile wait for it.
+/// The commit index gets a write of its own if no other write has carried it for this long. Such a write costs a sync, which delays new
+/// entries.
 const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(200);
-/// What stays behind a snapshot: no more entries than this, and no more bytes.
+/// An amount of log, such as the most that is kept before a snapshot's index. As a limit, both bounds apply.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Keep {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
 
-/// The log; clones are handles on the same.
+/// A handle on the Raft log. Clones share the log.
 #[derive(Clone)]
 pub(crate) struct LogStore {
     shared: Arc<Shared>,
@@ -59,22 +59,22 @@ pub(crate) struct LogStore {
 
 struct Shared {
     inner: Arc<LogInner>,
-    /// Writes, in order.
+    /// The thread that performs all writes, in order.
     writer: Box<dyn Worker>,
-    /// Reads of what is no longer in memory.
+    /// The thread that reads entries that are no longer cached.
     reader: Box<dyn Worker>,
     vote_grace: Arc<VoteGrace>,
 }
 
-/// What the threads' jobs hold: not the threads, so that whoever drops the log waits for them, and never one of them for itself.
+/// The state that the threads' jobs share. It excludes the threads, so that dropping the log joins them and no thread joins itself.
 struct LogInner {
     disk: Arc<dyn Disk>,
     log: Mutex<Log>,
-    /// How long each write took that was synced.
+    /// The latency of synced writes.
     syncs: Durations,
-    /// Why nothing is written any more. Told at once: of some writes nobody waits for the end.
+    /// The error that stopped all writes. It is published at once, because some writes have no waiting caller.
     failed: watch::Sender<Option<String>>,
-    /// What a read came upon.
+    /// Corruption detected by reads.
     damages: Arc<Damages>,
 }
 
@@ -83,24 +83,24 @@ pub(crate) struct Log {
     pub(crate) vote: Option<Vote>,
     pub(crate) purged: Option<LogId>,
     pub(crate) committed: Option<LogId>,
-    /// Since when, if what the disk says of it is older.
+    /// When the commit index last changed, if that change is not on disk yet.
     committed_moved: Option<Instant>,
-    /// The last entry, or what was purged where there is none.
+    /// The last entry, or the purge point if the log is empty.
     pub(crate) last: Option<LogId>,
-    /// The index of the oldest entry, where there is one.
+    /// The index of the oldest entry, if there is one.
     first: u64,
-    /// How often entries were cut off, at either end.
+    /// The number of truncations and purges.
     cuts: u64,
-    /// Members that have left.
+    /// Members that were removed.
     gone: BTreeSet<NodeId>,
-    /// The newest entries: all above some index, in memory.
+    /// A suffix of the log, in memory.
     cache: BTreeMap<u64, Entry>,
     cache_bytes: usize,
-    /// For each entry above the purge point, the bytes of it and all before.
+    /// The cumulative size of the log at each entry after the purge point.
     bytes_up_to: VecDeque<u64>,
     bytes_purged: u64,
     queue: VecDeque<Write>,
-    /// A job is running that empties the queue.
+    /// Whether a job is draining the queue.
     writing: bool,
     /// The lowest index in the group that is being written.
     in_flight: Option<u64>,
@@ -120,7 +120,7 @@ enum Done {
 }
 
 impl LogStore {
-    /// Reads and verifies what is on the disk.
+    /// Loads and verifies the stored log.
     pub(crate) fn open(disk: Arc<dyn Disk>, runtime: &dyn Runtime) -> io::Result<Self> {
         let thread = |name| runtime.worker(name).map_err(io::Error::other);
         let log = load(&*disk)?;
@@ -149,12 +149,12 @@ impl LogStore {
         log.vote.is_some() || log.last.is_some()
     }
 
-    /// What was last voted, durable before anyone was told.
+    /// The last vote. It is durable before any peer learns of it.
     pub(crate) fn vote(&self) -> Option<Vote> {
         self.shared.inner.lock().vote
     }
 
-    /// Whether the last vote has had its time.
+    /// The grace period after the last vote's sync.
     pub(crate) fn vote_grace(&self) -> &Arc<VoteGrace> {
         &self.shared.vote_grace
     }
@@ -164,32 +164,32 @@ impl LogStore {
         self.shared.inner.disk.statistics()
     }
 
-    /// Why nothing can be written any more, once something could not.
+    /// Watches for the first write error, after which nothing is written.
     pub(crate) fn failed(&self) -> watch::Receiver<Option<String>> {
         self.shared.inner.failed.subscribe()
     }
 
-    /// What was found damaged since it was opened.
+    /// The corruption detected since the log was opened.
     pub(crate) fn damages(&self) -> &Arc<Damages> {
         &self.shared.inner.damages
     }
 
-    /// How long synced writes took.
+    /// The latency of synced writes.
     pub(crate) fn syncs(&self) -> &Durations {
         &self.shared.inner.syncs
     }
 
-    /// Up to where the log has been cut off below.
+    /// The last purged entry.
     pub(crate) fn purged(&self) -> Option<LogId> {
         self.shared.inner.lock().purged
     }
 
-    /// The oldest entry that is not known to be on the disk. None: all are.
+    /// The index of the oldest entry that is not synced yet, if any.
     pub(crate) fn unsynced_from(&self) -> Option<u64> {
         self.shared.inner.lock().unsynced_from()
     }
 
-    /// Bytes of the entries behind this index.
+    /// The size of the entries after `index`, or of all entries for `None`.
     pub(crate) fn bytes_after(&self, index: Option<u64>) -> u64 {
         let log = self.shared.inner.lock();
         let total = log.bytes_up_to.back().copied().unwrap_or(log.bytes_purged);
@@ -204,12 +204,12 @@ impl LogStore {
         total - upto
     }
 
-    /// The last entry that may go when there is a snapshot up to this index. None: nothing has to.
+    /// The last entry that can be purged, given a snapshot up to index `snapshot`. `None` if the log is within `keep`.
     pub(crate) fn purgeable(&self, snapshot: u64, keep: Keep) -> Option<u64> {
         self.shared.inner.lock().purgeable(snapshot, keep)
     }
 
-    /// Cuts it off as far as a snapshot up to this index allows.
+    /// Purges as much as a snapshot up to index `snapshot` allows.
     pub(crate) async fn shorten(&self, snapshot: u64, keep: Keep) -> io::Result<()> {
         let Some(upto) = self.purgeable(snapshot, keep) else {
             return Ok(());
@@ -221,17 +221,17 @@ impl LogStore {
         }
     }
 
-    /// Which disk each server was first seen with.
+    /// The disk id with which each server was first seen.
     pub(crate) fn known_disks(&self) -> io::Result<BTreeMap<NodeId, u64>> {
         stored::read_known(&*self.shared.inner.disk)
     }
 
-    /// Whether it was a member, and has left or was left behind.
+    /// Whether this server id was removed, or was dropped by a recovery.
     pub(crate) fn is_gone(&self, id: NodeId) -> bool {
         self.shared.inner.lock().gone.contains(&id)
     }
 
-    /// Remembers that a member has left.
+    /// Durably records a member's removal.
     pub(crate) fn remember_gone(&self, id: NodeId) {
         if !self.shared.inner.lock().gone.insert(id) {
             return;
@@ -246,7 +246,7 @@ impl LogStore {
         });
     }
 
-    /// Remembers that a server was seen with this disk; durable before anything that is queued later.
+    /// Records a server's disk id. It is durable before any write that is queued later.
     pub(crate) fn remember_disk(&self, id: NodeId, disk: u64) {
         let mut batch = Batch::new();
         batch.put(
@@ -261,7 +261,7 @@ impl LogStore {
         });
     }
 
-    /// Writes up to where the log is known to be committed, if nothing else has for a while. Until when to wait, if that may still be.
+    /// Writes the commit index if no other write has carried it for a while. If it is too early, returns when to call again.
     pub(crate) fn write_committed(&self) -> Option<Instant> {
         {
             let log = self.shared.inner.lock();
@@ -281,7 +281,7 @@ impl LogStore {
         None
     }
 
-    /// Waits until all that was queued before is on the disk.
+    /// Waits until all queued writes are durable.
     pub(crate) async fn flush(&self) -> io::Result<()> {
         self.shared.written(Batch::new(), Synced::Yes).await
     }
@@ -289,7 +289,7 @@ impl LogStore {
 
 impl LogInner {
     fn lock(&self) -> MutexGuard<'_, Log> {
-        // A panic under the lock leaves at worst a count wrong in a server that is going down.
+        // Poisoning is ignored: at worst a counter is wrong in a server that is going down.
         self.log.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -300,7 +300,7 @@ impl Log {
         waiting.chain(self.in_flight).min()
     }
 
-    /// Forgets the oldest entries in memory that the disk has.
+    /// Evicts the oldest synced entries until the cache is within its limit.
     fn evict(&mut self) {
         let unwritten = self.unsynced_from().unwrap_or(u64::MAX);
         while self.cache_bytes > CACHE_BYTES_MAX {
@@ -337,7 +337,7 @@ impl Log {
         }
         self.bytes_up_to
             .truncate(keep_to.saturating_sub(self.first) as usize);
-        // Behind the end there is nothing to cut off.
+        // Truncating after the end changes nothing.
         if self.last.is_some_and(|id| id.index >= keep_to) {
             self.last = last.or(self.purged);
         }
@@ -377,7 +377,7 @@ impl Log {
     }
 }
 
-/// Reads the marks and verifies every entry.
+/// Reads the log's metadata and verifies every entry.
 pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
     let mark = |key| disk.get(key).map_err(io_error);
     let mut log = Log {

@@ -1,4 +1,4 @@
-//! The log as openraft asks for it.
+//! openraft's `RaftLogStorage` and `RaftLogReader`, implemented for [`LogStore`].
 
 use std::fmt::Debug;
 use std::io;
@@ -15,10 +15,10 @@ use super::{Done, LogStore, Write};
 use crate::codec::{self, FlatVote};
 use crate::types::{Entry, LogId, Position, Types, Vote};
 
-/// What one message of entries to a follower may carry. The largest entry is 9 MiB and goes alone; both stay below
+/// The most bytes of entries in one AppendEntries request. A larger entry, of up to 9 MiB, is sent alone. Both stay below
 /// [`seams::MESSAGE_BYTES_MAX`].
 const REPLICATION_BYTES_MAX: usize = 6 << 20;
-/// What is read at once to be applied.
+/// The most entries in one read for apply.
 const APPLY_ENTRIES_MAX: u64 = 1_000;
 
 impl RaftLogReader<Types> for LogStore {
@@ -37,7 +37,7 @@ impl RaftLogReader<Types> for LogStore {
         self.read(start..end, REPLICATION_BYTES_MAX).await
     }
 
-    /// In pieces, so that a long stretch to be applied is never all in memory.
+    /// Reads in batches, so that a long backlog is never in memory as a whole.
     async fn entries_stream<RB>(
         &mut self,
         range: RB,
@@ -98,8 +98,8 @@ impl RaftLogStorage<Types> for LogStore {
         Ok(())
     }
 
-    /// Goes to the disk with what is written next, for a write of its own would double their number. A crash may take it back, which is
-    /// why nothing is served before the node has recovered.
+    /// The commit index is stored with the next write, because separate writes would double the number of writes. A crash can therefore
+    /// roll it back, which is why nothing is served until the node has recovered.
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let mut log = self.shared.inner.lock();
         log.committed = committed;
@@ -144,7 +144,7 @@ impl RaftLogStorage<Types> for LogStore {
         self.shared.written(batch, Synced::Yes).await
     }
 
-    /// Not awaited: lost in a crash, the entries are merely still there.
+    /// Does not wait for the write: if a crash loses it, the entries merely remain.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
         self.shared.inner.lock().purge(log_id);
         let mut batch = Batch::new();
@@ -168,7 +168,7 @@ pub(super) fn lower(range: &impl RangeBounds<u64>) -> u64 {
     }
 }
 
-/// Exclusive.
+/// The exclusive upper bound.
 pub(super) fn upper(range: &impl RangeBounds<u64>) -> u64 {
     match range.end_bound() {
         Bound::Included(last) => last.saturating_add(1),

@@ -1,6 +1,6 @@
-//! How the log lies on its disk: the keys, and entries with their checksums.
+//! The log's on-disk layout: its keys, and entries with their checksums.
 //!
-//! The checksum is over key and bytes, so that a sound entry in another's place is found too.
+//! The checksum covers key and value, so a valid entry under the wrong key is detected too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,20 +18,20 @@ pub(crate) const PURGED_KEY: &[u8] = b"m/purged";
 pub(crate) const COMMITTED_KEY: &[u8] = b"m/committed";
 pub(crate) const KNOWN_PREFIX: &[u8] = b"m/known/";
 const GONE_PREFIX: &[u8] = b"m/gone/";
-/// How every key begins that is no entry's.
+/// The prefix of all keys that are not entries.
 const MARKS_PREFIX: &[u8] = b"m/";
-/// The first that is ever written.
+/// The first key written to a new log.
 const BEGUN_KEY: &[u8] = b"m/begun";
 const CHECKSUM_BYTES: usize = 4;
 
-/// Makes a new log one that is there. Done before its directory is any server's, so that the log of one that is can't be empty.
+/// Marks a new log as initialised. This precedes the identity file, so a directory with an identity never has an empty log.
 pub(crate) fn begin(disk: &dyn Disk) -> io::Result<()> {
     let mut batch = Batch::new();
     batch.put(BEGUN_KEY, Vec::new());
     disk.write(batch, Synced::Yes).map_err(io_error)
 }
 
-/// Whether there is a log. Those of before this was marked have another mark: which disk their server has was the first that they held.
+/// Whether the log is initialised. Any metadata key counts, because logs that predate the marker began with their server's disk id.
 pub(crate) fn has_begun(disk: &dyn Disk) -> io::Result<bool> {
     let marks = Range::prefix(MARKS_PREFIX);
     let mut marks = disk.iterate(&marks, Order::Ascending).map_err(io_error)?;
@@ -39,12 +39,12 @@ pub(crate) fn has_begun(disk: &dyn Disk) -> io::Result<bool> {
     Ok(first.is_some())
 }
 
-/// Says that a member has left.
+/// The key that marks a member as removed.
 pub(crate) fn gone_key(id: NodeId) -> Vec<u8> {
     [GONE_PREFIX, &encode(&id)].concat()
 }
 
-/// The members that have left.
+/// Reads the ids of the removed members.
 pub(crate) fn read_gone(disk: &dyn Disk) -> io::Result<BTreeSet<NodeId>> {
     let range = Range::prefix(GONE_PREFIX);
     let pairs = disk.iterate(&range, Order::Ascending).map_err(io_error)?;
@@ -53,7 +53,7 @@ pub(crate) fn read_gone(disk: &dyn Disk) -> io::Result<BTreeSet<NodeId>> {
         .collect()
 }
 
-/// Which disk each server was first seen with.
+/// Reads the disk id with which each server was first seen.
 pub(crate) fn read_known(disk: &dyn Disk) -> io::Result<BTreeMap<NodeId, u64>> {
     let range = Range::prefix(KNOWN_PREFIX);
     let mut known = BTreeMap::new();
@@ -65,7 +65,7 @@ pub(crate) fn read_known(disk: &dyn Disk) -> io::Result<BTreeMap<NodeId, u64>> {
     Ok(known)
 }
 
-/// Entries of a range, bounded by bytes but one at least if there is any.
+/// Reads a range of entries up to `bytes_max`, but at least one if the range has any.
 pub(crate) fn read_disk(
     disk: &dyn Disk,
     from: u64,
@@ -102,7 +102,7 @@ pub(crate) fn entry_value(entry: &Entry) -> Bytes {
     value.freeze()
 }
 
-/// An entry, if it is what was written.
+/// Verifies an entry's checksum and decodes it.
 pub(crate) fn checked_entry(key: &[u8], value: &Bytes) -> io::Result<Entry> {
     let Some((sum, _)) = value.split_first_chunk::<CHECKSUM_BYTES>() else {
         return Err(corrupt(key, "the entry is truncated"));
@@ -121,7 +121,7 @@ fn checksum(key: &[u8], bytes: &[u8]) -> u32 {
     hasher.finalize()
 }
 
-/// Names the entry, or the key.
+/// A corruption error that names the entry, or else the key.
 pub(crate) fn corrupt(key: &[u8], detail: &str) -> io::Error {
     let index = key
         .get(1..)
@@ -134,7 +134,7 @@ pub(crate) fn corrupt(key: &[u8], detail: &str) -> io::Error {
     io_error(DiskError::corrupt(what, detail))
 }
 
-/// The disk knows the entry by its key alone.
+/// Adds the entry's index to a corruption error, because the disk knows only its key.
 fn unread(index: u64, error: DiskError) -> io::Error {
     if error.is_corrupt() {
         corrupt(&entry_key(index), &error.to_string())

@@ -57,7 +57,7 @@ fn rocks(folder: &TempDir) -> Arc<dyn Disk> {
         .unwrap()
 }
 
-/// Appends, and gives what tells when that is flushed.
+/// Appends entries, and returns a receiver that completes when they are flushed.
 async fn append(log: &mut LogStore, entries: impl IntoIterator<Item = Entry> + Send) -> Flushed {
     let (sender, receiver) = Types::oneshot();
     let entries: Vec<Entry> = entries.into_iter().collect();
@@ -97,7 +97,7 @@ async fn damage_is_named_when_the_log_is_opened() {
         "entry 3 of the Raft log",
     )
     .await;
-    // A sound entry, in another's place.
+    // A valid entry under the wrong key.
     check(
         |batch| batch.put(entry_key(3), entry_value(&entry(2))),
         "entry 3 of the Raft log",
@@ -151,7 +151,7 @@ async fn it_comes_back_as_it_was() {
 
 #[test]
 fn what_stays_behind_a_snapshot_is_bounded_by_count_and_by_bytes() {
-    // first entry, bytes of each, snapshot's index, entries and bytes to keep; the last that goes
+    // First index, entry sizes, snapshot index, entries and bytes to keep, and the expected purge point.
     type Row = (u64, &'static [u64], u64, u64, u64, Option<u64>);
     let rows: [Row; 13] = [
         (1, &[], 9, 0, 0, None),
@@ -163,14 +163,14 @@ fn what_stays_behind_a_snapshot_is_bounded_by_count_and_by_bytes() {
         (1, &[10, 10, 10], 3, 3, 19, Some(2)),
         (1, &[10, 10, 10], 3, 3, 0, Some(3)),
         (1, &[10, 10, 10], 3, 0, 100, Some(3)),
-        // What the snapshot does not cover neither goes nor counts.
+        // Entries after the snapshot are neither purged nor counted.
         (1, &[10, 10, 10], 2, 1, 100, Some(1)),
         (1, &[10, 10, 90], 2, 9, 20, None),
         (100, &[10, 20, 30, 40], 102, 9, 50, Some(100)),
         (100, &[10, 20, 30, 40], 99, 0, 0, None),
     ];
     for (first, sizes, snapshot, entries, bytes, goes) in rows {
-        // Some went before.
+        // Some entries were purged earlier.
         let mut log = Log {
             first,
             bytes_purged: 1_000,
@@ -211,17 +211,17 @@ async fn what_is_no_longer_in_memory_is_read_from_the_disk() {
             all[40..60],
             "{below}"
         );
-        // Two fit, or one that does not.
+        // Two entries fit the limit. One is returned even if it does not fit.
         let two = 2 * entry_bytes(&entry(50));
         assert_eq!(log.read(50..60, two).await.unwrap().len(), 2, "{below}");
         assert_eq!(log.read(50..60, 1).await.unwrap(), [entry(50)], "{below}");
     }
 }
 
-/// Whoever applies the log would take a short read for the end of what there is, and go on behind it.
+/// openraft would take a short read for the end of the entries to apply, and skip the rest.
 #[tokio::test]
 async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
-    // Of ten entries: which are lost, which are asked for, and the first that is missed.
+    // Of ten entries: those deleted, those requested, and the first one reported missing.
     for (lost, asked, missed) in [
         (9..10, 0..10, 9),
         (4..10, 0..10, 4),
@@ -254,7 +254,7 @@ async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
     }
 }
 
-/// The thread that writes forgets what it takes to be on the disk, at any moment: here another looks as it does, again and again.
+/// The writer thread can evict an entry whenever it counts as synced. A second thread keeps checking that every such entry is on disk.
 #[tokio::test]
 async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
     let folder = tempfile::tempdir().unwrap();
@@ -272,7 +272,7 @@ async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
             if let Some(index) = forgotten() {
                 return Some(index);
             }
-            // Or nobody else would ever have the lock.
+            // Lets other threads take the lock.
             (0..50).for_each(|_| std::hint::spin_loop());
         }
         None
@@ -288,7 +288,7 @@ async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
     assert_eq!(looking.join().unwrap(), None);
 }
 
-/// A disk that waits before each write until it is told to go on, and fails when it is told to.
+/// A disk whose writes block until the test releases them, and fail on demand.
 struct LogRetention {
     rocks: Arc<dyn Disk>,
     control: StdMutex<Control>,
@@ -383,7 +383,7 @@ async fn appends_that_come_during_a_sync_share_the_next() {
     for index in 1..100 {
         flushed.push(append(&mut log, [entry(index)]).await);
     }
-    // Readable at once, flushed not yet.
+    // The entries are readable before they are flushed.
     assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 100);
     assert!(
         flushed
@@ -439,7 +439,7 @@ async fn how_far_it_is_committed_goes_with_the_next_write() {
     let first = mark();
     assert!(writes() == 2 && first.is_some());
     log.save_committed(Some(entry(1).log_id)).await.unwrap();
-    // While writes follow one another it waits for them: its own would be a sync more.
+    // While writes keep coming, the commit index waits for one of them, which saves a sync.
     let due = log.write_committed().unwrap();
     assert_eq!(due, Instant::now() + COMMITTED_ALONE_AFTER);
     assert_eq!((writes(), mark()), (2, first.clone()));

@@ -5,11 +5,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// However long a vote took to sync, no more is needed for it to be counted.
+/// The longest grace period. It is enough to count a vote, however long its sync took.
 const COUNTING_MAX: Duration = Duration::from_millis(500);
 
-/// openraft's election timeout runs while a vote is synced. On a slow disk it is over before the vote has left the server, and each election
-/// would be overtaken by the next. So the time that the disk took is given back: for so long no pre-vote is asked for or answered.
+/// openraft's election timeout keeps running while a vote is synced. On a slow disk it expires before the vote is sent, and each election
+/// would be superseded by the next. So after a sync, no pre-vote is sent or answered for as long as the sync took.
 #[derive(Default)]
 pub(crate) struct VoteGrace {
     until: Mutex<Option<Instant>>,
@@ -21,7 +21,7 @@ impl VoteGrace {
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }
 
-    /// Whether another election may begin, or why not.
+    /// Fails during the grace period, when no other election may begin.
     pub(crate) fn is_over(&self) -> Result<(), &'static str> {
         match *self.until.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(until) if Instant::now() < until => Err("an election is in progress"),

@@ -12,7 +12,7 @@ use super::{Done, Log, LogInner, Shared, Write};
 use crate::codec;
 use crate::types::Position;
 
-/// What one batch and one sync may carry. A single write above it goes alone.
+/// The most bytes in one group commit. A larger write is committed alone.
 const GROUP_BYTES_MAX: usize = 16 << 20;
 
 impl Shared {
@@ -20,8 +20,8 @@ impl Shared {
         self.enqueue_with(|_| write);
     }
 
-    /// A write together with what it changes in memory. An entry that is in memory and not yet in the queue counts as written, and may be
-    /// forgotten.
+    /// Updates the in-memory log and queues the write under one lock. Otherwise a cached entry that is not queued yet would count as
+    /// synced, and could be evicted.
     pub(super) fn enqueue_with(self: &Arc<Self>, write: impl FnOnce(&mut Log) -> Write) {
         let start = {
             let mut log = self.inner.lock();
@@ -34,7 +34,7 @@ impl Shared {
         }
     }
 
-    /// Has the log's thread write all that waits.
+    /// Makes the writer thread drain the queue.
     fn hand_over(&self) {
         let kept = self.inner.clone();
         let drain = move || while kept.write_group() {};
@@ -58,7 +58,7 @@ impl Shared {
 }
 
 impl LogInner {
-    /// Writes as much of what waits as one group may have. False: nothing waited, and whoever comes next begins to write.
+    /// Writes one group from the queue. Returns false if the queue was empty; the next `enqueue` then starts a new job.
     fn write_group(&self) -> bool {
         let Some((group, failed)) = self.take_group() else {
             return false;
@@ -109,7 +109,7 @@ impl LogInner {
             log.writing = false;
             return None;
         }
-        // Never before the entries that it speaks of, which may still be in the queue.
+        // The commit index must not be written before the entries that it covers, which may still be queued.
         if log.queue.is_empty() && log.committed_moved.take().is_some() {
             let committed = codec::encode(&log.committed.map(Position::from));
             group[0].batch.put(COMMITTED_KEY, committed);
@@ -140,7 +140,7 @@ impl Done {
         let result = result.clone().map_err(io::Error::other);
         match self {
             Self::Append(callback) => callback.io_completed(result),
-            // Who waited may have gone away.
+            // The caller may have stopped waiting.
             Self::Wait(sender) => drop(sender.send(result)),
             Self::Nobody => {}
         }

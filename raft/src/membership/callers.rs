@@ -20,7 +20,7 @@ const LEADERLESS: Duration = Duration::from_secs(5);
 
 pub(crate) struct CallerAuthorizer {
     raft: Raft,
-    /// The sender of the last accepted append, and its time. Initially nobody, at the start of this server.
+    /// The sender and time of the last accepted append. Initially no sender, and this server's start time.
     last_leader: Mutex<(Option<String>, Instant)>,
     /// Methods that non-members may call.
     open_methods: Mutex<BTreeSet<String>>,
@@ -57,8 +57,8 @@ impl CallerAuthorizer {
         last.1 = Instant::now();
     }
 
-    /// For Raft's own messages. The refusal is not `Forbidden`, because a sender stops for good on that, and this one may be a
-    /// new member.
+    /// Authorizes Raft's own messages. The refusal is not `Forbidden`, because that stops the sender permanently, and it may be a new
+    /// member.
     pub(crate) fn check_raft(&self, from: &PeerIdentity) -> Result<(), Refusal> {
         match self.classify(from) {
             Caller::Member | Caller::Unknown => Ok(()),
@@ -66,7 +66,7 @@ impl CallerAuthorizer {
         }
     }
 
-    /// For every other method.
+    /// Authorizes every other method.
     pub(crate) fn check(&self, from: &PeerIdentity, method: &str) -> Result<(), Refusal> {
         if self.classify(from) == Caller::Member || lock(&self.open_methods).contains(method) {
             return Ok(());

@@ -8,21 +8,21 @@ use serde::{Deserialize, Serialize};
 use crate::codec;
 use crate::types::NodeId;
 
-/// Holds what [`Identity`] is made of.
+/// The file that stores the [`Identity`].
 pub(crate) const NODE_FILE: &str = "node";
 
-/// This server's name for itself, in every message to the others.
+/// Identifies a server in every message to its peers.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Identity {
     /// The cluster's id.
     pub(crate) cluster: String,
     pub(crate) id: NodeId,
-    /// Drawn when the disk was first used.
+    /// A random id, chosen when the data directory is first used.
     pub(crate) disk: u64,
 }
 
 impl Identity {
-    /// Who this disk belongs to, if it has been used.
+    /// Reads the directory's identity. `None` if no server has used it.
     pub(crate) fn read(directory: &dyn Directory) -> io::Result<Option<Self>> {
         let bytes = directory.read_file(NODE_FILE).map_err(io::Error::other)?;
         let read = |bytes: Vec<u8>| {
@@ -34,7 +34,7 @@ impl Identity {
         bytes.map(read).transpose()
     }
 
-    /// Makes an unused disk this server's.
+    /// Creates and stores the identity of an unused directory.
     pub(crate) fn settle(
         directory: &dyn Directory,
         entropy: &dyn Entropy,
@@ -56,7 +56,7 @@ impl Identity {
             .map_err(io::Error::other)
     }
 
-    /// The same cluster under its name of after a recovery is the same.
+    /// Checks that the directory belongs to this cluster and server. A recovery suffix on the stored cluster id is accepted.
     pub(crate) fn must_be(&self, cluster: &str, id: NodeId) -> io::Result<()> {
         if !is_of(&self.cluster, cluster) {
             return Err(refused(&format!(
@@ -78,16 +78,16 @@ pub(crate) fn refused(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
 }
 
-/// A cluster that was recovered from one server's disk: its name and, behind a slash, what tells it from what it was before.
+/// A cluster that was recovered from one disk gets a new id: the original id, this separator, and a random suffix.
 pub(crate) const RECOVERED: &str = "/recovered-";
 
-/// Whether `name` is `cluster`, or became it by recoveries.
+/// Whether `name` is `cluster`, with or without a recovery suffix.
 pub(super) fn is_of(name: &str, cluster: &str) -> bool {
     name.strip_prefix(cluster)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// The name that a cluster had before any recovery.
+/// The cluster id without any recovery suffix.
 pub(crate) fn base(cluster: &str) -> &str {
     cluster.split_once('/').map_or(cluster, |(base, _)| base)
 }

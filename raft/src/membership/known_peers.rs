@@ -13,10 +13,10 @@ use super::refusals::{ANOTHER_CLUSTER, another_disk};
 use crate::log_store::LogStore;
 use crate::types::NodeId;
 
-/// Servers remembered: far more than a cluster has over its life.
+/// The most servers recorded: far more than a cluster has in its lifetime.
 const KNOWN_MAX: usize = 10_000;
 
-/// The others, as first seen.
+/// The disk id with which each server was first seen.
 pub(crate) struct KnownPeers {
     me: Identity,
     log: LogStore,
@@ -35,8 +35,7 @@ impl KnownPeers {
         &self.me
     }
 
-    /// Whether this is the server it was; the reason if not. What is learnt here is durable before any vote or entry
-    /// that is accepted afterwards.
+    /// Checks a peer's cluster id and disk id. A new disk id is durable before any vote or entry that is accepted afterwards.
     pub(crate) fn check(&self, other: &Identity) -> Result<(), String> {
         if other.cluster != self.me.cluster {
             let recovered = self.me.cluster.contains(RECOVERED);
@@ -59,7 +58,7 @@ impl KnownPeers {
         }
     }
 
-    /// The greatest id that was ever seen; 0 for none.
+    /// The highest server id ever seen, or 0.
     pub(crate) fn last_known(&self) -> NodeId {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.keys().last().copied().unwrap_or(0)
@@ -74,13 +73,13 @@ impl KnownPeers {
         known.contains_key(&id)
     }
 
-    /// What this server knows, for the others.
+    /// All known pairs of server id and disk id, for sending to followers.
     pub(crate) fn known(&self) -> Vec<(NodeId, u64)> {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         known.iter().map(|(id, disk)| (*id, *disk)).collect()
     }
 
-    /// Takes over what a leader knows, unless it knows this very server with another disk.
+    /// Records the leader's known disks. Fails if the leader knows this server by another disk id.
     pub(crate) fn learn_all(&self, known: &[(NodeId, u64)]) -> Result<(), String> {
         if known
             .iter()
@@ -94,7 +93,7 @@ impl KnownPeers {
         Ok(())
     }
 
-    /// The disk that is known for this id, which is this one if none was.
+    /// Returns the disk id known for `id`, recording `disk` if there is none.
     fn learn(&self, id: NodeId, disk: u64) -> u64 {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(first) = known.get(&id) {

@@ -36,7 +36,7 @@ pub(super) fn another_disk(id: NodeId) -> String {
     )
 }
 
-/// How it is made anew from the others; `server` is its name or its id.
+/// Instructions for rebuilding a server from its peers. `server` is its name or id.
 pub fn how_to_rebuild(server: impl Display) -> String {
     format!(
         "remove it with 'reckon member remove {server}', add it under a new id with 'reckon member add NAME HOST:PORT', and start \

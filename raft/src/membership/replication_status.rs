@@ -6,15 +6,15 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::NodeId;
 
-/// How far behind the leader's log a server may be that is to vote: it has to be made up before the next write is acknowledged,
-/// should the new vote be needed.
+/// The most entries by which a learner may lag when it is promoted. If the quorum needs the new voter, the next write waits until it has
+/// caught up.
 pub const LAG_MAX: u64 = 1_000;
 
-/// What a leader knows of all members, itself included, in the order of their ids.
+/// The leader's view of all members, including itself, ordered by id.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ReplicationStatus {
     pub leader: NodeId,
-    /// The last index of its log.
+    /// The last index of the leader's log.
     pub last_log: u64,
     pub members: Vec<MemberProgress>,
 }
@@ -25,16 +25,16 @@ pub struct MemberProgress {
     pub name: String,
     /// `host:port`
     pub address: String,
-    /// Counts for majorities.
+    /// False for a learner.
     pub voter: bool,
-    /// Up to where its log is the leader's, as far as it has said.
+    /// The match index: the last entry that the member is known to have replicated.
     pub matched: Option<u64>,
-    /// It has acknowledged something within the last two seconds.
+    /// Whether the member has responded within the last two seconds.
     pub answers: bool,
 }
 
 impl MemberProgress {
-    /// Entries that it still has to receive.
+    /// The number of entries that the member still lacks.
     pub fn lag(&self, last_log: u64) -> u64 {
         match self.matched {
             Some(matched) => last_log.saturating_sub(matched),
@@ -48,12 +48,12 @@ impl ReplicationStatus {
         self.members.iter().find(|member| member.id == id)
     }
 
-    /// Whether a majority answers the leader. One without goes on as leader, and nothing that it is asked for comes to be.
+    /// Whether a majority of the voters responds. Without one the leader keeps its role, but commits nothing.
     pub fn has_majority(&self) -> bool {
         self.majority_of(|member| member.voter).is_ok()
     }
 
-    /// Whether a learner may vote; why not.
+    /// Checks that a learner can be promoted to voter.
     pub fn may_promote(&self, id: NodeId) -> Result<(), String> {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} has not joined yet: start it first"));
@@ -69,7 +69,7 @@ impl ReplicationStatus {
             ));
         }
         let lag = member.lag(self.last_log);
-        // One that has nothing yet may have all before it that a young log holds: it is not known to get there.
+        // In a short log even a learner with no entries is within the limit, but nothing shows yet that replication to it works.
         if member.matched.is_none() || lag > LAG_MAX {
             return Err(format!(
                 "{name} lags by {lag} entries (it has {} of {}): try again when it has caught up",
@@ -81,7 +81,7 @@ impl ReplicationStatus {
             .map_err(|why| format!("with {name}, {why}"))
     }
 
-    /// Whether a member may be sent away; why not.
+    /// Checks that a member can be removed.
     pub fn may_remove(&self, id: NodeId) -> Result<(), String> {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} is not a member"));
@@ -99,7 +99,7 @@ impl ReplicationStatus {
             .map_err(|why| format!("without {name}, {why}"))
     }
 
-    /// Whether a member may lead; why not.
+    /// Checks that leadership can be transferred to a member.
     pub fn may_lead(&self, id: NodeId) -> Result<(), String> {
         let Some(member) = self.member(id) else {
             return Err(format!("server {id} is not a member"));
@@ -118,7 +118,7 @@ impl ReplicationStatus {
         Ok(())
     }
 
-    /// Whether of these voters a majority answers.
+    /// Checks that a majority of the selected voters responds.
     fn majority_of(&self, voters: impl Fn(&MemberProgress) -> bool) -> Result<(), String> {
         let voters: Vec<_> = self
             .members
@@ -207,7 +207,7 @@ mod tests {
         let promote: May = ReplicationStatus::may_promote;
         let (remove, lead): (May, May) =
             (ReplicationStatus::may_remove, ReplicationStatus::may_lead);
-        // (act, members, of which server, a part of why not; "" for yes)
+        // The check, the members, the target, and a part of the expected error ("" for success).
         let rows: [(May, &str, NodeId, &str); 20] = [
             (promote, "1L 2l", 2, ""),
             (promote, "1L 2l+1000", 2, ""),

@@ -13,40 +13,40 @@ use tokio::time::Instant;
 use super::Node;
 use crate::types::{Payload, Position, Types};
 
-/// The largest entry.
+/// The largest payload of an entry, in bytes.
 pub const ENTRY_BYTES_MAX: usize = 9 << 20;
-/// Appends that may be under way at once, and their bytes together.
+/// The most appends in flight.
 pub const APPENDS_MAX: usize = 8_192;
 pub const APPENDS_BYTES_MAX: usize = 128 << 20;
 
-/// A leader takes entries only while a majority has heard of it lately. One just elected, or that a busy machine has held
-/// up, is there in a moment, so an append waits this long for it.
+/// A leader accepts entries only while a majority has recently acknowledged it. That lease lapses briefly after an election or on a busy
+/// machine, so an append waits this long for it.
 const CONFIRMED_DEADLINE: Duration = Duration::from_secs(1);
 const CONFIRMED_RETRY: Duration = Duration::from_millis(5);
 
-/// Why an append has no position.
+/// Why an append failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AppendError {
     /// Nothing was appended. Ask the leader, if one is known.
     #[error("this server is not the leader; {}", match .leader { Some(leader) => format!("the leader is {leader}"), None => "no leader is known".to_owned() })]
     NotLeader { leader: Option<Peer> },
-    /// Nothing was appended: the term that was asked for is over.
+    /// Nothing was appended: the requested term is not the current one.
     #[error("term {asked} has ended; the current term is {term}")]
     TermMoved { asked: u64, term: u64 },
-    /// Nothing was appended: too much is under way already.
+    /// Nothing was appended: [`APPENDS_MAX`] or [`APPENDS_BYTES_MAX`] was reached.
     #[error("too many appends are in flight")]
     Full,
     /// Nothing was appended.
     #[error("an entry of {bytes} bytes exceeds the limit of {ENTRY_BYTES_MAX}")]
     TooLarge { bytes: usize },
-    /// Leadership was lost while it was under way: it may be committed yet, or never.
+    /// Leadership was lost while the entry was in flight. It may still be committed.
     #[error("leadership was lost while the entry was in flight; it may or may not be committed")]
     Unknown,
     #[error("this server is stopping")]
     Stopped,
 }
 
-/// Why one try has no position.
+/// Why one attempt to append failed.
 enum Refused {
     /// Nothing was appended: this leader waits to be confirmed by a majority.
     Unconfirmed,
@@ -59,7 +59,7 @@ impl From<AppendError> for Refused {
     }
 }
 
-/// What is under way.
+/// Permits for the appends in flight.
 pub(crate) struct Limits {
     count: Semaphore,
     bytes: Semaphore,
@@ -75,11 +75,11 @@ impl Default for Limits {
 }
 
 impl Node {
-    /// Appends an entry, in this term only if one is named, and waits until it is committed and applied here.
+    /// Appends an entry and waits until it is committed and applied on this server. With `term`, it appends only in that term.
     ///
-    /// Many may be under way at once; those that come while the log is synced or replicated go together, so throughput
-    /// grows with their number. A leader that is cut off from the majority waits until it is led by another
-    /// ([`AppendError::Unknown`]) or heard again, so callers set a deadline of their own.
+    /// Appends that arrive during a sync or a replication round are batched, so throughput grows with concurrency. A leader that is
+    /// partitioned from the majority waits until it is deposed ([`AppendError::Unknown`]) or reconnected, so callers need their own
+    /// deadline.
     pub async fn append(&self, payload: Bytes, term: Option<u64>) -> Result<Position, AppendError> {
         let bytes = payload.len();
         if bytes > ENTRY_BYTES_MAX {
@@ -117,7 +117,7 @@ impl Node {
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
                 Err(self.not_here(forward, term))
             }
-            // Discarded under another leader, or lost with a node that fails.
+            // Another leader discarded the entry, or this node failed.
             Ok(Err(_)) | Err(_) => Err(AppendError::Unknown.into()),
         }
     }

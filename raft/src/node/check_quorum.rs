@@ -12,7 +12,7 @@ use super::{Inner, Node};
 use crate::membership::ReplicationStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Looks in a row that find only a minority: a server that is started again is back before.
+/// Consecutive checks that must find only a minority. A restarting server is back sooner.
 const LOOKS_MAX: u32 = 3;
 
 pub(crate) async fn watch(node: Weak<Inner>) {
@@ -45,7 +45,7 @@ pub(crate) async fn watch(node: Weak<Inner>) {
     }
 }
 
-/// The leader counts among those who answer.
+/// The leader itself counts as responding.
 fn leads_a_minority(replication_status: &ReplicationStatus) -> bool {
     let voters = replication_status
         .members

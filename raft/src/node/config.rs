@@ -8,29 +8,28 @@ use seams::Peer;
 
 use crate::types::NodeId;
 
-/// How a node is started.
+/// The configuration of a [`crate::Node`].
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     pub id: NodeId,
-    /// The cluster's id, the same on all its servers and never on another's. A disk that was recovered has it with an end of its
-    /// own ([`Node::cluster`]).
+    /// The cluster's unique id, the same on all its servers. A recovered directory adds a suffix to it ([`crate::Node::cluster`]).
     pub cluster: String,
-    /// The first members, this server among them, where a cluster is to be formed; all of them may be given the same, at
-    /// every start: it counts only on disks that are new. None for a server that is added to a running cluster.
+    /// The initial members of a new cluster, including this server. It applies only to a new data directory, so all of them can pass it at
+    /// every start. `None` for a server that joins a running cluster.
     pub bootstrap: Option<Vec<Peer>>,
     pub timings: Timings,
-    /// A snapshot is taken when so many bytes of log have come since the last.
+    /// A snapshot is taken when the log has grown by this many bytes since the last one.
     pub snapshot_log_bytes: u64,
-    /// What is kept behind a snapshot, for followers that are a little late: so many entries, and of them the newest of so many bytes.
+    /// The most entries kept before a snapshot's index, for followers that lag slightly.
     pub keep_entries: u64,
     pub keep_bytes: u64,
-    /// What a leader keeps besides for one that lags by more, or is away: so many bytes of log behind what that has. One that is further
-    /// behind needs a snapshot. The start after a kill reads all that was kept.
+    /// The most bytes of log that the leader also retains for a follower that lags further or is down. Beyond that, the follower needs a
+    /// snapshot. A start after a crash reads all retained entries.
     pub keep_away_bytes: u64,
-    /// As after [`Node::step_down`], from the start: the first election is over before anyone could call that.
+    /// Starts as if [`crate::Node::step_down`] had been called. The first election can end before a caller could do that.
     pub stepped_down: bool,
-    /// Bytes that are to stay free of its disk: with less, it takes no more of the log, and lags. Whoever starts it may change them later,
-    /// as when the disk has grown. Zero for none.
+    /// The minimum free disk space in bytes, below which a follower refuses entries. It can be changed while the node runs, for example
+    /// when the disk has grown. Zero disables it.
     pub keep_free: Arc<AtomicU64>,
 }
 
@@ -51,8 +50,8 @@ impl NodeConfig {
     }
 }
 
-/// When a leader counts as lost. A follower waits `election_max_ms` (as long as it owes the leader loyalty) and then a
-/// random time between `election_min_ms` and `election_max_ms` without a message, before it stands for election.
+/// Heartbeat and election timeouts. A follower campaigns when it has not heard from the leader for `election_max_ms` (the leader's lease)
+/// plus a random time between `election_min_ms` and `election_max_ms`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Timings {
     pub heartbeat_ms: u64,
@@ -61,7 +60,7 @@ pub struct Timings {
 }
 
 impl Default for Timings {
-    /// A leader that is killed is replaced after 0.55 to 0.7 s, and one that is only slow has to miss seven heartbeats.
+    /// A dead leader is replaced after 0.55 to 0.7 s. A slow one must miss seven heartbeats.
     fn default() -> Self {
         Self {
             heartbeat_ms: 75,
@@ -72,10 +71,11 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// From the default to where an election still ends within the deadlines of reads and of a hand-over.
+    /// The allowed election timeouts: from the default to the longest with which an election ends within the deadlines of reads and
+    /// leadership transfers.
     pub const ELECTION_TIMEOUTS_MS: RangeInclusive<u64> = 550..=1_500;
 
-    /// The default ones, all stretched alike, so that a follower bears this long a silence. Round trips may take a third of it.
+    /// Scales all default timings to this election timeout. Round trips may take up to a third of it.
     pub fn with_election_timeout(timeout_ms: u64) -> Self {
         let usual = Self::default();
         let stretched = |ms| ms * timeout_ms / usual.election_timeout_ms();
@@ -87,7 +87,7 @@ impl Timings {
         }
     }
 
-    /// The shortest silence of its leader after which a follower stands for election.
+    /// The shortest time without a leader's message after which a follower campaigns.
     pub fn election_timeout_ms(&self) -> u64 {
         self.election_max_ms + self.election_min_ms
     }

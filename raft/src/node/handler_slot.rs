@@ -8,8 +8,8 @@ use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 
 use super::rpc_handler::RpcHandler;
 
-/// What the network is given: the way to [`RpcHandler`] until the node ends, and then nowhere. It is never taken back from the
-/// network, for there the next node under this name may have put its own already.
+/// Forwards calls to [`RpcHandler`] until the node stops. It is closed and never unregistered, because a restarted node may already have
+/// registered its own handler on the same network.
 pub(crate) struct HandlerSlot(RwLock<Option<Arc<RpcHandler>>>);
 
 impl HandlerSlot {

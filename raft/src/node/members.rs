@@ -13,18 +13,18 @@ use super::Node;
 use crate::membership::{MemberProgress, ReplicationStatus};
 use crate::types::{Address, LogId, NodeId, Position, Types};
 
-/// Who has acknowledged nothing for so long does not count as answering.
+/// A member counts as unresponsive after this long without an acknowledgement.
 const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
-/// How long after its election a leader has heard from all who live, and how often it is looked whether it has.
+/// The time after its election within which a leader hears from all live members.
 const HEARD_ALL_WITHIN: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Why the membership is as it was, or may be.
+/// Why a membership change failed. An interrupted change may still take effect.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ChangeError {
     #[error("this server is not the leader")]
     NotLeader { leader: Option<Peer> },
-    /// It makes no sense, or another change is under way.
+    /// The change is invalid or unsafe, or another is in progress.
     #[error("{0}")]
     Refused(String),
     #[error("this server is stopping")]
@@ -32,7 +32,7 @@ pub enum ChangeError {
 }
 
 impl Node {
-    /// What this server knows of all members, if it leads.
+    /// The progress of all members. `None` unless this server is the leader.
     pub fn replication_status(&self) -> Option<ReplicationStatus> {
         let metrics = self.raft().metrics().borrow_watched().clone();
         if metrics.state != openraft::ServerState::Leader {
@@ -66,8 +66,8 @@ impl Node {
         })
     }
 
-    /// The same, to be shown or to refuse something by. A leader that was just elected has heard from nobody yet, and would call all of
-    /// them silent: it waits for them, until a second after its election.
+    /// Like [`Self::replication_status`], but waits for the members' first responses, until a second after the election. Use it for display
+    /// and validation, because a new leader would report every member as unresponsive.
     pub async fn settled_replication_status(&self) -> Option<ReplicationStatus> {
         let unheard = || {
             let metrics = self.raft().metrics();
@@ -93,8 +93,8 @@ impl Node {
         self.replication_status()
     }
 
-    /// Takes a server in, on the leader: it receives the log from now on. Its id must never have been used, for another disk
-    /// would not know what was promised under it.
+    /// Adds a learner, which receives the log from now on. Leader only. The id must be unused, because a new disk would lack the votes and
+    /// entries acknowledged under it.
     pub async fn add_learner(&self, peer: &Peer) -> Result<(), ChangeError> {
         let members = self.status().members;
         if let Some(same) = members.iter().find(|member| member.peer.id == peer.id) {
@@ -107,7 +107,7 @@ impl Node {
                 )))
             };
         }
-        // One that was only ever taken in by a leader whose word did not last may be taken in again: with the disk that it was seen with.
+        // A server whose addition was never committed can be added again, with the same disk.
         if self.is_gone(peer.id) {
             return Err(ChangeError::Refused(format!(
                 "id {} has been used before; choose a new id",
@@ -121,7 +121,7 @@ impl Node {
         learner.map(drop).map_err(refused)
     }
 
-    /// Gives a learner its vote, on the leader, if it may have it.
+    /// Promotes a learner to voter, if [`ReplicationStatus::may_promote`] allows it. Leader only.
     pub async fn promote_member(&self, id: NodeId) -> Result<(), ChangeError> {
         self.leading()?
             .may_promote(id)
@@ -130,8 +130,8 @@ impl Node {
             .await
     }
 
-    /// Sends a server away, on the leader, if the rest can go on without it; another than the leader itself, which has to hand
-    /// over leadership first. Its id is used up.
+    /// Removes a member, if the rest keep a quorum. Its id can never be reused. Leader only; to remove the leader, transfer leadership
+    /// first.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), ChangeError> {
         let replication_status = self.leading()?;
         replication_status
@@ -154,7 +154,7 @@ impl Node {
         .await
     }
 
-    /// Ends a change that a leader before this one left half done: two majorities would be needed until then.
+    /// Leaves a joint configuration that an earlier leader did not finish. Until then, commits need both majorities.
     pub async fn finish_change(&self) -> Result<(), ChangeError> {
         let half = {
             let metrics = self.raft().metrics();

@@ -40,21 +40,21 @@ pub use members::ChangeError;
 pub use start::StartError;
 pub use transfer::TransferError;
 
-/// What a node has measured since it was started: for people to look at, never to decide by.
+/// A node's metrics since its start. They are for monitoring only: no decision may depend on them.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Measured {
-    /// How long synced writes of the log took.
+    /// The latency of the log's synced writes.
     pub log_syncs: Counted,
-    /// How long groups of entries took to apply.
+    /// The latency of applying a batch of entries.
     pub applies: Counted,
     pub snapshots_taken: u64,
     /// Bytes of log since the last snapshot.
     pub log_bytes: u64,
-    /// By how much this server's wall clock is ahead of the log's clock. None: it has heard no leader since its start.
+    /// How far this server's wall clock is ahead of the log's clock. `None` until it has heard from a leader.
     pub clock_off_ms: Option<i64>,
 }
 
-/// A running node; clones are handles on the same. When the last is dropped without [`Node::stop`] it ends as if killed.
+/// A handle on a running node. Dropping the last clone without [`Node::stop`] is like a crash.
 #[derive(Clone)]
 pub struct Node {
     inner: Arc<Inner>,
@@ -83,18 +83,18 @@ impl Node {
         self.inner.id
     }
 
-    /// The cluster's id, with its end if it was recovered from one disk: what a server that joins has to be started with.
+    /// The cluster's id, including any recovery suffix. A joining server must be started with it.
     pub fn cluster(&self) -> &str {
         &self.inner.transport.known_peers.me().cluster
     }
 
-    /// The greatest id under which a server has ever been seen; 0 for none.
+    /// The highest server id ever seen, or 0.
     pub fn last_known_id(&self) -> NodeId {
         self.inner.transport.known_peers.last_known()
     }
 
-    /// Whether this was a member, as was committed, and is none any more: its id is used up. One that came and
-    /// went between two snapshots, a server that was rebuilt from them does not know of.
+    /// Whether this id was a committed member and has been removed, so that it cannot be reused. A server that caught up from a snapshot
+    /// does not know of members that both joined and left in the entries that it skipped.
     pub fn is_gone(&self, id: NodeId) -> bool {
         self.inner.transport.known_peers.is_gone(id)
     }
@@ -104,23 +104,23 @@ impl Node {
         self.inner.transport.known_peers.knows(id)
     }
 
-    /// Where its tasks run, for those that hand it work or take it from there.
+    /// The group in which Raft's tasks run. Tasks that exchange work with them should join it.
     pub fn task_group(&self) -> &TaskGroup {
         &self.inner.task_group
     }
 
-    /// How it stands.
+    /// The current status.
     pub fn status(&self) -> Status {
         self.inner.status.borrow().clone()
     }
 
-    /// The term and who leads it, as far as is known here.
+    /// The current term and its leader, if one is known.
     pub fn led(&self) -> Option<(u64, Peer)> {
         let status = self.inner.status.borrow();
         status.leader.clone().map(|leader| (status.term, leader))
     }
 
-    /// Waits until a later term than this has begun here, or the node has ended. Entries don't wake it, so each proposal may wait so.
+    /// Waits until this server sees a later term, or stops. New entries do not wake it, so it is cheap enough for every proposal.
     pub async fn term_ended(&self, term: u64) {
         let mut place = self.inner.raft.server_metrics();
         while place.borrow_and_update().vote.leader_id().term <= term {
@@ -130,30 +130,30 @@ impl Node {
         }
     }
 
-    /// Whether the log here has entries behind this index.
+    /// Whether the local log has entries after `index`.
     pub fn has_entries_after(&self, index: u64) -> bool {
         self.inner.log.bytes_after(Some(index)) > 0
     }
 
-    /// Follows how it stands.
+    /// Watches the status.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.inner.status.clone()
     }
 
-    /// Follows the last entry applied here.
+    /// Watches the position of the last applied entry.
     pub fn applied(&self) -> watch::Receiver<Option<Position>> {
         self.inner.machine.applied()
     }
 
-    /// Waits until what this server may have served before its start is applied again ([`Status::recovered`]).
+    /// Waits until everything that this server may have served before its restart is applied again ([`Status::recovered`]).
     pub async fn recovered(&self) {
         let mut status = self.watch();
         // The sender is gone only when the node stops, and then nothing is served either.
         let _ = status.wait_for(|status| status.recovered).await;
     }
 
-    /// An index that covers all that was acknowledged anywhere before this call, and up to which this server has applied.
-    /// On any server, within 5 s.
+    /// Waits until this server has applied every entry that was acknowledged before the call, and returns that read index. Works on any
+    /// server, and times out after 5 s.
     pub async fn read_index(&self) -> Result<u64, ReadError> {
         self.inner.reads.read().await
     }
@@ -163,8 +163,7 @@ impl Node {
         self.inner.transport.time.leader_ms()
     }
 
-    /// The same for an entry that is to be appended: a leader that has yet to apply an entry of its term does so first. None where this
-    /// server does not lead.
+    /// Like [`Self::clock_ms`], for stamping a new entry: waits until the leader has applied an entry of its term. `None` on other servers.
     pub async fn stamp_ms(&self) -> Option<u64> {
         let mut metrics = self.inner.raft.metrics();
         loop {
@@ -176,7 +175,7 @@ impl Node {
         }
     }
 
-    /// About what the log's clock is now, on any server: for times inside an object's body.
+    /// An estimate of the log's clock, on any server, for times inside objects.
     pub fn clock_estimate_ms(&self) -> u64 {
         self.inner
             .transport
@@ -185,9 +184,9 @@ impl Node {
             .unwrap_or_else(|| self.inner.transport.time.estimate_ms())
     }
 
-    /// Stops cleanly: hands leadership over, stops taking part, flushes machine and log, and leaves of the log what is short to read.
+    /// Stops cleanly: transfers leadership, shuts Raft down, flushes the state machine and the log, and purges the log for a fast restart.
     pub async fn stop(&self) -> io::Result<()> {
-        // Another that stops hands it no leadership, and it takes none back.
+        // Keeps this server from being re-elected, or from receiving leadership from another stopping server.
         self.step_down();
         if self.status().leads()
             && let Err(error) = self.transfer_leadership(None).await
@@ -204,7 +203,7 @@ impl Node {
         self.inner.log.flush().await
     }
 
-    /// A long log is for those that are behind; this server will be behind the others itself when it comes back.
+    /// A long log serves only lagging followers, and after its restart this server will be the one that lags.
     async fn shorten_log(&self) -> io::Result<()> {
         let Inner {
             log,
@@ -221,18 +220,19 @@ impl Node {
         }
     }
 
-    /// Ends it as if it were killed, whoever still holds a handle: nothing is handed over, nothing flushed, and what is under way
-    /// fails. Must be called within a tokio runtime.
+    /// Stops like a crash, even if other handles exist: no leadership transfer, no flush, and pending operations fail. Must be called
+    /// within a tokio runtime.
     pub fn kill(&self) {
         self.end();
         let raft = self.inner.raft.clone();
         tokio::spawn(async move {
-            // It fails only if openraft panicked, and then it has ended all the same.
+            // This fails only if openraft panicked, and then it has stopped anyway.
             let _ = raft.shutdown().await;
         });
     }
 
-    /// This other server forwards proposals, and is to learn of their commit at once. None: it has never followed this one.
+    /// Registers that `server` has forwarded proposals, so that it learns of their commit at once. `None` if it has never followed this
+    /// server.
     pub fn forwarded_by(&self, server: &str) -> Option<Proposer> {
         Some(
             self.inner
@@ -242,8 +242,8 @@ impl Node {
         )
     }
 
-    /// Answers calls of this method by other servers. Methods of raft's own begin with `raft.`. The node keeps the handler: one that
-    /// holds the node, by whatever way, would keep it alive for ever.
+    /// Registers the handler for peers' calls of `method`. Raft's own methods begin with `raft.`. The node owns the handler, so a handler
+    /// that holds the node forms a reference cycle.
     pub fn handle(&self, method: &str, handler: Arc<dyn Handler>) {
         let mut handlers = self
             .inner
@@ -290,8 +290,8 @@ impl Node {
             .map_err(|_| ReadError::Stopped)
     }
 
-    /// How many bytes are on the disk only because the newest snapshot has them: the next gives them back. Zero where there is no room for
-    /// the next.
+    /// The bytes on disk that only the newest snapshot references, and that a new snapshot would free. Zero if there is no space to take
+    /// one.
     pub fn kept_by_snapshot(&self) -> io::Result<u64> {
         if !self.inner.transport.min_free_space.takes_snapshot() {
             return Ok(0);
@@ -299,7 +299,7 @@ impl Node {
         self.inner.machine.snapshots().kept()
     }
 
-    /// What it has measured.
+    /// The node's current metrics.
     pub fn measured(&self) -> Measured {
         let Inner {
             log,
@@ -317,26 +317,27 @@ impl Node {
         }
     }
 
-    /// Comes to lead no more, for this server is not what the others are: it stands for no election, and is handed no leadership.
-    /// It goes on voting and storing the log, which is as good as anybody's; so it does come to lead where nobody else can, for
-    /// lack of what only it has. One that leads has to hand it over besides.
+    /// Keeps this server from becoming the leader, because it is fenced or stopping: it neither campaigns nor accepts a transfer.
+    ///
+    /// Its log is still valid, so it keeps voting and storing entries, and does campaign if it has entries without which no other server
+    /// can win. A current leader must also call [`Self::transfer_leadership`].
     pub fn step_down(&self) {
         self.inner.transport.step_down.activate();
         self.inner.raft.runtime_config().elect(false);
     }
 
-    /// Why this server falls behind the others, if it does because its disk is full ([`NodeConfig::keep_free`]).
+    /// The reason, if this server is refusing replication for lack of disk space ([`NodeConfig::keep_free`]).
     pub fn lags_for_room(&self) -> Option<String> {
         self.inner.transport.min_free_space.refusal()
     }
 
-    /// Says whether there is no majority without this server: it takes the log then as long as there is anything free. To be said again
-    /// every few seconds, by who leads.
+    /// Sets whether the quorum needs this server, which then accepts entries below its minimum free space. The leader must renew this every
+    /// few seconds.
     pub fn is_needed(&self, needed: bool) {
         self.inner.transport.min_free_space.is_needed(needed);
     }
 
-    /// What was found damaged of the log since the start, and of the snapshots that were to be sent.
+    /// The corruption detected since the start: in the log, and in outgoing snapshots.
     pub fn damages(&self) -> (&Damages, &Damages) {
         let snapshots = self.inner.machine.snapshots();
         (self.inner.log.damages(), snapshots.damages())

@@ -15,21 +15,21 @@ use crate::status::Status;
 use crate::transport::TransportShared;
 use crate::types::{Metrics, NodeId, Position, StoredMembership};
 
-/// A snapshot that was asked for and did not come is asked for again after this.
+/// A requested snapshot that has not appeared is requested again after this long.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(60);
 
-/// The log is cut off by so much at a time, and by more once that is gone, or has not gone for so long.
+/// The log is purged in steps of this size. The next step starts when the previous one is done, or after `PIECE_WAIT`.
 const PIECE_BYTES: u64 = 16 << 20;
 const PIECE_WAIT: Duration = Duration::from_secs(1);
 
-/// What moves with every entry is published this often at most: hardly anybody waits for it, and each that looks is woken.
+/// The shortest interval between updates of the fields that change with every entry. Few watchers need them, but each update wakes all.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// Publishes the status, asks for a snapshot when the log has grown enough, and then for the log to be cut off below.
+/// Publishes the status, triggers a snapshot when the log has grown enough, and then purges the log.
 pub(crate) struct Publisher {
     pub(crate) raft: Raft,
     pub(crate) metrics: Metrics,
-    /// Why the machine can't go on, and why the log can't be written, which raft learns with its next append only.
+    /// The errors that stop the node. The log's is watched directly, because openraft would notice it only at its next append.
     pub(crate) failed: watch::Receiver<Option<String>>,
     pub(crate) unwritten: watch::Receiver<Option<String>>,
     pub(crate) refused: watch::Receiver<Option<String>>,
@@ -37,18 +37,18 @@ pub(crate) struct Publisher {
     pub(crate) transport: Arc<TransportShared>,
     pub(crate) publish: watch::Sender<Status>,
     pub(crate) snapshot_log_bytes: u64,
-    /// The snapshot that was the newest when another was asked for, and when that was.
+    /// The newest snapshot at the time of the last request for another, and that time.
     pub(crate) asked: Option<(Option<Position>, Instant)>,
     pub(crate) keep: Keep,
-    /// Up to where the log was to be cut off last, and since when: openraft waits with it while entries that go are on their way to somebody.
+    /// The index and time of the last purge request. openraft postpones a purge while those entries are being replicated.
     pub(crate) cut: Option<(u64, Instant)>,
-    /// What the published members were made of: openraft publishes at each heartbeat, and the members hardly ever change.
+    /// The source of the published members. It avoids rebuilding them from the metrics of every heartbeat.
     pub(crate) membership: Option<Arc<StoredMembership>>,
 }
 
 impl Publisher {
     pub(crate) async fn run(mut self) {
-        // Who leads, and who the members are: published at once.
+        // Changes of the leader or the membership are published at once.
         let mut place = self.raft.server_metrics();
         loop {
             self.update();
@@ -132,7 +132,7 @@ impl Publisher {
         true
     }
 
-    /// Up to where, once for each snapshot, and no further than those who lag can do without.
+    /// The next index to purge up to, if any. No index is requested twice, and entries that lagging followers need are retained.
     fn wants_purge(&mut self) -> Option<u64> {
         let (snapshot, last) = {
             let status = self.publish.borrow();
@@ -152,7 +152,7 @@ impl Publisher {
         Some(upto)
     }
 
-    /// What goes at once of this: the log's next write waits until its files are gone, and where it was kept for others there may be hundreds.
+    /// Limits a purge to one step. The log's next write waits until the purged segments are deleted, and a retained log can have hundreds.
     fn piece(&self, from: u64, upto: u64) -> Range<u64> {
         let after = |index| self.log.bytes_after(Some(index));
         let bytes = after(from).saturating_sub(after(upto)).max(1);
@@ -180,7 +180,7 @@ impl Publisher {
         )
     }
 
-    /// Up to where each follower has the log. Where another leads, nobody follows this server.
+    /// Each follower's match index. Empty unless this server is the leader.
     fn matched(&self) -> BTreeMap<NodeId, Option<u64>> {
         let metrics = self.metrics.borrow_watched();
         let followers = metrics.replication.iter().flatten();
@@ -206,7 +206,7 @@ mod tests {
     use std::task::Poll;
     use tokio::task::consume_budget;
 
-    /// Forgets what it is given.
+    /// A state machine that discards all entries.
     struct Forgetful;
 
     impl Machine for Forgetful {
@@ -251,7 +251,7 @@ mod tests {
         }
     }
 
-    /// The only server of its cluster, which leads.
+    /// Starts a single-node cluster and waits until it has a leader.
     async fn alone(folder: &tempfile::TempDir) -> Node {
         let peer = Peer {
             id: 1,
@@ -276,7 +276,7 @@ mod tests {
         node
     }
 
-    /// Raft ends while it is asked for something: what was published last does not say so.
+    /// Raft stops while the publisher is sending it a request, so the status published before does not show the failure.
     async fn check_end_is_told(asks_for: &str, snapshot: fn(Option<LogId>) -> Option<LogId>) {
         let folder = tempfile::tempdir().unwrap();
         let node = alone(&folder).await;
@@ -306,7 +306,7 @@ mod tests {
         };
         let mut running = pin!(publisher.run());
         poll_fn(|context| {
-            // tokio lets a task that has done much wait for its next turn, in the middle of asking too.
+            // Exhausts tokio's cooperative budget, so that the publisher yields in the middle of its request.
             while pin!(consume_budget()).poll(context).is_ready() {}
             assert!(running.as_mut().poll(context).is_pending(), "{asks_for}");
             Poll::Ready(())

@@ -22,10 +22,10 @@ use crate::types::{NodeId, Vote};
 
 const ASK_EVERY: Duration = Duration::from_secs(5);
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// Whoever had this server removed, and asked for it here, is answered before it ends.
+/// The delay before stopping, so that a client that requested the removal through this server gets its response.
 const PARTING: Duration = Duration::from_secs(1);
 
-/// Goes on until this server was removed, and says so.
+/// Polls until this server has been removed, and then reports the failure.
 pub(super) async fn notice(id: NodeId, raft: Raft, transport: Arc<TransportShared>) {
     let why = loop {
         sleep(ASK_EVERY).await;
@@ -37,7 +37,7 @@ pub(super) async fn notice(id: NodeId, raft: Raft, transport: Arc<TransportShare
     transport.is_refused(why);
 }
 
-/// Asks all others, for who leads may have changed unheard. Only a leader says that this server was removed.
+/// Asks all other members, because only the leader reports a removal, and the leader may have changed unnoticed.
 async fn ask(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<String> {
     let (body, others) = question(id, raft, transport)?;
     let from = transport.known_peers.me().clone();
@@ -51,8 +51,8 @@ async fn ask(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<Str
     join_all(asked).await.into_iter().find_map(removal)
 }
 
-/// None: it votes; or it was never a member, as was committed. That one may be on its way in: a leader whose word did not last had taken it
-/// in, and the next one will.
+/// The pre-vote and its recipients. `None` for a voter, and for a server that was never a committed member. That server may still be
+/// joining: its addition was lost with a leader, and the next leader will add it again.
 fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(AskVote, Vec<Peer>)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
@@ -64,11 +64,11 @@ fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(Ask
     let members = metrics.membership_config.nodes();
     let others = members.filter(|(other, _)| **other != id);
     let others = others.map(|(other, node)| node.peer(*other)).collect();
-    // The next term, as of one that stands: a leader of an earlier one than this server knows can't say who is a member.
+    // The next term, like a candidate's, so that a leader of an older term, whose membership may be stale, reports no removal.
     let vote = Vote::new(metrics.current_term + 1, id);
     let ask = AskVote {
         vote: (&vote).into(),
-        // With nothing in its log it gets no vote, and wants none.
+        // Claims an empty log, so that no vote is granted.
         last: None,
         transfer: false,
     };

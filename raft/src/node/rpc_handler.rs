@@ -38,7 +38,7 @@ pub(crate) struct RpcHandler {
     pub(crate) reads: ReadIndex,
     pub(crate) handlers: Handlers,
     pub(crate) callers: Arc<CallerAuthorizer>,
-    /// Writes of snapshot files.
+    /// The thread that writes incoming snapshot files.
     pub(crate) files: Box<dyn Worker>,
 }
 
@@ -122,12 +122,12 @@ impl Handler for RpcHandler {
 }
 
 impl RpcHandler {
-    /// Reads a message, if it is from the server it was.
+    /// Decodes a message and checks its sender.
     fn open<T: DeserializeOwned>(&self, from: &PeerIdentity, body: &[u8]) -> Result<T, Refusal> {
         self.open_from(from, body).map(|(_, message)| message)
     }
 
-    /// The same, with who sent it.
+    /// Decodes a message, checks its sender, and also returns the sender's id.
     fn open_from<T: DeserializeOwned>(
         &self,
         from: &PeerIdentity,
@@ -154,7 +154,7 @@ impl RpcHandler {
         })
     }
 
-    /// Every message of Raft's own passes here.
+    /// Authorizes and identifies the sender. Every Raft message passes through here.
     fn checked<T>(&self, from: &PeerIdentity, message: Message<T>) -> Result<(NodeId, T), Refusal> {
         // A server of another cluster is refused below, with a reason that it acts on.
         if self.is_own_cluster(&message) {
@@ -167,8 +167,8 @@ impl RpcHandler {
         Ok((message.from.id, message.body))
     }
 
-    /// Tells a server that was removed while it could not hear of it: a leader that has applied an entry of its term knows every
-    /// member of that term. Who asks in a later one may have been added since by a leader that this one has not heard of.
+    /// Refuses a candidate that was removed without learning of it. Only a leader that has applied an entry of its term knows every member
+    /// of that term. A candidate from a later term is not refused, because a newer leader may have added it.
     fn not_removed(&self, from: NodeId, ask: &AskVote) -> Result<(), Refusal> {
         use openraft::async_runtime::watch::WatchReceiver;
         let metrics = self.raft.metrics();
@@ -197,14 +197,14 @@ impl RpcHandler {
         })
     }
 
-    /// It waits until what is committed is applied there.
+    /// Sends the commit index to `follower` at once, because a read there is waiting to apply it.
     fn read_by(&self, follower: &PeerIdentity) {
         if let Some(commit_waiters) = self.transport.commit_waiters_on(&follower.name) {
             commit_waiters.by_reader();
         }
     }
 
-    /// Every call of the layers above passes here.
+    /// Authorizes a call of an upper layer's method, and finds its handler.
     fn upper(&self, from: &PeerIdentity, method: &str) -> Result<Arc<dyn Handler>, Refusal> {
         self.callers.check(from, method)?;
         let handlers = self.handlers.read().unwrap_or_else(PoisonError::into_inner);
@@ -223,7 +223,7 @@ impl RpcHandler {
     ) -> Result<Bytes, Refusal> {
         if let Err(reason) = self.transport.known_peers.learn_all(&append.known) {
             self.transport.is_refused(reason.clone());
-            // It is this server that is none any more: whom it is forbidden to call would take that to be himself.
+            // Not `Forbidden`, which would stop the caller. It is this server that must stop.
             return Err(Refusal::new(RefusalCode::Unavailable, reason));
         }
         if !entries.is_empty() && !self.transport.min_free_space.takes(bytes as u64) {
@@ -247,7 +247,7 @@ impl RpcHandler {
             AppendEntriesResponse::Conflict => AppendOutcome::Conflict,
             AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote((&vote).into()),
         };
-        // An old leader leads no more, and his clock is not the log's.
+        // A deposed leader does not count as a leader, and its clock is ignored.
         if !matches!(outcome, AppendOutcome::HigherVote(_)) {
             self.callers.heard_leader(leader);
             self.transport.id_mismatch.heard_leader();
@@ -268,7 +268,7 @@ impl RpcHandler {
         request.leadership_transfer = ask.transfer;
         let answer = if pre {
             let answer = self.raft.pre_vote(request).await;
-            // Only now: the question may have waited behind a vote.
+            // Checked afterwards, because the pre-vote may have been queued behind a vote.
             self.transport.vote_grace.is_over().map_err(unavailable)?;
             answer
         } else {
@@ -294,7 +294,7 @@ impl RpcHandler {
     }
 
     async fn transfer(&self, transfer: Transfer) -> Result<Bytes, Refusal> {
-        // From then on it appends nothing that would say so.
+        // Counts as contact with a leader, which sends no more appends once it starts a transfer.
         self.transport.id_mismatch.heard_leader();
         if self.transport.step_down.is_active() {
             return Err(unavailable(
@@ -328,7 +328,7 @@ impl RpcHandler {
         }))
     }
 
-    /// Answers with the vote known here: a leader that sees a higher one need not go on.
+    /// Responds with this server's vote if that is higher, so that a stale leader abandons the transfer.
     async fn snapshot_begin(&self, begin: SnapshotBegin) -> Result<Bytes, Refusal> {
         use openraft::async_runtime::watch::WatchReceiver;
         let mine = self.raft.metrics().borrow_watched().vote;
@@ -336,7 +336,7 @@ impl RpcHandler {
         if mine > theirs {
             return Ok(self.seal(FlatVote::from(&mine)));
         }
-        // What has come of another goes first, which may be thousands of files.
+        // On the file thread, because this first removes any partial snapshot, which can have thousands of files.
         let transport = self.transport.clone();
         let begun = seams::run(&*self.files, move || {
             let TransportShared {

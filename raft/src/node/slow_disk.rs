@@ -14,9 +14,9 @@ use super::{Inner, Node};
 use crate::types::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
-/// What others have had on their disks for so long, and this server has not, makes it slow.
+/// The disk is slow if it has not synced an entry that a majority has had for this long.
 const BEHIND_MAX: Duration = Duration::from_secs(1);
-/// Between two times that leadership is left: the others' disks may be no better.
+/// The shortest interval between two transfers, because the other disks may be no faster.
 const LEAVE_EVERY: Duration = Duration::from_secs(60);
 
 pub(crate) async fn watch(node: Weak<Inner>) {
@@ -48,7 +48,7 @@ pub(crate) async fn watch(node: Weak<Inner>) {
     }
 }
 
-/// The last entry that a majority of the voters has without this server. None: it does not lead, or there is none.
+/// The last index that a majority of the voters has, not counting this server. `None` if there is none, or if this server does not lead.
 fn others_have(node: &Node) -> Option<u64> {
     let metrics = node.raft().metrics();
     let metrics = metrics.borrow_watched();
@@ -59,25 +59,25 @@ fn others_have(node: &Node) -> Option<u64> {
     nth_furthest(others.collect(), voters.len() / 2 + 1)
 }
 
-/// What so many of them have, at least.
+/// The highest index that at least `count` members have.
 fn nth_furthest(mut matched: Vec<Option<u64>>, count: usize) -> Option<u64> {
     matched.sort_unstable_by(|one, other| other.cmp(one));
     matched.get(count - 1).copied().flatten()
 }
 
-/// What the others had at the last looks.
+/// Recent samples of the last index that a majority has without this server.
 #[derive(Default)]
 struct Others(VecDeque<(Instant, u64)>);
 
 impl Others {
-    /// Whether they have had for long what this server has yet to sync, which begins with `unsynced`.
+    /// Adds a sample. Returns whether the followers have had this server's first unsynced entry for `BEHIND_MAX`.
     fn are_ahead(&mut self, has: Option<u64>, unsynced: Option<u64>, now: Instant) -> bool {
         let Some(has) = has else {
             self.0.clear();
             return false;
         };
         self.0.push_back((now, has));
-        // The newest that is old enough says most.
+        // Compare with the newest sample that is old enough.
         while self.0.get(1).is_some_and(|(at, _)| now - *at >= BEHIND_MAX) {
             self.0.pop_front();
         }
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn a_majority_without_this_server_counts() {
-        // of three: both others; of five: three of four
+        // Three voters need both followers; five need three of the four.
         for (matched, count, have) in [
             (vec![Some(7), Some(9)], 2, Some(7)),
             (vec![Some(7), None], 2, None),
@@ -106,7 +106,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn only_what_lasts_is_slow() {
-        // Each look: what the others have, what is unsynced here, whether it is slow.
+        // Each sample: the followers' index, the first unsynced index, and whether the disk counts as slow.
         let check = |name: &str, looks: &[(Option<u64>, Option<u64>, bool)]| {
             let (mut others, start) = (Others::default(), Instant::now());
             for (number, (has, unsynced, slow)) in looks.iter().enumerate() {

@@ -33,13 +33,13 @@ use crate::status::Status;
 use crate::transport::{ClientFactory, TransportShared};
 use crate::types::{Address, NodeId, Seeded};
 
-/// Entries in one message to a follower; bytes bound it too, in the log store.
+/// The most entries in one AppendEntries request. The log store also limits their bytes.
 const REPLICATION_ENTRIES_MAX: u64 = 1_000;
-/// The first of the first members forms the cluster; each after it does so this much later, if nobody has by then.
+/// The initial member with the lowest id bootstraps the cluster. Each next one tries this much later, in case none has yet.
 const FORM_DELAY: Duration = Duration::from_secs(2);
-/// Of the bytes that are kept behind a snapshot, a clean stop leaves this part: a start reads them all.
+/// A clean stop keeps `keep_bytes` divided by this, because a start reads the whole log.
 const KEPT_STOPPED: u64 = 8;
-/// openraft's own wait between tries to reach a server that does not answer.
+/// openraft's backoff between attempts to reach an unresponsive server.
 const BACKOFF: &str = "20ms 50ms 100ms ...500ms";
 
 /// Why a node did not start.
@@ -47,20 +47,20 @@ const BACKOFF: &str = "20ms 50ms 100ms ...500ms";
 pub enum StartError {
     #[error("failed to open the Raft log: {0}")]
     Disk(#[from] DiskError),
-    /// What is on the disk is damaged, or another server's.
+    /// The data directory is corrupt, or belongs to another server.
     #[error("failed to open the Raft log: {0}")]
     Log(#[from] io::Error),
     #[error("invalid Raft configuration: {0}")]
     Config(String),
     #[error("failed to start Raft: {0}")]
     Raft(String),
-    /// The same, for what was read on the way is not what was written.
+    /// Raft failed to start because it read corrupt data.
     #[error("failed to start Raft: {0}")]
     Damaged(String),
 }
 
 impl StartError {
-    /// What is on the disk is not what was written there.
+    /// Whether the cause is corrupt data on disk.
     pub fn is_corrupt(&self) -> bool {
         match self {
             Self::Disk(error) => error.is_corrupt(),
@@ -72,7 +72,7 @@ impl StartError {
 }
 
 impl Node {
-    /// Starts a server's node: reads its log, applies again what is known to be committed, and takes its place.
+    /// Starts a node: reads its log, reapplies the entries known to be committed, and begins to take part in the cluster.
     pub async fn start(
         config: NodeConfig,
         seams: Seams,
@@ -151,7 +151,7 @@ impl Node {
 }
 
 impl Inner {
-    /// What goes on for as long as the node runs, and what it does first of all.
+    /// Spawns the node's start-up and background tasks.
     fn follow(
         self: &Arc<Self>,
         config: NodeConfig,
@@ -223,7 +223,7 @@ fn transport(
     }))
 }
 
-/// Opens the log of a disk that is this server's, or is new.
+/// Opens the log, if the data directory is new or belongs to this server.
 fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), StartError> {
     let is_among = |members: &Vec<Peer>| members.iter().any(|peer| peer.id == config.id);
     if !config.bootstrap.as_ref().is_none_or(is_among) {
@@ -242,7 +242,7 @@ fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), 
     let has_begun = stored::has_begun(&*disk)?;
     let log = LogStore::open(disk.clone(), &*seams.runtime)?;
     let identity = match identity {
-        // Its files were deleted, or it is on a disk of its own that is not there.
+        // The log's files were deleted, or its volume is not mounted.
         Some(identity) if !has_begun => return Err(log_is_gone(identity.id)),
         Some(identity) => identity,
         None if log.is_used() => {
@@ -260,7 +260,8 @@ fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), 
     Ok((log, identity))
 }
 
-/// It may have voted and acknowledged entries, and knows nothing of it. Its state can't tell: that reaches the disk later than the log.
+/// Without its log the server may have forgotten votes and acknowledged entries. The state machine cannot rule that out, because it is
+/// flushed later than the log.
 fn log_is_gone(id: NodeId) -> StartError {
     let how = how_to_rebuild(id);
     refused(&format!(
@@ -281,13 +282,13 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
         election_timeout_min: election_min_ms,
         election_timeout_max: election_max_ms,
         max_payload_entries: REPLICATION_ENTRIES_MAX,
-        // By bytes, which openraft can't count; see Publisher.
+        // `Publisher` triggers snapshots and purges by bytes, which openraft cannot count.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: BACKOFF.to_owned(),
         enable_elect: !config.stepped_down,
         enable_pre_vote: Some(true),
-        // A leader that comes back is elected anew: what it had committed last may not be on its disk.
+        // A restarted leader must be re-elected, because its last commits may not be on its disk.
         enable_leader_restore: Some(false),
         ..Config::default()
     };
@@ -295,8 +296,8 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
         .map_err(|error| StartError::Config(error.to_string()))
 }
 
-/// Forms the cluster, on a disk that is new. Any first member may, for all are given the same; but if all did at once they
-/// would all stand for election at once.
+/// Bootstraps the cluster if the log is new. Any initial member can, because all have the same list. They are staggered so that they do not
+/// all campaign at once.
 async fn form(raft: Raft, id: NodeId, members: Vec<Peer>) {
     let rank = members.iter().filter(|peer| peer.id < id).count() as u32;
     tokio::time::sleep(FORM_DELAY * rank).await;
@@ -305,7 +306,7 @@ async fn form(raft: Raft, id: NodeId, members: Vec<Peer>) {
         .map(|peer| (peer.id, Address::from(peer)))
         .collect();
     match raft.initialize(nodes).await {
-        // Another has, or it was long ago.
+        // `NotAllowed` means that the cluster is already initialised.
         Ok(()) | Err(RaftError::APIError(InitializeError::NotAllowed(_))) => {}
         Err(error) => tracing::error!(%error, "failed to bootstrap the cluster"),
     }

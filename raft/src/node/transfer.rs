@@ -22,24 +22,24 @@ use crate::types::{LogId, NodeId, Types, Vote};
 
 /// How long a member may take to say whether it would lead.
 const ASK_DEADLINE: Duration = Duration::from_secs(1);
-/// How long the one that is chosen may take to ask for this server's vote, which a slow disk holds up. Nobody can write until then.
+/// How long the target may take to request this server's vote, which a slow disk delays. Writes are blocked meanwhile.
 const STAND_DEADLINE: Duration = Duration::from_secs(2);
-/// How long the election may take from there.
+/// How long the election may take after that.
 const ELECTION_DEADLINE: Duration = Duration::from_secs(1);
-/// A disk that hangs holds all of it up; whoever asked is told by then.
+/// The caller's overall deadline, because a hung disk blocks every step.
 const DEADLINE: Duration = Duration::from_secs(4);
 
-/// Why leadership stayed.
+/// Why a leadership transfer failed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TransferError {
     #[error("this server is not the leader")]
     NotLeader,
     #[error("there is no other voting member to transfer leadership to")]
     NobodyElse,
-    /// Nothing was done.
+    /// The transfer was not started.
     #[error("the transfer target is fenced or stopping")]
     NotElectable,
-    /// Nothing was done.
+    /// The transfer was not started.
     #[error("the transfer target does not answer")]
     NoAnswer,
     #[error("the transfer target did not become the leader in time")]
@@ -49,8 +49,8 @@ pub enum TransferError {
 }
 
 impl Node {
-    /// Hands leadership to this member, or to the furthest of those that can lead. Returns who leads. Where nobody takes over, this server
-    /// may be elected again.
+    /// Transfers leadership to `to`, or else to the most up-to-date electable voter, and returns the new leader. If no server takes over,
+    /// this one may be re-elected.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let target = self.successor(to).await?;
         let leader = OutgoingLeader {
@@ -58,7 +58,7 @@ impl Node {
             raft: self.inner.raft.clone(),
             status: self.watch(),
         };
-        // Whoever asked for it may go away meanwhile, and it has to come to an end all the same.
+        // A separate task, because the transfer must finish even if the caller is cancelled.
         let (sender, ended) = oneshot::channel();
         self.inner.begin(async move {
             let _ = sender.send(leader.hand_to(target).await);
@@ -69,7 +69,7 @@ impl Node {
         }
     }
 
-    /// Who is to lead in this server's place.
+    /// Chooses the transfer's target.
     async fn successor(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let Inner { id, transport, .. } = &*self.inner;
         let others = {
@@ -97,7 +97,7 @@ impl Node {
         let answers: Vec<Result<bool, NetworkError>> = join_all(asked).await;
         let able = others.iter().zip(&answers);
         let able = able.filter(|(_, answer)| may_lead(answer));
-        // The first of equals, so that a simulation always chooses the same.
+        // Ties go to the first, which keeps the simulation deterministic.
         let furthest = able
             .map(|(other, _)| other)
             .reduce(|best, other| if other.1 > best.1 { other } else { best });
@@ -109,18 +109,18 @@ impl Node {
     }
 }
 
-/// What a member has answered.
+/// Interprets a member's response to `MAY_LEAD`.
 fn may_lead(answer: &Result<bool, NetworkError>) -> bool {
     match answer {
         Ok(may) => *may,
-        // One of the release before was never asked.
+        // A release without this method is assumed to be electable.
         Err(NetworkError::Refused { code, .. }) => *code == RefusalCode::UnknownMethod,
         Err(_) => false,
     }
 }
 
 impl Inner {
-    /// Runs a task until it is done, or the node ends.
+    /// Spawns a task that is aborted when the node stops.
     fn begin(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks();
         tasks.retain(|task| !task.is_finished());
@@ -128,7 +128,7 @@ impl Inner {
     }
 }
 
-/// A leader that leaves.
+/// The old leader's side of a transfer.
 struct OutgoingLeader {
     id: NodeId,
     raft: Raft,
@@ -141,7 +141,7 @@ impl OutgoingLeader {
         let told = self.raft.trigger().transfer_leader(target).await;
         told.map_err(|_| TransferError::Stopped)?;
         let term = self.term().await.unwrap_or(before);
-        // It begins when the other asks for this server's vote.
+        // The next term begins when the target requests this server's vote.
         let next = self.status.wait_for(|status| status.term > term);
         let begun = timeout(STAND_DEADLINE, next).await.is_ok();
         if !begun && self.give_up(term, target).await {
@@ -158,8 +158,8 @@ impl OutgoingLeader {
         }
     }
 
-    /// The one that this server leads: openraft has marked that, which may be a later one than this server knows of. None: it leads
-    /// no more, for the other was quick.
+    /// The term that this server leads, in which openraft has recorded the transfer. It may be later than the published term. `None` if the
+    /// target has already taken over.
     async fn term(&self) -> Option<u64> {
         let id = self.id;
         let led = move |state: &RaftState<Types>| {
@@ -170,8 +170,8 @@ impl OutgoingLeader {
         self.raft.with_raft_state(led).await.ok().flatten()
     }
 
-    /// Ends the term if this server still leads it, and says whether it did: it votes for the one that was to lead, as if that had asked.
-    /// That one may win yet; if nobody does, this server stands as any follower.
+    /// Ends `term` if this server still leads it, by voting for the target as if it had asked. Returns whether it did. The target may still
+    /// win; if no server does, this one campaigns like any follower.
     async fn give_up(&self, term: u64, target: NodeId) -> bool {
         let own = Vote::new_committed(term, self.id);
         let last = move |state: &RaftState<Types>| {
@@ -181,7 +181,7 @@ impl OutgoingLeader {
             return false;
         };
         let mut request = VoteRequest::new(Vote::new(term + 1, target), last);
-        // Or it would be refused for the sake of the one who leads.
+        // Otherwise the leader's lease would reject the vote.
         request.leadership_transfer = true;
         if let Err(error) = self.raft.vote(request).await {
             tracing::warn!(%error, "failed to step down after a failed leadership transfer");

@@ -4,12 +4,12 @@ use aws_lc_rs::digest::{SHA256, digest as of};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-/// A chunk on its way, well below [`seams::MESSAGE_BYTES_MAX`].
+/// The size of a chunk, well below [`seams::MESSAGE_BYTES_MAX`].
 pub(crate) const CHUNK_BYTES: usize = 1 << 20;
 
 pub(crate) type Digest32 = [u8; 32];
 
-/// A piece of a file on its way.
+/// A part of one of a snapshot's files.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Chunk {
     pub(crate) transfer: u64,

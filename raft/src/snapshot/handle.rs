@@ -8,7 +8,7 @@ use seams::{Directory, Worker};
 
 use super::RECEIVED_PREFIX;
 
-/// A snapshot that is kept as long as anyone holds this.
+/// A handle that keeps a snapshot on disk.
 #[derive(Clone)]
 pub struct Snapshot {
     checkpoint: Arc<Checkpoint>,
@@ -16,12 +16,13 @@ pub struct Snapshot {
 
 struct Checkpoint {
     directory: Arc<dyn Directory>,
-    /// A large one has thousands of files, and who drops it last has entries to apply or heartbeats to send.
+    /// Removal has its own thread, because a snapshot can have thousands of files, and the last holder may be applying entries or sending
+    /// heartbeats.
     remover: Arc<dyn Worker>,
     name: String,
-    /// Nobody's pointer names it any more: it goes with its last holder.
+    /// No pointer file names the checkpoint, so it is removed with its last handle.
     obsolete: AtomicBool,
-    /// Somebody has read all of it, and it was not what was written.
+    /// Verification found corruption.
     damaged: AtomicBool,
 }
 
@@ -65,12 +66,12 @@ impl Snapshot {
         &*self.checkpoint.directory
     }
 
-    /// It came from another server.
+    /// Whether the snapshot came from another server.
     pub(crate) fn is_received(&self) -> bool {
         self.checkpoint.name.starts_with(RECEIVED_PREFIX)
     }
 
-    /// The database has become another's, who will remove it when it is no longer needed.
+    /// Cancels removal on drop, because the caller takes ownership of the database.
     pub(crate) fn given_away(&self) {
         self.checkpoint.obsolete.store(false, Ordering::Release);
     }
@@ -88,7 +89,6 @@ impl Drop for Checkpoint {
     }
 }
 
-/// Until the next start, which removes it.
 pub(super) fn warn_not_removed(error: impl Display) {
     tracing::warn!(%error, "failed to remove an old snapshot; the next start will remove it");
 }

@@ -39,7 +39,7 @@ impl IncomingSnapshot {
         }
         let received = self.received.get(&chunk.file);
         if received.is_some_and(|upto| chunk.offset < *upto) {
-            // Its answer was lost, or the wire brings it twice. To begin the file again would lose what came behind it.
+            // A duplicate, from a lost response or from the network. Rewriting it could discard the chunks after it.
             let (name, len) = (self.snapshot.name(), chunk.content.len());
             let there = directory.read_at(name, &chunk.file, chunk.offset, len);
             if there.map_err(io::Error::other)? != chunk.content {

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::codec::FlatStoredMembership;
 use crate::types::{LogId, Position, SnapshotMeta};
 
-/// A snapshot's metadata, flat.
+/// The last entry and the membership that a snapshot covers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct FlatMeta {
     last: Option<Position>,

@@ -33,10 +33,10 @@ pub(crate) use meta::FlatMeta;
 const POINTER_FILE: &str = "snapshot";
 const TAKEN_PREFIX: &str = "snapshot-";
 const RECEIVED_PREFIX: &str = "received-";
-/// A damaged snapshot is replaced at once, and by then not before so long.
+/// A corrupt snapshot is replaced at once the first time, and then at most this often.
 const RETAKE_EVERY: Duration = Duration::from_secs(60);
 
-/// The snapshots of this server; clones are handles on the same.
+/// This server's snapshots. Clones share the state.
 #[derive(Clone)]
 pub(crate) struct Snapshots {
     directory: Arc<dyn Directory>,
@@ -49,13 +49,13 @@ pub(crate) struct Snapshots {
 struct State {
     current: Option<(SnapshotMeta, Snapshot)>,
     incoming: Option<IncomingSnapshot>,
-    /// The names of those that have begun here, and of the database that the machine had at the start; the newest first.
+    /// The database names of recent incoming transfers, and of the state machine at start-up, newest first.
     begun: VecDeque<String>,
-    /// When another was last taken in the place of a damaged one.
+    /// When a corrupt snapshot was last replaced.
     retaken: Option<Instant>,
 }
 
-/// What the pointer file says.
+/// The content of the pointer file.
 #[derive(Serialize, Deserialize)]
 struct Pointer {
     name: String,
@@ -63,8 +63,8 @@ struct Pointer {
 }
 
 impl Snapshots {
-    /// Finds the newest, and removes what a crash has left; the machine's own database may be one that was received. Those that nobody
-    /// needs any more from then on are removed by `remover`.
+    /// Finds the newest snapshot and removes a crash's leftovers, except for the database `machine`, which may be a received snapshot.
+    /// `remover` deletes the snapshots that become obsolete later.
     pub(crate) fn open(
         directory: Arc<dyn Directory>,
         machine: &str,
@@ -107,24 +107,24 @@ impl Snapshots {
         })
     }
 
-    /// What a checkpoint taken here is called.
+    /// The name of a local checkpoint at `position`.
     pub(crate) fn name_for(&self, position: Option<Position>) -> String {
         let position = position.unwrap_or_default();
         format!("{TAKEN_PREFIX}{}-{}", position.term, position.index)
     }
 
-    /// Makes room for a checkpoint of this name, which a try before may have left.
+    /// Removes any checkpoint of this name, such as one left by an earlier attempt.
     pub(crate) fn discard(&self, name: &str) -> Result<(), DiskError> {
         let mut state = self.lock();
         if let Some((_, current)) = state.current.take_if(|(_, current)| current.name() == name) {
-            // The very same moment again: the old one has nothing that the new one will not have.
+            // The new snapshot is at the same position, so it has all that the current one has.
             current.given_away();
         }
         drop(state);
         self.directory.remove(name)
     }
 
-    /// Makes a whole checkpoint the newest snapshot.
+    /// Makes a complete checkpoint the newest snapshot.
     pub(crate) fn publish(&self, meta: &SnapshotMeta, name: String) -> io::Result<Snapshot> {
         let pointer = Pointer {
             name: name.clone(),
@@ -148,7 +148,7 @@ impl Snapshots {
         Ok(self.lock().current.clone())
     }
 
-    /// How many bytes the newest keeps on the disk alone.
+    /// The bytes on disk that only the newest snapshot references.
     pub(crate) fn kept(&self) -> io::Result<u64> {
         let Some((_, snapshot)) = self.current()? else {
             return Ok(0);
@@ -157,13 +157,13 @@ impl Snapshots {
         kept.map_err(io::Error::other)
     }
 
-    /// What was found damaged of those that were to be sent.
+    /// The corruption detected in outgoing snapshots.
     pub(crate) fn damages(&self) -> &Arc<Damages> {
         &self.damages
     }
 
-    /// Whether another is to be taken in the place of the newest, which is damaged. One that is taken of damaged files is no better: so
-    /// it is tried now and then.
+    /// Whether `snapshot` is corrupt and should be replaced now. This is rate-limited, because a new checkpoint of corrupt files is corrupt
+    /// too.
     pub(crate) fn must_be_retaken(&self, snapshot: &Snapshot) -> bool {
         let mut state = self.lock();
         let due = state

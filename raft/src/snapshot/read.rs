@@ -8,8 +8,8 @@ use super::handle::Snapshot;
 use super::{RECEIVED_PREFIX, Snapshots};
 
 impl Snapshots {
-    /// Reads all of a snapshot, right before it is sent or installed: who receives it reads what lives of it and not what was, and the
-    /// digests on the way are those of what was read here. Blocks for as long as that takes.
+    /// Verifies a whole snapshot just before it is sent or installed. Blocks. Nothing else would detect corruption: the receiver reads only
+    /// current objects, not history, and the chunks' digests are computed from the bytes read here.
     pub(crate) fn verify(&self, snapshot: &Snapshot) -> Result<(), DiskError> {
         if snapshot.is_damaged() {
             let what = format!("snapshot {}", snapshot.name());
@@ -27,7 +27,7 @@ impl Snapshots {
     /// A snapshot's files, to be sent.
     pub(crate) fn files(&self, snapshot: &Snapshot) -> Result<Vec<FileInfo>, DiskError> {
         let mut files = snapshot.directory().files(snapshot.name())?;
-        // What RocksDB writes for people, and its lock, are no part of the database.
+        // RocksDB's info logs and lock file are not part of the database.
         files.retain(|file| !file.name.starts_with("LOG") && file.name != "LOCK");
         Ok(files)
     }

@@ -10,14 +10,15 @@ use super::meta::FlatMeta;
 use super::{RECEIVED_PREFIX, Snapshots, State};
 use crate::types::SnapshotMeta;
 
-/// Files of one snapshot: a billion events are 200,000. Who receives so many remembers some 100 MiB, and one message can just name them.
+/// The most files in a snapshot; a billion events take 200,000. At the limit the receiver needs about 100 MiB, and the list just fits into
+/// one message.
 pub(super) const FILES_MAX: usize = 500_000;
-/// So many transfers are known again: a message is late by far fewer.
+/// The number of past transfers remembered. A delayed message is never nearly that many transfers late.
 const BEGUN_MAX: usize = 64;
 
 impl Snapshots {
-    /// Begins to receive one, in place of any other that was under way, if so many bytes fit. Each transfer begins once: a message that comes
-    /// again, late, must not touch what has become the machine's database meanwhile. Blocks until the other is removed.
+    /// Starts to receive a snapshot, if `fits` accepts its size. Blocks while it removes any unfinished one. A transfer starts only once,
+    /// because a late duplicate must not touch what has since become the state machine's database.
     pub(crate) fn receive(
         &self,
         transfer: u64,
@@ -44,7 +45,7 @@ impl Snapshots {
         let before = state.incoming.take();
         drop(state);
         if let Some(before) = before {
-            // At once, while nobody waits for the lock: it may be what takes the room.
+            // Removed now, outside the lock, because the new snapshot may need its space.
             before.snapshot.given_away();
             let removed = self.directory.remove(before.snapshot.name());
             removed.unwrap_or_else(warn_not_removed);
@@ -69,14 +70,14 @@ impl Snapshots {
         Ok(())
     }
 
-    /// Takes the next chunk of a file.
+    /// Verifies and stores the next chunk of a file.
     pub(crate) fn chunk(&self, chunk: &Chunk) -> io::Result<()> {
         let mut state = self.lock();
         let incoming = state.incoming(chunk.transfer)?;
         incoming.take(chunk, &*self.directory)
     }
 
-    /// Ends receiving: all files are complete and synced.
+    /// Finishes a transfer: checks that all files are complete, and syncs them.
     pub(crate) fn received(&self, transfer: u64) -> io::Result<(SnapshotMeta, Snapshot)> {
         let incoming = {
             let mut state = self.lock();

@@ -14,7 +14,7 @@ fn snapshots(folder: &Path) -> Snapshots {
     beside(folder, "state")
 }
 
-/// Those of a machine that lives in this database.
+/// Opens the snapshots of a state machine whose database is `machine`.
 fn beside(folder: &Path, machine: &str) -> Snapshots {
     let directory = FileDirectory::open(folder).unwrap();
     let remover = ThreadRuntime.worker("remove").unwrap();
@@ -70,7 +70,7 @@ fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
         "the file has 0 bytes, expected 4",
     );
 
-    // What was refused has left nothing. One file is whole, the other half, and then both are.
+    // The rejected chunks left nothing behind. The transfer finishes only when both files are complete.
     snapshots.chunk(&chunk("b.blob", 0, b"abc")).unwrap();
     snapshots.chunk(&chunk("a.sst", 0, b"0123")).unwrap();
     let error = snapshots.received(TRANSFER).err().unwrap().to_string();
@@ -80,7 +80,7 @@ fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
     let whole = folder.path().join(received.name());
     assert_eq!(fs::read(whole.join("a.sst")).unwrap(), b"01234567");
     assert_eq!(fs::read(whole.join("b.blob")).unwrap(), b"abc");
-    // It is nobody's but ours until it is given away, and goes with us.
+    // A received snapshot that was not installed is removed on drop.
     drop((received, snapshots));
     assert!(!whole.exists());
 }
@@ -149,13 +149,13 @@ fn who_takes_a_snapshot_does_not_wait_until_the_one_before_is_removed() {
     drop(taken);
     assert!(!before.exists() && newest.exists());
 
-    // What a crash before that leaves goes at the next start.
+    // If a crash prevents the removal, the next start does it.
     fs::create_dir(&before).unwrap();
     drop(snapshots(folder.path()));
     assert!(!before.exists() && newest.exists());
 }
 
-/// The message that begins it comes twice at once, and again when it has become the machine's database, and after the next start.
+/// The begin message is duplicated: immediately, after the installation, and after a restart.
 #[test]
 fn a_transfer_begins_once_however_often_it_is_said() {
     let folder = tempfile::tempdir().unwrap();
@@ -177,7 +177,7 @@ fn a_transfer_begins_once_however_often_it_is_said() {
             error,
             "snapshot transfer 0000000000000007 has already ended"
         );
-        // Another takes the place of whatever was under way.
+        // Each new transfer replaces the one in progress.
         begin(snapshots, TRANSFER + 1).unwrap();
         begin(snapshots, TRANSFER + 2).unwrap();
         assert!(database.exists());
@@ -187,7 +187,7 @@ fn a_transfer_begins_once_however_often_it_is_said() {
     late(&beside(folder.path(), &name));
 }
 
-/// What was received before it goes first: it may be what takes the room.
+/// An unfinished snapshot is removed before the check, because its space may be needed.
 #[test]
 fn one_that_does_not_fit_is_refused_before_anything_of_it_is_written() {
     let folder = tempfile::tempdir().unwrap();
@@ -214,7 +214,7 @@ fn one_that_does_not_fit_is_refused_before_anything_of_it_is_written() {
     assert!(!received());
 }
 
-/// A checkpoint with small values beside their keys and large ones in a file of their own, none of which anybody has read.
+/// A checkpoint with small values in SST files and large ones in a blob file, none of them read yet.
 fn checkpoint(folder: &Path) -> (Snapshots, Snapshot) {
     let snapshots = snapshots(folder);
     let options = DiskOptions::without_wal().in_order(b"e");
@@ -254,7 +254,7 @@ fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
         for at in [40, good.len() / 3, good.len() / 2] {
             let mut bad = good.clone();
             bad[at] ^= 0x10;
-            // In place of the file, which the database's own is a link to.
+            // Replaces the file, because it is a hard link to the live database's.
             fs::remove_file(&path).unwrap();
             fs::write(&path, &bad).unwrap();
             let name = snapshot.name().to_owned();
@@ -273,7 +273,7 @@ fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
                 error.to_string().contains(named.to_str().unwrap()),
                 "{what}"
             );
-            // It is not read again, and another is to be taken.
+            // The snapshot stays marked as corrupt, without being read again.
             assert!(snapshots.verify(&again).unwrap_err().is_corrupt());
             fs::write(&path, &good).unwrap();
         }

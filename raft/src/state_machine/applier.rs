@@ -27,22 +27,22 @@ use crate::types::{
     Entry, EntryPayload, LogId, NodeId, Position, SnapshotMeta, StoredMembership, Types,
 };
 
-/// What one group handed to the machine may hold.
+/// The limits of one batch passed to the state machine.
 const GROUP_ENTRIES_MAX: usize = 1_000;
 const GROUP_BYTES_MAX: usize = 16 << 20;
-/// What a group may hold that is applied among Raft's tasks: so much is done in less time than a heartbeat may be late.
+/// The limits of a batch that is applied inline, in Raft's task group. It is too small to delay a heartbeat noticeably.
 const AT_ONCE_ENTRIES_MAX: usize = 4;
 const AT_ONCE_BYTES_MAX: usize = 16 << 10;
-/// Flushes ahead of a snapshot. Each leaves what came while it ran: under full load the first still leaves much.
+/// The number of flushes before a snapshot. Each leaves the writes that arrived while it ran, and under full load the first leaves many.
 const FLUSHES_AHEAD: usize = 2;
 
 /// openraft with this state machine.
 pub(crate) type Raft = openraft::Raft<Types, Applier>;
 
-/// The machine as openraft drives it.
+/// Adapts a [`Machine`] to openraft.
 pub(crate) struct Applier {
     shared: Arc<MachineHandle>,
-    /// Goes when Raft ends, which does not end a [`Builder`].
+    /// Dropped when Raft stops. A [`Builder`] can outlive Raft, and checks this.
     running: Arc<()>,
 }
 
@@ -50,14 +50,14 @@ pub(crate) struct Applier {
 pub(crate) struct MachineHandle {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     worker: Box<dyn Worker>,
-    /// Flushes ahead of a snapshot.
+    /// The thread that flushes before a snapshot.
     ahead: Box<dyn Worker>,
     snapshots: Snapshots,
     log: LogStore,
     applied: watch::Sender<Option<Position>>,
     clock_ms: Arc<AtomicU64>,
     failed: watch::Sender<Option<String>>,
-    /// How long each group took to apply.
+    /// The latency of applying a batch.
     applies: Arc<Durations>,
     snapshots_taken: AtomicU64,
 }
@@ -98,7 +98,7 @@ impl Applier {
 }
 
 impl MachineHandle {
-    /// Follows the last entry applied here.
+    /// Watches the position of the last applied entry.
     pub(crate) fn applied(&self) -> watch::Receiver<Option<Position>> {
         self.applied.subscribe()
     }
@@ -108,12 +108,12 @@ impl MachineHandle {
         self.clock_ms.load(Ordering::Acquire)
     }
 
-    /// Why the machine has stopped, once it has.
+    /// Watches for the error that stopped the state machine.
     pub(crate) fn failed(&self) -> watch::Receiver<Option<String>> {
         self.failed.subscribe()
     }
 
-    /// How long groups took to apply.
+    /// The latency of applying a batch.
     pub(crate) fn applies(&self) -> &Durations {
         &self.applies
     }
@@ -127,7 +127,7 @@ impl MachineHandle {
         &self.snapshots
     }
 
-    /// Does something to the machine, on its thread, between two groups.
+    /// Runs `work` on the apply thread, between two batches.
     pub(crate) async fn with<T, F>(&self, work: F) -> io::Result<T>
     where
         T: Send + 'static,
@@ -154,7 +154,7 @@ impl MachineHandle {
         io::Error::other(error)
     }
 
-    /// A group of so many bytes.
+    /// Applies a batch whose entries total `bytes`.
     async fn apply(&self, group: Vec<Committed>, bytes: usize) -> io::Result<()> {
         let Some(last) = group.last().map(|committed| committed.position) else {
             return Ok(());
@@ -179,7 +179,7 @@ impl MachineHandle {
         Ok(())
     }
 
-    /// Does something to the machine here and now; gives it back where that might wait for something.
+    /// Runs `work` on the calling thread, or returns it unrun if it might block.
     fn at_once<F>(&self, work: F) -> Result<Result<(), MachineError>, F>
     where
         F: FnOnce(&mut dyn Machine) -> Result<(), MachineError>,
@@ -189,7 +189,7 @@ impl MachineHandle {
         }
         match self.machine.try_lock() {
             Ok(mut machine) if machine.takes_at_once() => {
-                // A panic is told as that of the thread is.
+                // A panic becomes an error, as it does on the apply thread.
                 let result = catch_unwind(AssertUnwindSafe(|| work(&mut **machine)));
                 Ok(result.unwrap_or_else(|_| {
                     Err(MachineError(
@@ -201,7 +201,8 @@ impl MachineHandle {
         }
     }
 
-    /// Leaves a snapshot little to flush. Nothing is applied while one is taken, and all servers take theirs at the same length of the log.
+    /// Flushes in the background, so that the snapshot has little left to flush. Taking it pauses apply, and all servers do so at the same
+    /// log size.
     async fn flush_ahead(&self) -> io::Result<()> {
         let flush = self.with(|machine| Ok(machine.flusher())).await?;
         let job = move || (0..FLUSHES_AHEAD).try_for_each(|_| flush());
@@ -213,10 +214,10 @@ impl MachineHandle {
             .map_err(|error| self.has_failed(error))
     }
 
-    /// A checkpoint of this moment, as the newest snapshot.
+    /// Takes a checkpoint and publishes it as the newest snapshot.
     pub(crate) async fn take_snapshot(&self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let snapshots = self.snapshots.clone();
-        // All that waits for the disk is done on its thread, the last of it too: Raft's tasks run as one.
+        // All disk I/O, including publishing, runs on the apply thread, because blocking here would stall Raft's whole task group.
         let (meta, published) = self
             .with(move |machine| {
                 machine.flush()?;
@@ -238,7 +239,7 @@ impl MachineHandle {
     }
 }
 
-/// Members that the group's memberships leave out.
+/// Records the members that the batch's membership entries remove.
 fn remember_who_left(
     machine: &dyn Machine,
     group: &[Committed],
@@ -272,7 +273,7 @@ fn stored_membership(applied: &Applied) -> Result<StoredMembership, MachineError
         .map_err(|error| MachineError(format!("failed to decode the stored membership: {error}")))
 }
 
-/// An entry as the machine is handed it.
+/// Converts an entry for the state machine.
 pub(crate) fn committed(entry: &Entry) -> Committed {
     let membership = entry.get_membership().map(|membership| {
         encode_membership(&StoredMembership::new(Some(entry.log_id), membership))
@@ -340,15 +341,15 @@ impl RaftStateMachine<Types> for Applier {
         let expected = meta.last_log_id.map(Position::from);
         self.shared
             .with(move |machine| {
-                // Its own checkpoint stays one: others may be sent it.
+                // A local checkpoint is copied, because it may still be sent to followers.
                 let snapshot = if snapshot.is_received() {
                     snapshot
                 } else {
                     snapshots.copy(&snapshot)?
                 };
                 let before = ids(&stored_membership(&machine.applied()?)?);
-                // The database is the machine's from here on, also where this fails half way: it may be what it lives in already. If it is
-                // not, the next start removes it.
+                // The state machine owns the database from here on, even if the installation fails, because it may already have switched to
+                // it. If it has not, the next start removes the database.
                 snapshot.given_away();
                 machine.install(snapshot.name())?;
                 before
@@ -366,13 +367,12 @@ impl RaftStateMachine<Types> for Applier {
             })
             .await?;
         self.shared.applied.send_replace(expected);
-        // The database will change: what others are sent is a copy of its own.
+        // The installed database will change, so followers need a separate checkpoint.
         self.shared.take_snapshot().await?;
         Ok(())
     }
 
-    /// None too where the log has been cut off above the snapshot, which a crash while one was installed can leave:
-    /// openraft then takes a new one. So does this in the place of a damaged one.
+    /// Takes a new snapshot if the current one is corrupt, or is older than the log's purge point, as after a crash during an installation.
     async fn get_current_snapshot(
         &mut self,
     ) -> Result<Option<SnapshotOf<Types, Snapshot>>, io::Error> {
@@ -388,7 +388,7 @@ impl RaftStateMachine<Types> for Applier {
     }
 }
 
-/// Takes a snapshot between two groups.
+/// Takes a snapshot between two batches.
 pub(crate) struct Builder {
     shared: Arc<MachineHandle>,
     running: Weak<()>,
@@ -399,7 +399,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
 
     async fn build_snapshot(&mut self) -> Result<SnapshotOf<Types, Snapshot>, io::Error> {
         self.shared.flush_ahead().await?;
-        // A server that stops takes its own, and then leaves its files alone.
+        // A stopping server takes its own snapshot, and must not touch its files afterwards.
         if self.running.strong_count() == 0 {
             return Err(io::Error::other("this server has stopped"));
         }

@@ -7,19 +7,19 @@ use seams::DiskError;
 
 use crate::types::Position;
 
-/// A state that entries are applied to, in the order of the log, the same on every server.
+/// A deterministic state machine, to which every server applies the entries in log order.
 pub trait Machine: Send + 'static {
-    /// Where it stands, as written with the effects of the last group.
+    /// The position and membership that were written with the last batch.
     fn applied(&self) -> Result<Applied, MachineError>;
 
-    /// Applies a group. What it does, the last entry's position and the last membership in it are written as one batch;
-    /// it need not be durable yet.
+    /// Applies a batch of entries. Their effects, the last position and the last membership must be written atomically, but need not be
+    /// durable yet.
     fn apply(&mut self, group: Vec<Committed>) -> Result<(), MachineError>;
 
-    /// Whether a few KiB are applied in a moment: nobody else is at it, and nothing it does waits for a disk.
+    /// Whether a few KiB can be applied now without waiting for a lock or the disk.
     fn takes_at_once(&self) -> bool;
 
-    /// The database that it lives in, by its name in the server's directory.
+    /// The name of its database in the data directory.
     fn database(&self) -> String;
 
     /// The log's clock as stamped on the last entry applied, in milliseconds; zero where there is none.
@@ -28,29 +28,29 @@ pub trait Machine: Send + 'static {
     /// Makes all that was applied durable.
     fn flush(&mut self) -> Result<(), MachineError>;
 
-    /// The same as work for another thread, beside which groups are applied.
+    /// Returns a function that flushes from another thread, concurrently with `apply`.
     fn flusher(&self) -> Flusher;
 
-    /// The index up to which what was applied is durable: what the log may forget.
+    /// The last applied index that is durable. The log may be purged up to it.
     fn flushed(&self) -> Option<u64>;
 
-    /// A durable copy of its database as it is now, under this name in the server's directory.
+    /// Creates a durable checkpoint of the database, named `into`, in the data directory.
     fn checkpoint(&mut self, into: &str) -> Result<(), MachineError>;
 
-    /// Becomes what the copy of another server's checkpoint under this name is, which is verified and synced. From here
-    /// on the machine owns that database. The switch is durable when this returns, and whole if the server dies within.
+    /// Replaces the state with the verified and synced snapshot `from`, and takes ownership of that database. The switch must be atomic
+    /// under a crash, and durable on return.
     fn install(&mut self, from: &str) -> Result<(), MachineError>;
 }
 
-/// Makes durable what a machine has applied when it is called.
+/// Makes everything durable that the state machine has applied by the time of the call.
 pub type Flusher = Box<dyn Fn() -> Result<(), MachineError> + Send>;
 
-/// Where a machine stands.
+/// How far a state machine has applied the log.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Applied {
     /// The last entry applied.
     pub position: Option<Position>,
-    /// The membership last applied, as it was handed over; empty where there was none.
+    /// The last applied [`Committed::membership`], or empty.
     pub membership: Bytes,
 }
 
@@ -58,13 +58,13 @@ pub struct Applied {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Committed {
     pub position: Position,
-    /// What was appended. Raft's own entries carry nothing, and still move the position.
+    /// The appended bytes. `None` for Raft's own entries, which still advance the position.
     pub payload: Option<Bytes>,
-    /// To be kept, and handed back in [`Applied`].
+    /// An opaque membership, which the state machine must store and return in [`Applied`].
     pub membership: Option<Bytes>,
 }
 
-/// Why a machine could not go on.
+/// A fatal error of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct MachineError(pub String);

@@ -33,13 +33,13 @@ use crate::min_free_space::ENTRIES_EVERY;
 use crate::snapshot::Snapshot;
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
 
-/// For entries and votes, which the other syncs before it answers.
+/// The deadline for entries and votes, which the peer syncs before it responds.
 const SYNCED_DEADLINE: Duration = Duration::from_secs(5);
 
-/// Makes the connections that openraft asks for.
+/// Creates openraft's peer clients.
 pub(crate) struct ClientFactory {
     pub(crate) transport: Arc<TransportShared>,
-    /// The next heartbeat waits for the answer to this one: two that are lost must not make a follower stand for election.
+    /// The next heartbeat waits for this one's response, so the deadline must be short enough that two lost heartbeats cause no election.
     pub(crate) heartbeat_deadline: Duration,
 }
 
@@ -63,13 +63,13 @@ impl RaftNetworkFactory<Types> for ClientFactory {
     }
 }
 
-/// The way to one server.
+/// The Raft client for one peer.
 pub(crate) struct PeerClient {
     pub(super) transport: Arc<TransportShared>,
     pub(super) to: Peer,
-    /// It had no room for entries when it was last sent some.
+    /// The peer refused the last entries for lack of disk space.
     full: bool,
-    /// For an append without entries.
+    /// The deadline for an append without entries.
     empty_deadline: Duration,
 }
 
@@ -90,7 +90,7 @@ impl PeerClient {
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, Unreachable<Types>> {
-        // Every failure counts as unreachable, also a refusal or a timeout: openraft then waits before it tries again.
+        // Every failure, even a refusal or a timeout, counts as unreachable, so that openraft backs off.
         self.transport
             .ask_sealed(&self.to, method, message, deadline)
             .await
@@ -120,7 +120,7 @@ impl PeerClient {
     }
 }
 
-/// To the appends of one stream, in order.
+/// The responses to a stream of appends, in order.
 type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 impl RaftNetworkV2<Types> for PeerClient {
@@ -131,7 +131,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         mut rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
-        // Only who leads sends any.
+        // Only a leader sends appends.
         self.transport.id_mismatch.heard_leader();
         if self.full {
             rpc.entries.truncate(1);
@@ -158,7 +158,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             AppendOutcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
             AppendOutcome::NoSpace => {
                 self.full = true;
-                // openraft would be back in a moment with all of them. Heartbeats go another way.
+                // Otherwise openraft would soon resend all entries. Heartbeats use another client, and are not delayed.
                 sleep(ENTRIES_EVERY).await;
                 let full = format!("{} has no disk space for the Raft log", self.to);
                 return Err(Unreachable::from_string(full).into());
@@ -201,7 +201,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             .vote_grace
             .is_over()
             .map_err(Unreachable::from_string)?;
-        // openraft counts an answer for whichever pre-vote is under way, so it must not outlast its own.
+        // openraft credits a response to whichever pre-vote is current, so the call must not outlast its own round.
         let asked = self.ask_vote(PRE_VOTE, rpc, option.hard_ttl());
         let (answer, yielded) = self.transport.tie_break.during(asked).await;
         let mut answer = answer?;
@@ -234,7 +234,7 @@ impl RaftNetworkV2<Types> for PeerClient {
             to: *request.to_node_id(),
             last: request.last_log_id().copied().map(Position::from),
         };
-        // The target waits for its log to be flushed, as long as this at most.
+        // The target may wait this long for its log to be flushed.
         let deadline = option.hard_ttl().max(EMPTY_APPEND_DEADLINE);
         let transferred: Transferred = self.ask(TRANSFER, body, deadline).await?;
         Ok(match transferred {

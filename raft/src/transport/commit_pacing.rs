@@ -17,53 +17,54 @@ use tokio::time::{Instant, Sleep, sleep_until};
 
 use crate::types::{LogId, Types};
 
-/// Entries carry a newer commit when the last was told so long ago.
+/// Entries carry a newer commit index once the last one was sent this long ago.
 const COMMIT_EVERY: Duration = Duration::from_millis(4);
-/// So long after the last one a newer commit goes by itself.
+/// A newer commit index is sent without entries once the last one was sent this long ago.
 const COMMIT_WAIT: Duration = Duration::from_millis(6);
-/// A commit waits for entries at least so long, and only if they came within it behind so many in a row: fewer than one in a hundred
-/// waits for nothing then. If entries come with a probability p, n in a row take (p^-n - 1) / (1 - p) commits on average, and of those
-/// after them 1 / (1 - p) wait until one does for nothing: together 175 at least, with 64 in a row.
+/// A deferred commit waits at least this long for entries. Commits are deferred only after entries have followed `ENTRIES_CAME_MIN` in a
+/// row within this time, so fewer than 1 % wait in vain. If entries follow with probability p, a streak of n takes (p^-n - 1) / (1 - p)
+/// commits on average, and then 1 / (1 - p) are deferred until one waits in vain. For n = 64 the sum is at least 175.
 const ENTRIES_WAIT: Duration = Duration::from_millis(2);
 const ENTRIES_CAME_MIN: u32 = 64;
 
 type Request = AppendEntriesRequest<Types>;
 
-/// Who on a follower waits for a commit.
+/// The reads and proposals on one follower that wait for the commit index.
 #[derive(Default)]
 pub(crate) struct CommitWaiters {
     readers: Notify,
-    /// Its [`Proposer`]s that live.
+    /// The number of live [`Proposer`]s.
     proposers: AtomicU64,
-    /// The newest committed entry that carries one of its proposals.
+    /// The newest committed entry with one of the follower's proposals.
     proposed: AtomicU64,
 }
 
 impl CommitWaiters {
-    /// For what is committed already.
+    /// Sends any deferred commit index now.
     pub(crate) fn by_reader(&self) {
         self.readers.notify_one();
     }
 
-    /// For what it has just forwarded. What is committed already can go with that.
+    /// Registers a newly forwarded proposal. A commit index that is already deferred can be sent with its entry.
     pub(crate) fn by_proposer(self: Arc<Self>) -> Proposer {
         self.proposers.fetch_add(1, Ordering::SeqCst);
         Proposer(self)
     }
 
-    /// Whether a proposer there waits for a later commit than this.
+    /// Whether a proposer on the follower waits for a later commit index than `told`.
     fn is_owed(&self, told: Option<LogId>) -> bool {
-        // In this order: a proposer leaves its entry before it goes.
+        // The order matters: a proposer records its index before it is dropped.
         self.proposers.load(Ordering::SeqCst) > 0
             || told.map_or(0, |told| told.index) < self.proposed.load(Ordering::SeqCst)
     }
 }
 
-/// A follower whose callers wait for what it has forwarded. It learns of each commit at once while this lives, and up to the entries named to it.
+/// A guard for a follower's forwarded proposals. The follower is sent each commit index at once while the guard exists, and afterwards up
+/// to the index given to [`Self::committed`].
 pub struct Proposer(Arc<CommitWaiters>);
 
 impl Proposer {
-    /// One of its proposals is in this entry, which is committed.
+    /// Records that the committed entry `index` has one of the follower's proposals.
     pub fn committed(&self, index: u64) {
         self.0.proposed.fetch_max(index, Ordering::SeqCst);
     }
@@ -75,7 +76,7 @@ impl Drop for Proposer {
     }
 }
 
-/// The messages to one follower, each asked for when the one before is answered.
+/// Paces the requests to one follower. The stream is polled after each response.
 pub(crate) fn paced<S>(
     messages: S,
     commit_waiters: Arc<CommitWaiters>,
@@ -100,13 +101,14 @@ where
     }))
 }
 
-/// Of the messages to one follower, those whose answers say something. A commit behind entries that it has just acknowledged goes to `notify`:
-/// its answer would cost both ends a wake-up, and the next entries a round trip. Where it is lost, the next heartbeat tells the same.
+/// Yields the requests whose responses matter. A commit-only request that follows acknowledged entries goes to `notify` instead, because
+/// its response would cost both sides a wake-up, and delay the next entries by a round trip. If it is lost, the next heartbeat carries the
+/// commit index.
 pub(crate) fn questions(
     messages: impl Stream<Item = Request> + Unpin,
     notify: impl Fn(&Request),
 ) -> impl Stream<Item = Request> + Unpin {
-    // No message is asked for after entries that were not acknowledged.
+    // The stream is polled again only if the previous entries were acknowledged.
     let mut acknowledged = None;
     messages.filter(move |message| {
         let known = acknowledged.is_some() && message.prev_log_id == acknowledged;
@@ -124,16 +126,16 @@ struct Paced<S> {
     messages: S,
     commit_waiters: Arc<CommitWaiters>,
     ended: bool,
-    /// The commit that the follower was told last.
+    /// The last commit index sent to the follower.
     told: Option<LogId>,
     told_at: Option<Instant>,
-    /// A message without entries that tells a newer one.
+    /// A deferred request without entries that has a newer commit index.
     untold: Option<Request>,
-    /// Set where it is over, and left to ring at an earlier time where it is not: setting a timer may wake a thread.
+    /// Reset only after it has fired, even if it then fires early, because resetting a timer can wake a thread.
     alarm: Pin<Box<Sleep>>,
-    /// When a commit was told without entries, until some come.
+    /// When a commit index was first sent without entries. The next entries clear it.
     alone_at: Option<Instant>,
-    /// Behind how many commits in a row entries came in time.
+    /// The number of consecutive commits that entries followed in time.
     came: u32,
 }
 
@@ -154,7 +156,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         None
     }
 
-    /// What of this message goes now, if anything does; the rest is kept.
+    /// Returns the part of `message` to send now, if any, and defers the rest.
     fn now(&mut self, mut message: Request) -> Option<Request> {
         if !message.entries.is_empty()
             && let Some(alone_at) = self.alone_at.take()
@@ -206,8 +208,8 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
         };
     }
 
-    /// For entries, which say what this message says: each is made with the newest commit there is. The message, if it has waited
-    /// long enough or somebody else does.
+    /// Waits for a request with entries, which supersedes the deferred one because it has the newest commit index. Returns the commit-only
+    /// request as `Err` on timeout, or when a reader or proposer needs it.
     async fn wait(&mut self, mut untold: Request) -> Result<Request, Request> {
         let least = Instant::now() + ENTRIES_WAIT;
         let until = self.told_at.map_or(least, |at| least.max(at + COMMIT_WAIT));
@@ -215,7 +217,7 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
             self.alarm.as_mut().reset(until);
         }
         loop {
-            // In this order, so that a simulation always chooses the same.
+            // A fixed order keeps the simulation deterministic.
             tokio::select! {
                 biased;
                 () = self.commit_waiters.readers.notified() => {
@@ -304,7 +306,7 @@ mod tests {
             self.send.send(message).unwrap();
         }
 
-        /// How many entries, how far committed, and after how long. No message goes that leaves a gap.
+        /// Returns the next request's entry count, commit index and delay. Asserts that it leaves no gap.
         async fn next(&mut self) -> (usize, u64, Duration) {
             let started = Instant::now();
             let message = self.paced.next().await.unwrap();
@@ -315,7 +317,7 @@ mod tests {
             (message.entries.len(), committed, started.elapsed())
         }
 
-        /// Commits that are told at once, until the next one may wait: behind each, entries come. The newest commit.
+        /// Enables pacing with a streak of commits, each sent at once and followed by entries. Returns the last commit index.
         async fn entries_come(&mut self, committed: u64, after: Duration) -> u64 {
             let last = committed + u64::from(ENTRIES_CAME_MIN);
             for committed in committed + 1..=last {
@@ -361,7 +363,7 @@ mod tests {
         let first = messages.entries_come(0, MS).await;
         messages.send(1, first + 1);
         assert_eq!(messages.next().await, (1, first, Duration::ZERO));
-        // openraft takes it for told: it is in what came from there.
+        // openraft will not resend this commit index, because it was in the request above.
         assert_eq!(messages.next().await, (0, first + 1, COMMIT_WAIT - MS));
         messages.nothing_within(MS * 100).await;
         messages.send(2, first + 1);
@@ -399,7 +401,7 @@ mod tests {
             let first = messages.entries_come(0, after).await;
             messages.send(0, first + 1);
             assert_eq!(messages.next().await, (0, first + 1, waits));
-            // If it waited, it was for nothing.
+            // Any wait was in vain, so a new streak is needed.
             advance(COMMIT_WAIT).await;
             messages.send(1, first + 1);
             messages.next().await;
@@ -411,7 +413,7 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn few_of_many_wait_for_nothing_whatever_the_rhythm() {
-        // In how many of a hundred cases entries come at once; else they come when waiting is over.
+        // The percentage of commits that entries follow at once. The other entries arrive after the wait.
         for often in [0, 50, 90, 97, 98, 99, 100] {
             let mut messages = Messages::new();
             let mut dice = 1_u64;
@@ -420,7 +422,7 @@ mod tests {
                 messages.send(0, committed);
                 dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
                 if (dice >> 33) % 100 < often {
-                    // Told, or kept for what comes now.
+                    // The commit is either sent, or deferred to the next entries.
                     saved += u32::from(messages.paced.next().now_or_never().is_none());
                     messages.send(1, committed);
                 } else {
@@ -454,7 +456,7 @@ mod tests {
             let ((_, says, waited), ()) = tokio::join!(messages.next(), later);
             assert_eq!(says, first + 1);
             assert_eq!(waited, if before { Duration::ZERO } else { MS });
-            // And those that follow.
+            // The following commits are not deferred either.
             messages.entries_come(first + 1, MS).await;
         }
     }
@@ -470,11 +472,11 @@ mod tests {
                 messages.nothing_within(MS).await;
             }
             let _proposer = messages.commit_waiters.clone().by_proposer();
-            // What is committed already goes with the entry: no message is under way when that comes.
+            // An earlier commit is sent with the proposal's entry, so no request is in flight when that arrives.
             messages.nothing_within(MS).await;
             messages.send(1, committed);
             assert_eq!(messages.next().await, (1, committed, Duration::ZERO));
-            // This is what is waited for.
+            // This is the commit that the proposer waits for.
             messages.send(0, committed + 1);
             assert_eq!(messages.next().await, (0, committed + 1, Duration::ZERO));
         }
@@ -484,7 +486,7 @@ mod tests {
     async fn a_proposer_hurries_its_own_commit_and_no_later_one() {
         let mut messages = Messages::new();
         let own = messages.entries_come(0, MS).await + 1;
-        // The leader is done with it before this follower's turn has come.
+        // The guard is dropped before this follower's stream is polled.
         messages.commit_waiters.clone().by_proposer().committed(own);
         messages.send(0, own);
         assert_eq!(messages.next().await, (0, own, Duration::ZERO));
@@ -497,11 +499,11 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_commit_behind_acknowledged_entries_needs_no_answer() {
         let mut messages = Messages::new();
-        // The first ones ask what the follower has.
+        // The first requests probe the follower's log.
         for (entries, committed) in [(0, 1), (0, 2), (2, 3), (0, 4), (0, 5), (1, 6)] {
             messages.send(entries, committed);
         }
-        // And so does one that names another entry than it was sent.
+        // So does a request whose previous entry is not the last one sent.
         messages.last += 1;
         messages.send(0, 7);
         drop(messages.send);

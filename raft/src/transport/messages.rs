@@ -11,10 +11,10 @@ pub(crate) const APPEND: &str = "raft.append";
 pub(crate) const VOTE: &str = "raft.vote";
 pub(crate) const PRE_VOTE: &str = "raft.pre-vote";
 pub(crate) const TRANSFER: &str = "raft.transfer";
-/// Whether a server would take leadership over.
+/// Asks whether a server would accept a leadership transfer.
 pub(crate) const MAY_LEAD: &str = "raft.may-lead";
 pub(crate) const READ: &str = "raft.read";
-/// The same, with the vote of the member that asks.
+/// Like `READ`, with the requesting member's vote.
 pub(crate) const READ_BY: &str = "raft.read-by";
 pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
 pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
@@ -27,12 +27,12 @@ pub(crate) struct Message<T> {
     pub(crate) body: T,
 }
 
-/// The entries come behind it, each as [`codec::encode_entry`] makes it.
+/// The header of an AppendEntries request. The entries follow it ([`crate::codec::encode_with_entries`]).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Append {
     /// The leader's clock, once it has one.
     pub(crate) clock_ms: Option<u64>,
-    /// Which disks the leader knows.
+    /// The pairs of server id and disk id that the leader knows.
     pub(crate) known: Vec<(NodeId, u64)>,
     pub(crate) vote: FlatVote,
     pub(crate) previous: Option<Position>,
@@ -51,7 +51,7 @@ pub(crate) enum AppendOutcome {
     Partial(Option<Position>),
     Conflict,
     HigherVote(FlatVote),
-    /// There is no room for entries. To a leader of the release before, no answer.
+    /// The follower is out of disk space. A leader whose release lacks this variant treats it as no response.
     NoSpace,
 }
 

@@ -15,16 +15,16 @@ use crate::snapshot::{Chunk, Snapshot, digest};
 use crate::types::{Types, Vote};
 
 const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
-/// For how long a chunk that does not get through is sent again, and how soon: with one that fails, all of the snapshot begins anew.
+/// How long, and how often, an undelivered chunk is retried. Giving up restarts the whole transfer.
 const CHUNK_PATIENCE: Duration = Duration::from_secs(60);
 const CHUNK_PAUSE: Duration = Duration::from_millis(250);
-/// The follower syncs what it has and opens the database.
+/// The time for the follower to sync the snapshot and open the database.
 const INSTALL_DEADLINE: Duration = Duration::from_secs(120);
-/// And for each file, of which a large one has thousands: to sync one takes so long on a slow disk.
+/// Added to that deadline per file: one sync on a slow disk. A large snapshot has thousands of files.
 const SYNC_DEADLINE: Duration = Duration::from_millis(10);
 
 impl PeerClient {
-    /// Answers with the vote that the other has seen.
+    /// Sends a snapshot, and returns the follower's vote.
     pub(super) async fn send_snapshot(
         &self,
         vote: Vote,
@@ -70,7 +70,7 @@ impl PeerClient {
         if seen > vote {
             return Ok(seen);
         }
-        // Not sooner: from here on it is really sent.
+        // Verification reads everything, so it waits until the follower has accepted the transfer.
         let (snapshots, data) = (self.transport.snapshots.clone(), snapshot.snapshot.clone());
         self.read(move || snapshots.verify(&data)).await?;
         let install_deadline = INSTALL_DEADLINE + SYNC_DEADLINE * files.len() as u32;
@@ -117,7 +117,7 @@ impl PeerClient {
         }
     }
 
-    /// Sends it until there is an answer, for a while. Who has it already, for only the answer was lost, takes it all the same.
+    /// Sends a chunk, with retries. If only the response was lost, the receiver accepts the duplicate.
     async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
         let Self { transport, to, .. } = self;
         let message = codec::encode(&transport.sealed(chunk));
@@ -137,7 +137,7 @@ impl PeerClient {
         }
     }
 
-    /// Something that blocks on files. One that is gone was replaced by a newer snapshot: to be tried again with that.
+    /// Runs blocking file I/O. Errors are retryable, because a missing file means that a newer snapshot has replaced this one.
     async fn read<T, F>(&self, work: F) -> Result<T, Unreachable<Types>>
     where
         T: Send + 'static,

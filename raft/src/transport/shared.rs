@@ -22,10 +22,10 @@ use crate::min_free_space::MinFreeSpace;
 use crate::snapshot::Snapshots;
 use crate::types::{Position, Types};
 
-/// For an append without entries that is no heartbeat.
+/// The deadline for an append without entries, other than a heartbeat.
 pub(super) const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
 
-/// What all connections of this server share.
+/// The state shared by all of this server's Raft connections.
 pub(crate) struct TransportShared {
     pub(crate) network: Arc<dyn Network>,
     pub(crate) entropy: Arc<dyn Entropy>,
@@ -34,24 +34,24 @@ pub(crate) struct TransportShared {
     pub(crate) vote_grace: Arc<VoteGrace>,
     pub(crate) tie_break: TieBreak,
     pub(crate) snapshots: Snapshots,
-    /// Why another server will have nothing to do with this one, once one has said so.
+    /// The first permanent refusal by a peer, which stops this node.
     pub(crate) refused: watch::Sender<Option<String>>,
-    /// Whether its own cluster is left, where another's refuses it.
+    /// Decides whether a refusal by another cluster stops this node.
     pub(crate) id_mismatch: ClusterIdMismatch,
-    /// This server leads no more ([`crate::Node::step_down`]).
+    /// Whether this server avoids leadership ([`crate::Node::step_down`]).
     pub(crate) step_down: StepDown,
-    /// Reads of snapshot files.
+    /// The thread that reads outgoing snapshot files.
     pub(crate) files: Box<dyn seams::Worker>,
-    /// Who needs the log that is behind a snapshot.
+    /// The log that lagging followers still need.
     pub(crate) retention: LogRetention,
-    /// What is to stay free of this server's own disk.
+    /// The minimum free space on this server's disk.
     pub(crate) min_free_space: MinFreeSpace,
-    /// Of each follower, by its name, whether somebody there waits for a commit.
+    /// The waiters for the commit index, by follower name.
     pub(crate) commit_waiters: Mutex<BTreeMap<String, Arc<CommitWaiters>>>,
 }
 
 impl TransportShared {
-    /// Asks a peer, in our own envelope.
+    /// Calls a peer with this server's identity, and checks the identity in the response.
     pub(crate) async fn ask<Q: Serialize, A: DeserializeOwned>(
         &self,
         to: &Peer,
@@ -63,7 +63,7 @@ impl TransportShared {
         self.ask_sealed(to, method, message, deadline).await
     }
 
-    /// Who waits for a commit on this follower. Others than this leader's followers have nothing to wait for.
+    /// The waiters on `follower`. `None` if this server has never replicated to it.
     pub(crate) fn commit_waiters_on(&self, follower: &str) -> Option<Arc<CommitWaiters>> {
         let commit_waiters = self
             .commit_waiters
@@ -83,7 +83,7 @@ impl TransportShared {
             .clone()
     }
 
-    /// This server is none of the cluster's any more. What was said first stays: others say the same in their words, again and again.
+    /// Reports that the cluster refuses this server permanently. The first reason is kept, because other peers keep repeating it.
     pub(crate) fn is_refused(&self, reason: String) {
         self.refused.send_if_modified(|refused| {
             let first = refused.is_none();
@@ -110,7 +110,7 @@ impl TransportShared {
         codec::encode_with_entries(&self.sealed(body), &rpc.entries)
     }
 
-    /// Sends an append and waits for nothing.
+    /// Sends an append without waiting for a response.
     pub(super) fn notify(&self, to: Peer, rpc: &AppendEntriesRequest<Types>) {
         let (network, message) = (self.network.clone(), self.sealed_append(rpc));
         seams::spawn(async move {
@@ -147,8 +147,8 @@ impl TransportShared {
         let answer: Message<A> =
             codec::decode(&answer).map_err(|error| wrong(error.to_string()))?;
         self.known_peers.check(&answer.from).map_err(wrong)?;
-        // One that was removed may still run where its replacement is to be, or a connection lead to where that was: what it has and how it
-        // votes is not the other's.
+        // A removed server may still run at its replacement's address, or be reached over an old connection. Its acknowledgements and votes
+        // must not count for the replacement.
         if answer.from.id != to.id {
             let (other, id) = (answer.from.id, to.id);
             return Err(wrong(format!(

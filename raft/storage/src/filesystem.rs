@@ -5,7 +5,7 @@ use std::path::Path;
 use nix::sys::statvfs::statvfs;
 use seams::{DiskError, Room};
 
-/// The room on the device that a folder lies on.
+/// The total and free space of the file system that holds `path`.
 pub(crate) fn room(path: &Path) -> Result<Room, DiskError> {
     let about = statvfs(path)
         .map_err(|errno| DiskError::io(format!("measuring {}", path.display()), errno.into()))?;
@@ -16,7 +16,7 @@ pub(crate) fn room(path: &Path) -> Result<Room, DiskError> {
     })
 }
 
-/// Makes the entries of a folder durable: what was created in it, renamed or removed.
+/// Makes the creations, renames and removals in a folder durable.
 pub(crate) fn sync_folder(path: &Path) -> Result<(), DiskError> {
     atomic_file::sync_directory(path)
         .map_err(|error| DiskError::io(format!("syncing {}", path.display()), error))

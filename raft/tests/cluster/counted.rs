@@ -1,6 +1,6 @@
-//! A disk and a network that count what of a snapshot is between them: read and not yet taken by who receives it.
+//! Disk and network wrappers that count a snapshot's bytes in flight: read by the sender, and not yet written by the receiver.
 //!
-//! For one test: what it counts is the process's.
+//! The counters are global, so only one test may use them.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
@@ -15,7 +15,7 @@ use super::screened::{Screen, screened};
 static READ: AtomicU64 = AtomicU64::new(0);
 static TAKEN: AtomicU64 = AtomicU64::new(0);
 static MOST: AtomicU64 = AtomicU64::new(0);
-/// How many large chunks the receiver is going to take.
+/// Permits for delivering large chunks.
 pub static MAY_TAKE: Semaphore = Semaphore::const_new(0);
 const LARGE: usize = 100 << 10;
 
@@ -24,12 +24,12 @@ pub fn read() -> u64 {
     READ.load(SeqCst)
 }
 
-/// Bytes read and not taken.
+/// Bytes in flight.
 pub fn held() -> u64 {
     READ.load(SeqCst) - TAKEN.load(SeqCst)
 }
 
-/// The most that was ever held.
+/// The peak of the bytes in flight.
 pub fn most_held() -> u64 {
     MOST.load(SeqCst)
 }
@@ -94,7 +94,7 @@ impl Directory for CountedDirectory {
     }
 }
 
-/// Each waits until it may be taken.
+/// Holds each large chunk until it gets a permit.
 struct LargeChunks;
 
 #[async_trait]

@@ -1,4 +1,4 @@
-//! A machine that keeps every payload it was given under its position, on a real disk.
+//! A state machine that stores every payload under its index, on a real disk.
 
 use std::sync::{Arc, Mutex, mpsc};
 
@@ -8,7 +8,7 @@ use seams::{Batch, Directory, Disk, DiskOptions, Order, Range, Synced};
 
 pub const POINTER: &str = "machine";
 
-/// What a test may look at from outside.
+/// A test's handle for inspecting the state machine and injecting faults.
 #[derive(Clone, Default)]
 pub struct Seen {
     pub disk: Arc<Mutex<Option<Arc<dyn Disk>>>>,
@@ -16,7 +16,7 @@ pub struct Seen {
     pub fail: Arc<Mutex<bool>>,
     /// Fails at the end of the next installation of a snapshot.
     pub fail_installed: Arc<Mutex<bool>>,
-    /// The next flush takes this, and lasts until its sender is dropped.
+    /// The next flush takes this receiver, and blocks until its sender is dropped.
     pub slow_flush: Arc<Mutex<Option<mpsc::Receiver<()>>>>,
 }
 
@@ -26,7 +26,7 @@ impl Seen {
         if let Some(slow) = slow {
             slow.recv().unwrap_err();
         }
-        // Under the lock: no installation removes it meanwhile.
+        // Under the lock, so that no installation removes the database meanwhile.
         Ok(self.disk.lock().unwrap().as_ref().unwrap().flush()?)
     }
 

@@ -20,7 +20,7 @@ pub mod screened;
 
 pub use machine::{Keeper, POINTER, Seen};
 
-/// Nothing in these tests takes longer on a machine that works.
+/// The timeout of every wait, ample on a healthy machine.
 const PATIENCE: Duration = Duration::from_secs(30);
 
 type Between = Box<dyn Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync>;
@@ -30,17 +30,17 @@ pub struct Cluster {
     pub folders: BTreeMap<NodeId, TempDir>,
     pub nodes: BTreeMap<NodeId, Node>,
     pub seen: BTreeMap<NodeId, Seen>,
-    /// What stands between a server and the others.
+    /// Wraps each server's network.
     pub between: Between,
-    /// What stands between a server and its disk.
+    /// Wraps each server's data directory.
     beneath: fn(Arc<dyn Directory>) -> Arc<dyn Directory>,
-    /// Servers that are started from now on.
+    /// Configures the servers that are started from now on.
     pub configure: fn(&mut NodeConfig),
-    /// Of servers that are started from now on ([`Seen::fail_installed`]).
+    /// Sets [`Seen::fail_installed`] for the servers that are started from now on.
     pub fail_installed: bool,
 }
 
-/// Whoever leads stays leader through a pause of seconds, and who is chosen is elected though votes wait for a slow disk.
+/// Long election timeouts, so that a leader survives a pause of seconds, and a transfer's target wins even on a slow disk.
 pub fn calm(config: &mut NodeConfig) {
     config.timings.election_min_ms = 2_000;
     config.timings.election_max_ms = 3_000;
@@ -55,7 +55,7 @@ pub fn peer(id: NodeId) -> Peer {
 }
 
 impl Cluster {
-    /// Servers 1 to `size`, as first members.
+    /// Bootstraps a cluster of servers 1 to `size`.
     pub async fn start(size: u64, configure: fn(&mut NodeConfig)) -> Self {
         Self::start_between(size, configure, |network| network).await
     }
@@ -93,7 +93,7 @@ impl Cluster {
         cluster
     }
 
-    /// Starts a server, anew or again.
+    /// Starts or restarts a server.
     pub async fn run(
         &mut self,
         id: NodeId,
@@ -102,7 +102,7 @@ impl Cluster {
         self.run_in(id, "test", bootstrap).await
     }
 
-    /// The same, in a cluster of this name.
+    /// Like [`Self::run`], with the cluster id `name`.
     pub async fn run_in(
         &mut self,
         id: NodeId,
@@ -134,7 +134,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Ends a server as a kill does: nothing is handed over or flushed.
+    /// Stops a server like a crash, with no leadership transfer or flush.
     pub fn kill(&mut self, id: NodeId) {
         self.hub.unplug(&peer(id).name);
         self.seen.remove(&id);
@@ -145,7 +145,7 @@ impl Cluster {
         &self.nodes[&id]
     }
 
-    /// A server that leads, and that a majority of those that run follows.
+    /// Waits for a leader that a majority of the members follows.
     pub async fn leader(&self) -> NodeId {
         let found = eventually(async || {
             let statuses: Vec<Status> = self.nodes.values().map(Node::status).collect();
@@ -166,7 +166,7 @@ impl Cluster {
         found.await
     }
 
-    /// Appends at whoever leads, again and again until it is accepted.
+    /// Appends on the current leader, and retries until it succeeds.
     pub async fn append(&self, payload: impl Into<Bytes>) -> Position {
         let payload = payload.into();
         eventually(async || {
@@ -183,7 +183,7 @@ impl Cluster {
         .await
     }
 
-    /// Waits until all servers that run have applied this.
+    /// Waits until all running servers have applied `index`.
     pub async fn applied(&self, index: u64) {
         for node in self.nodes.values() {
             let mut applied = node.applied();

@@ -1,4 +1,4 @@
-//! A network on which each call is looked at before it goes.
+//! A network wrapper that passes each outgoing call through an interceptor.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,7 +10,7 @@ use seams::{ByteStream, Handler, Network, NetworkError, Peer};
 
 #[async_trait]
 pub trait Screen: Send + Sync + 'static {
-    /// Notes a call of so many bytes, lets it wait, or refuses it.
+    /// Records, delays or fails a call.
     async fn pass(&self, to: &Peer, method: &'static str, bytes: usize)
     -> Result<(), NetworkError>;
 }

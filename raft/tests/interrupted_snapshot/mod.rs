@@ -12,7 +12,7 @@ use crate::cluster::screened::{Screen, screened};
 use crate::cluster::{Cluster, POINTER, eventually};
 use crate::snapshot::{one_behind_the_log_between, tapped, times};
 
-/// What a server has received, or is receiving.
+/// The folders of a server's complete and partial received snapshots.
 fn received(cluster: &Cluster, id: u64) -> Vec<PathBuf> {
     let entries = fs::read_dir(cluster.folders[&id].path()).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
@@ -35,7 +35,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
         })
         .await;
         cluster.run(lagging, None).await.unwrap();
-        // The first has arrived when the second is sent.
+        // The first chunk has arrived once the second is sent.
         eventually(async || (times(&sent, "raft.snapshot-chunk", 0) >= 2).then_some(())).await;
         assert_eq!(times(&sent, "raft.snapshot-end", 0), 0);
         let partial = received(&cluster, lagging).pop().unwrap();
@@ -48,7 +48,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
             cluster.kill(lagging);
             let folder = cluster.folders[&lagging].path();
             drop(eventually(async || raft_storage::FileDirectory::open(folder).ok()).await);
-            // A node that is dropped takes it along. A process that is killed does not.
+            // Restores the partial snapshot, which a dropped node removes but a killed process would leave.
             fs::create_dir_all(&partial).unwrap();
             for (file, content) in kept {
                 fs::write(file, content.unwrap()).unwrap();
@@ -64,7 +64,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
             cluster.seen[&other].payloads()
         );
 
-        // Only what it lives in now is there.
+        // Only the state machine's current database remains.
         cluster.kill(lagging);
         let folder = cluster.folders[&lagging].path();
         let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
@@ -75,7 +75,7 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
     }
 }
 
-/// So many chunks are lost.
+/// The number of chunks to drop.
 const LOST: usize = 3;
 
 /// Loses the first chunks that a server sends.

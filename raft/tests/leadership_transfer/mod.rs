@@ -12,15 +12,14 @@ use crate::cluster::screened::{Screen, screened};
 use crate::cluster::{Cluster, peer};
 use crate::payload;
 
-/// A hand-over is given up after two seconds, and an election takes less than one, or several rounds where votes wait for a slow disk. It is
-/// far from never.
+/// A generous bound. A transfer is abandoned after two seconds, and an election takes less than one, or several rounds on a slow disk.
 const GOES_ON_WITHIN: Duration = Duration::from_secs(20);
 
-/// Of three servers the leader, one other, and the last, which is dead by then.
+/// Kills one follower of three servers. Returns the leader and the other follower.
 async fn two_of_three(cluster: &mut Cluster) -> (u64, u64) {
     let leader = cluster.leader().await;
     let [other, dead] = [1, 2].map(|next| 1 + (leader - 1 + next) % 3);
-    // What is under way to the other would tell the leader of a later term.
+    // Waits for replication, because the response to an append in flight would tell the leader of a later term.
     let position = cluster.append(payload(0)).await;
     cluster.applied(position.index).await;
     cluster.kill(dead);
@@ -49,7 +48,7 @@ async fn a_leader_goes_on_where_only_one_that_stands_aside_is_left() {
     assert_eq!(cluster.node(leader).status().term, term);
 }
 
-/// One server is never asked for its vote, from when on its name is here.
+/// Drops all vote requests to one server, once its name is set.
 struct Unasked(Arc<OnceLock<String>>);
 
 #[async_trait]
@@ -65,7 +64,7 @@ impl Screen for Unasked {
     }
 }
 
-/// The other is willing, and can't be elected. Whoever asked for it may have gone away by then.
+/// The target accepts the transfer, but cannot win. In the second case the caller is cancelled meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_nobody_replaces_is_elected_again() {
     for patience in [Duration::from_secs(30), Duration::from_millis(500)] {
@@ -77,7 +76,7 @@ async fn a_leader_that_nobody_replaces_is_elected_again() {
         let term = cluster.node(leader).status().term;
         who.set(peer(leader).name).unwrap();
         let moved = cluster.node(leader).transfer_leadership(Some(other));
-        // None: nobody waits for it any more.
+        // `None` if the caller stopped waiting.
         let moved = timeout(patience, moved).await.ok();
         assert!(
             matches!(moved, None | Some(Err(TransferError::TimedOut))),

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, calm, eventually};
 use crate::payload;
 use crate::snapshot::{tapped, times};
 
-/// Appends so many entries of 10,000 bytes, and waits until this server has cut off its log behind a snapshot of them: where the log ends.
+/// Appends entries of 10,000 bytes, and waits until `server` has purged its log. Returns the last index.
 async fn cut_off_behind(cluster: &Cluster, entries: u64, server: u64) -> u64 {
     let mut last = 0;
     for number in 0..entries {
@@ -16,7 +16,7 @@ async fn cut_off_behind(cluster: &Cluster, entries: u64, server: u64) -> u64 {
     last
 }
 
-/// Seven entries make a snapshot, and ten are kept behind it.
+/// Waits for a purge close to `last`. Seven entries trigger a snapshot, and ten are kept before it.
 async fn is_cut_off(cluster: &Cluster, last: u64, server: u64) {
     eventually(async || {
         let purged = cluster.node(server).status().purged?;
@@ -42,7 +42,7 @@ async fn who_was_away_is_sent_a_snapshot_only_where_it_lacks_much() {
 
     cluster.kill(away);
     let last = cut_off_behind(&cluster, 50, other).await;
-    // By now the leader would have cut it off too.
+    // Without retention, the leader would purge after this snapshot too.
     eventually(async || {
         let snapshot = cluster.node(leader).status().snapshot?;
         (snapshot.index + 20 > last).then_some(())
@@ -51,10 +51,10 @@ async fn who_was_away_is_sent_a_snapshot_only_where_it_lacks_much() {
     cluster.run(away, None).await.unwrap();
     cluster.applied(last).await;
     assert_eq!(times(&sent, "raft.snapshot-begin", 0), 0);
-    // Nobody needs it any more.
+    // No follower needs the entries any more.
     is_cut_off(&cluster, last, leader).await;
 
-    // One that may never come back does not keep it for ever.
+    // A follower that may never return does not pin the log indefinitely.
     cluster.kill(away);
     let last = cut_off_behind(&cluster, 150, leader).await;
     cluster.run(away, None).await.unwrap();

@@ -24,16 +24,16 @@ async fn a_member_joins_and_one_leaves() {
     );
     assert_eq!(members.len(), 3);
 
-    // It was not there to hear of it, and is told when it asks to be elected.
+    // The server missed its removal, and learns of it when it campaigns.
     cluster.run(gone, None).await.unwrap();
     let failed = eventually(async || cluster.node(gone).status().failed).await;
     assert!(failed.contains("was removed from the cluster"), "{failed}");
 }
 
-/// Three servers and a learner, server 4; and who leads.
+/// Starts three voters and the learner 4. Returns the cluster and its leader.
 async fn with_a_learner() -> (Cluster, u64) {
     let mut cluster = Cluster::start(3, calm).await;
-    // A leader that has committed nothing yet, not even the first membership, refuses to change that.
+    // A leader refuses membership changes until the initial membership is committed.
     cluster.append(payload(0)).await;
     cluster.run(4, None).await.unwrap();
     let leader = cluster.leader().await;
@@ -43,7 +43,7 @@ async fn with_a_learner() -> (Cluster, u64) {
     (cluster, leader)
 }
 
-/// It never stands for election, by which the others find out.
+/// A learner never campaigns, which is how voters learn of their removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_learner_that_was_removed_is_told() {
     let (cluster, leader) = with_a_learner().await;
@@ -52,7 +52,7 @@ async fn a_learner_that_was_removed_is_told() {
     assert!(raft::is_removal(&failed), "{failed}");
 }
 
-/// It runs on where the other is to be, with a log that is as good.
+/// The removed server keeps running at its replacement's address, with an up-to-date log.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
     let (cluster, leader) = with_a_learner().await;
@@ -66,19 +66,19 @@ async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
         assert!(refused.contains("does not answer"), "{refused}");
         sleep(Duration::from_millis(100)).await;
     }
-    // Though the leader goes on calling it, for the other.
+    // It learns of its removal, although it still receives the calls meant for its replacement.
     let failed = eventually(async || cluster.node(4).status().failed).await;
     assert!(raft::is_removal(&failed), "{failed}");
 }
 
-/// The leader that had taken it in is lost before anyone else knew: that it is no member yet is no removal.
+/// The leader dies before the learner's addition is committed. The learner must not mistake that for a removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_newcomer_waits_for_the_next_leader_to_take_it_in() {
     let mut cluster = Cluster::start(3, calm).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
     let leader = cluster.leader().await;
-    // Before the others are gone: it takes longer than a leader without them goes on.
+    // Started before the followers are killed, because a start takes longer than the leader's lease.
     cluster.run(4, None).await.unwrap();
     let others = [1, 2].map(|next| 1 + (leader - 1 + next) % 3);
     others.iter().for_each(|id| cluster.kill(*id));
@@ -99,7 +99,7 @@ async fn a_newcomer_waits_for_the_next_leader_to_take_it_in() {
         cluster.run(id, None).await.unwrap();
     }
     cluster.append(payload(1)).await;
-    // Longer than a learner takes to ask, and to end.
+    // Longer than a removed learner takes to find out and stop.
     sleep(Duration::from_secs(7)).await;
     assert_eq!(cluster.node(4).status().failed, None);
     eventually(async || {
@@ -127,12 +127,12 @@ async fn what_would_stop_the_cluster_is_refused() {
     })
     .await;
     assert!(refused.to_string().contains("not a majority"), "{refused}");
-    // Its id was used, and another disk may not have it.
+    // A removed id cannot be reused.
     let node = cluster.node(leader);
     node.remove_member(others[0]).await.unwrap();
     let again = node.add_learner(&peer(others[0])).await.unwrap_err();
     assert!(again.to_string().contains("used before"), "{again}");
-    // Two are left. The last but one may go, the last may not.
+    // Two voters are left. One can be removed, but not the last.
     node.remove_member(others[1]).await.unwrap();
     let last = node.remove_member(leader).await.unwrap_err();
     assert!(last.to_string().contains("the only voter"), "{last}");
@@ -163,7 +163,8 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
     let status = cluster.node(wiped).status();
     assert!(status.applied.is_none_or(|at| at.index == 0), "{status:?}");
     assert_ne!(status.role, Role::Leader);
-    // What to do is said to whoever started it. If it stood for election before the leader called it, who refused is said too.
+    // The error tells the operator what to do. If the server campaigned before the leader called it, the error also names the refusing
+    // peer.
     let what_to_do = format!(
         "server {wiped} came back with another disk and has lost its votes and log: remove it with 'reckon member remove \
          {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that \
@@ -181,13 +182,13 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
         "{failed}"
     );
     assert!(cluster.seen[&wiped].payloads().is_empty());
-    // It is no reason for the others to end.
+    // The other servers keep running.
     for other in (1..=3).filter(|id| *id != wiped) {
         assert_eq!(cluster.node(other).status().failed, None, "server {other}");
     }
     cluster.append(payload(2)).await;
 
-    // With its log alone taken away it does not even start; nor where the folder is there and empty, as that of a disk that did not come up.
+    // The server does not start if only its log is missing, or if the log's folder is empty, like an unmounted volume.
     cluster.kill(wiped);
     for emptied in [false, true] {
         let folder = cluster.folders[&wiped].path();

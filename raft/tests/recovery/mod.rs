@@ -10,11 +10,11 @@ use tokio::time::sleep;
 use crate::cluster::{Cluster, Keeper, calm, eventually, peer};
 use crate::payload;
 
-/// What one of before is told.
+/// A part of the refusal that a former member gets.
 const RECOVERED: &str = "it was recovered from one server's disk";
 
-/// Makes a server that does not run the only member of another cluster, whose log goes on with this. What it is then, and the place in
-/// the log where it says so.
+/// Recovers a stopped server as a single-member cluster, and appends the payloads. Returns its new identity and the membership entry's
+/// position.
 async fn recover(cluster: &Cluster, id: u64, behind: Vec<Bytes>) -> (DiskIdentity, Position) {
     let folder = cluster.folders[&id].path();
     let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
@@ -44,7 +44,7 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     let (whose, at) = recover(&cluster, kept, behind).await;
     assert!(whose.cluster.starts_with("test/recovered-"), "{whose:?}");
 
-    // Alone it leads, with all that was acknowledged.
+    // The server leads alone, and has every acknowledged entry.
     cluster
         .run(kept, Some((1..=3).map(peer).collect()))
         .await
@@ -55,7 +55,7 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     assert_eq!(cluster.seen[&kept].payloads(), all);
     assert_eq!(cluster.node(kept).status().members.len(), 1);
 
-    // One of before is refused, and says why.
+    // A former member is refused, and reports why.
     cluster
         .run(other, Some((1..=3).map(peer).collect()))
         .await
@@ -63,7 +63,7 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     let failed = eventually(async || cluster.node(other).status().failed).await;
     assert!(failed.contains(RECOVERED), "{failed}");
 
-    // One that is added under a new id takes part.
+    // A server with a new id can join.
     cluster.kill(other);
     let name = cluster.node(kept).cluster().to_owned();
     cluster.run_in(4, &name, None).await.unwrap();
@@ -74,7 +74,7 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     assert_eq!(cluster.seen[&4].payloads().len(), 24);
 }
 
-/// It refuses the others, who have lost nothing: they go on, whoever leads and whoever is started again.
+/// The recovered server refuses the other two, but they keep their quorum through restarts and leader changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -85,7 +85,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     cluster.kill(mistaken);
     recover(&cluster, mistaken, Vec::new()).await;
     cluster.run(mistaken, None).await.unwrap();
-    // From here on the cluster is the others.
+    // From here on, `cluster` has only the other two.
     let beside = cluster.nodes.remove(&mistaken).unwrap();
     eventually(async || beside.status().leads().then_some(())).await;
     let others: Vec<u64> = cluster.nodes.keys().copied().collect();
@@ -103,13 +103,13 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
         written += 1;
         cluster.applied(last.index).await;
     }
-    // Longer than one that is refused looks for a leader.
+    // Longer than a refused server waits for a leader.
     sleep(Duration::from_secs(7)).await;
     for id in &others {
         assert_eq!(cluster.node(*id).status().failed, None, "server {id}");
     }
 
-    // Both anew, with nobody who leads: as if their majority had been lost, and only now came back.
+    // Both restart together, with no leader, like a lost majority that returns after the recovery.
     others.iter().for_each(|id| cluster.kill(*id));
     for id in &others {
         cluster.run(*id, None).await.unwrap();
@@ -120,7 +120,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
         assert!(failed.contains("stop the recovered server"), "{failed}");
         assert!(!cluster.node(*id).status().leads());
     }
-    // What they are told brings them back.
+    // Following the error's advice restores the cluster.
     drop(beside);
     cluster.kill(mistaken);
     others.iter().for_each(|id| cluster.kill(*id));
@@ -132,14 +132,14 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     let all: Vec<Bytes> = (0..=written).map(payload).collect();
     for id in &others {
         let mut payloads = cluster.seen[id].payloads();
-        // One that was tried again may be there twice.
+        // A retried append can appear twice.
         payloads.dedup();
         assert_eq!(payloads, all, "server {id}");
     }
 }
 
-/// Two first members lose their disks while the third is down: they find nobody who knows, and found the cluster anew. What the third
-/// then tells them to begin with brings back what it has.
+/// Two initial members lose their disks while the third is down, and bootstrap a new cluster because no peer knows their old disks. The
+/// third refuses them when it returns, and the advice in that refusal restores its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_founded_again_ends_when_one_of_before_returns() {
     let mut cluster = Cluster::start(3, |_| {}).await;
@@ -157,7 +157,7 @@ async fn a_cluster_founded_again_ends_when_one_of_before_returns() {
     cluster.append(payload(1)).await;
     cluster.run(kept, members()).await.unwrap();
     for _ in wiped {
-        // The leader first, and then whoever stands in its place.
+        // The leader fails first, and then the other server, when it campaigns.
         let (id, failed) = eventually(async || {
             let mut nodes = cluster.nodes.iter();
             nodes.find_map(|(id, node)| Some((*id, node.status().failed?)))

@@ -4,12 +4,13 @@ use crate::cluster::calm;
 use crate::*;
 use tokio::sync::Semaphore;
 
-/// Three servers, of which one is dead and has missed more than the log still holds: the leader, that one, and where the log ends.
+/// Starts three servers, kills one, and purges the entries that it needs. Returns the cluster, the leader, that follower and the last
+/// position.
 async fn one_behind_the_log() -> (Cluster, u64, u64, Position) {
     one_behind_the_log_between(|network| network).await
 }
 
-/// The same, with something between each server and the others.
+/// Like `one_behind_the_log`, with a wrapper around each server's network.
 pub async fn one_behind_the_log_between(
     between: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
 ) -> (Cluster, u64, u64, Position) {
@@ -47,7 +48,7 @@ async fn one_that_lags_behind_the_log_is_rebuilt_from_a_snapshot() {
         cluster.seen[&leader].payloads()
     );
 
-    // It goes on from there, also after another start.
+    // Replication continues from the snapshot, even after a restart.
     cluster.kill(lagging);
     let next = cluster.append(payload(301)).await;
     cluster.run(lagging, None).await.unwrap();
@@ -58,13 +59,13 @@ async fn one_that_lags_behind_the_log_is_rebuilt_from_a_snapshot() {
     );
 }
 
-/// Whom something went to, its method and length.
+/// The recipient, method and length of each call.
 pub type Sent = Arc<Mutex<Vec<(String, &'static str, usize)>>>;
 
-/// Remembers what was sent, and lets snapshots and reads take their time.
+/// Records all calls, and delays snapshot chunks and reads.
 struct Tapped(Sent);
 
-/// All that was sent, and what is to stand between servers for it to be known.
+/// Returns a list of calls, and the network wrapper that fills it.
 pub fn tapped() -> (
     Sent,
     impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
@@ -75,7 +76,7 @@ pub fn tapped() -> (
     (sent, between)
 }
 
-/// How often something of this method and of more than so many bytes was sent.
+/// Counts the calls of `method` with more than `more_than` bytes.
 pub fn times(sent: &Sent, method: &str, more_than: usize) -> usize {
     let sent = sent.lock().unwrap();
     let of_it = |(_, sent, len): &&(String, &str, usize)| *sent == method && *len > more_than;
@@ -92,7 +93,7 @@ impl Screen for Tapped {
     ) -> Result<(), NetworkError> {
         let takes_ms = match method {
             "raft.snapshot-chunk" => 200,
-            // So that it does not depend on how busy this machine is how many reads are begun meanwhile.
+            // Makes the batching of reads independent of the machine's load.
             "raft.read-by" => 10,
             _ => 0,
         };
@@ -105,7 +106,7 @@ impl Screen for Tapped {
     }
 }
 
-/// No snapshot is there before it may be.
+/// Holds back the end of each snapshot transfer until the test releases it.
 struct Travels(Arc<Semaphore>);
 
 #[async_trait]
@@ -118,7 +119,7 @@ impl Screen for Travels {
     }
 }
 
-/// What is written meanwhile, far more than is kept behind a snapshot, is what its receiver needs next.
+/// The receiver needs the entries written during the transfer, which are far more than `keep_entries`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_snapshot_is_enough_however_much_is_written_while_it_travels() {
     const WRITTEN: u64 = 100;
@@ -142,7 +143,7 @@ async fn one_snapshot_is_enough_however_much_is_written_while_it_travels() {
     println!("{written} entries were written meanwhile");
     assert_eq!(times(&sent, "raft.snapshot-end", 0), 1);
 
-    // It needs no more than anybody now, and the log is cut off again.
+    // The follower has caught up, so purging resumes.
     eventually(async || {
         let purged = cluster.node(leader).status().purged?;
         (purged.index > before.index + written).then_some(())
@@ -151,7 +152,7 @@ async fn one_snapshot_is_enough_however_much_is_written_while_it_travels() {
     writer.abort();
 }
 
-/// What is to stay free of each server's disk: all that there could be, where it is to be full.
+/// Each server's minimum free space. `u64::MAX` makes its disk count as full.
 static KEEP_FREE: LazyLock<[Arc<AtomicU64>; 4]> = LazyLock::new(Default::default);
 
 fn set_full(id: u64, full: bool) {
@@ -159,7 +160,7 @@ fn set_full(id: u64, full: bool) {
     KEEP_FREE[id as usize].store(floor, Ordering::Relaxed);
 }
 
-/// It is asked again now and then, with little, and goes on voting.
+/// The leader probes the follower periodically with one entry, and the follower remains a voter.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     let (sent, between) = tapped();
@@ -204,7 +205,7 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     cluster.applied(last.index).await;
     assert_eq!(cluster.node(full).lags_for_room(), None);
 
-    // Beyond what the log still holds: a snapshot is not sent either, before there is room.
+    // The follower falls behind the purged log. No snapshot is sent either until there is space.
     set_full(full, true);
     sleep(Duration::from_secs(1)).await;
     sent.lock().unwrap().clear();
@@ -231,7 +232,7 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     );
     assert_eq!(cluster.node(leader).status().term, term);
 
-    // Without them there is no majority: nothing is committed until they are told.
+    // With both followers full, nothing commits until one is told that the quorum needs it.
     set_full(full, true);
     set_full(other, true);
     sleep(Duration::from_secs(1)).await;
@@ -243,7 +244,7 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     append.await.unwrap().unwrap();
 }
 
-/// By then the machine lives in what was received, and the next start looks for it there.
+/// The state machine has already switched to the received database, so the next start needs it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn an_installation_that_fails_at_its_end_takes_nothing_away() {
     let (mut cluster, leader, lagging, _) = one_behind_the_log().await;
@@ -274,7 +275,7 @@ async fn an_installation_that_fails_at_its_end_takes_nothing_away() {
     );
 }
 
-/// However large it is, and however slowly it is taken: what the leader has read of it and nobody has taken is one chunk.
+/// At most one chunk is in flight, however large the snapshot and however slow the receiver.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_snapshot_is_never_in_its_senders_memory() {
     const CHUNK: u64 = 1 << 20;
@@ -288,7 +289,7 @@ async fn a_snapshot_is_never_in_its_senders_memory() {
     let lagging = (1..=3).find(|id| *id != leader).unwrap();
     cluster.append(payload(0)).await;
     cluster.kill(lagging);
-    // What nothing makes smaller.
+    // Incompressible data.
     let mut random = 7_u64;
     let mut noise = || -> Vec<u8> {
         std::iter::repeat_with(|| {
@@ -310,13 +311,13 @@ async fn a_snapshot_is_never_in_its_senders_memory() {
     })
     .await;
 
-    // Nobody takes the first large chunk: no more is read.
+    // While the first large chunk is held back, the sender reads no more.
     cluster.run(lagging, None).await.unwrap();
     eventually(async || (counted::held() > CHUNK / 10).then_some(())).await;
     let read = counted::read();
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(counted::read(), read);
-    // Then all are taken, one after another.
+    // Releases all chunks.
     counted::MAY_TAKE.add_permits(1_000);
     cluster.applied(last.index).await;
     let (read, most) = (counted::read(), counted::most_held());
@@ -328,7 +329,7 @@ async fn a_snapshot_is_never_in_its_senders_memory() {
     );
 }
 
-/// The leader's checkpoint lost something since it was taken, and its state has not: another is taken, and what is received is whole.
+/// The leader's checkpoint is corrupt but its state is not, so it takes and sends a new snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_damaged_snapshot_is_not_sent_and_another_is() {
     const SNAPSHOT_LOG_BYTES: u64 = 256 << 10;
@@ -345,18 +346,18 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
         cluster.kill(lagging);
         let mut last = None;
         for number in 1..=300_u32 {
-            // Beside their keys, and in files of their own.
+            // Values for both SST and blob files.
             let len = if number % 2 == 0 { 300 } else { 4_000 };
             last = Some(cluster.append(vec![number as u8; len]).await);
         }
-        // No other is due: one that is still being flushed for has no folder yet, and would take the place of the damaged one.
+        // Waits until no snapshot is due. One that is still flushing has no folder yet, and would replace the corrupted one.
         cluster.applied(last.unwrap().index).await;
         let is_settled = |node: &raft::Node| {
             let is_cut = node.status().purged.is_some_and(|at| at.index > 20);
             is_cut && node.measured().log_bytes < SNAPSHOT_LOG_BYTES
         };
         eventually(async || cluster.nodes.values().all(is_settled).then_some(())).await;
-        // Of both that have one: either may lead by then. One that is being taken has another name until it is whole.
+        // Both running servers' snapshots, because either may be the leader later. An incomplete one has a temporary name.
         let snapshots = || {
             let others = cluster.folders.iter().filter(|(id, _)| **id != lagging);
             let entries = others.flat_map(|(_, folder)| std::fs::read_dir(folder.path()).unwrap());
@@ -371,7 +372,7 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
             let before = snapshots();
             sleep(Duration::from_millis(100)).await;
             let whole = before.iter().all(|path| path.extension().is_none());
-            // One that was replaced goes a little later.
+            // A replaced snapshot is removed asynchronously.
             let servers = before.iter().map(|path| path.parent());
             let servers = servers.collect::<BTreeSet<_>>().len();
             (whole && servers == before.len() && snapshots() == before).then_some(before)
@@ -388,7 +389,7 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
             let mut content = std::fs::read(path).unwrap();
             // The first record, or block.
             content[50] ^= 1;
-            // In the place of the state's own, which it is a link to.
+            // Replaces the file, because it is a hard link to the live database's.
             std::fs::remove_file(path).unwrap();
             std::fs::write(path, content).unwrap();
         }
@@ -458,7 +459,7 @@ async fn a_server_that_stops_during_the_flush_for_one_does_not_take_it_afterward
     let left = names();
     drop(flushing);
     cluster.kill(1);
-    // Whatever could still take a snapshot holds the machine, and that holds this.
+    // Anything that could still take a snapshot holds the state machine, which holds `slow_flush`.
     eventually(async || (Arc::strong_count(&slow_flush) == 1).then_some(())).await;
     assert_eq!(names(), left);
 

@@ -5,11 +5,11 @@ use raft::TransferError;
 use crate::cluster::{Cluster, eventually, peer};
 use crate::payload;
 
-/// Of three servers the leader, one that stands aside from now on, and the third.
+/// Makes one follower step down. Returns the leader, that follower and the third server.
 async fn with_one_aside(cluster: &Cluster) -> [u64; 3] {
     let first = cluster.leader().await;
     let [stepped_down, third] = [1, 2].map(|next| 1 + (first - 1 + next) % 3);
-    // With less of the log than the one that stands aside has, the third could not be elected.
+    // The third server could not be elected with a shorter log than the one that steps down.
     let position = cluster.append(payload(0)).await;
     cluster.applied(position.index).await;
     cluster.node(stepped_down).step_down();
@@ -25,7 +25,7 @@ async fn one_that_stands_aside_is_handed_no_leadership_and_takes_none() {
         .transfer_leadership(Some(stepped_down))
         .await;
     assert_eq!(moved, Err(TransferError::NotElectable));
-    // With the leader gone there is no majority but with its vote, and no other leader than the third.
+    // Without the old leader, a majority needs the stepped-down server's vote, and only the third server can win.
     cluster.kill(first);
     assert_eq!(cluster.leader().await, third);
     let position = cluster.append(payload(1)).await;
@@ -44,7 +44,7 @@ async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
     cluster.append(payload(1)).await;
     cluster.kill(first);
     cluster.hub.cut(&peer(third).name, false);
-    // As whoever had it stand aside does.
+    // Transfers leadership away, as the layer above does.
     let leads = eventually(async || {
         let _ = cluster.node(stepped_down).transfer_leadership(None).await;
         cluster.node(third).status().leads().then_some(third)
@@ -58,7 +58,7 @@ async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
     }
 }
 
-/// The first would be elected before anyone else has stood, if it stood.
+/// Server 1 has the first time slot, so it would win if it campaigned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_that_is_started_aside_does_not_lead_for_a_moment() {
     let mut cluster = Cluster::start(3, |_| {}).await;

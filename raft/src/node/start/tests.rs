@@ -1,4 +1,4 @@
-//! On which disks a server starts.
+//! Tests of which data directories a server accepts at start-up.
 
 use std::fs;
 use std::path::Path;
@@ -12,7 +12,7 @@ use super::*;
 use crate::codec::{self, FlatVote};
 use crate::types::Vote;
 
-/// Why it does not start; empty where it does.
+/// Returns the start-up error, or an empty string on success.
 fn start(folder: &Path) -> String {
     let seams = Seams {
         directory: Arc::new(FileDirectory::open(folder).unwrap()),
@@ -32,7 +32,7 @@ fn started(folder: &Path) {
     assert_eq!(start(folder), "");
 }
 
-/// As far as a first start may have come that was cut short.
+/// The state after an interrupted first start.
 fn begun(folder: &Path) {
     stored::begin(&*log(folder)).unwrap();
 }
@@ -53,7 +53,7 @@ fn log_removed(folder: &Path) {
     fs::remove_dir_all(folder.join(LOG)).unwrap();
 }
 
-/// As where it is on a disk of its own, which did not come up.
+/// As if the log's volume were not mounted.
 fn log_emptied(folder: &Path) {
     log_removed(folder);
     fs::create_dir(folder.join(LOG)).unwrap();
@@ -68,7 +68,7 @@ async fn a_server_starts_on_a_disk_that_is_new_or_whole() {
     type Step = fn(&Path);
     const LOG_GONE: &str = "has used the data directory before, but its Raft log is missing";
     const NODE_GONE: &str = "its identity file 'node' is missing";
-    // What has happened to the disk, and a part of why it does not start; "" where it does.
+    // The steps applied to the directory, and a part of the expected error ("" for success).
     let rows: [(&[Step], &str); 9] = [
         (&[], ""),
         (&[begun], ""),
@@ -83,7 +83,7 @@ async fn a_server_starts_on_a_disk_that_is_new_or_whole() {
     for (number, (steps, expected)) in rows.into_iter().enumerate() {
         let folder = tempfile::tempdir().unwrap();
         steps.iter().for_each(|step| step(folder.path()));
-        // The next start says the same: the one before has changed nothing.
+        // The first attempt must not change the result of the second.
         for _ in 0..2 {
             let said = start(folder.path());
             let right = said.is_empty() == expected.is_empty() && said.contains(expected);

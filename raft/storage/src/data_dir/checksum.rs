@@ -4,7 +4,7 @@ use std::path::Path;
 
 use seams::DiskError;
 
-/// Ends a small file, behind its content's checksum. A file of before has neither.
+/// The marker at the end of a small file, after the checksum.
 pub(super) const SEAL: [u8; 4] = *b"\nsum";
 
 pub(super) fn sum(content: &[u8]) -> [u8; 4] {
@@ -12,7 +12,7 @@ pub(super) fn sum(content: &[u8]) -> [u8; 4] {
     (sum as u32).to_le_bytes()
 }
 
-/// A small file's content. One of the two being right tells that both were written.
+/// Verifies and strips the trailer. If either the checksum or the marker matches, the file has a trailer, and both must match.
 pub(super) fn unsealed(path: &Path, mut bytes: Vec<u8>) -> Result<Vec<u8>, DiskError> {
     let Some((content, [sum_0, sum_1, sum_2, sum_3, seal @ ..])) = bytes.split_last_chunk::<8>()
     else {

@@ -10,10 +10,10 @@ use std::path::Path;
 use nix::fcntl::{Flock, FlockArg};
 use seams::DiskError;
 
-/// Holds the id of the process that has the directory.
+/// Contains the id of the process that holds the lock.
 pub(super) const LOCK_FILE: &str = "lock";
 
-/// At every open, for one that was made before, or by somebody else.
+/// Runs at every open, because an earlier release or another program may have created the folder.
 pub(super) fn restrict_to_owner(folder: &Path) -> io::Result<()> {
     if fs::metadata(folder)?.mode() & 0o077 == 0 {
         return Ok(());

@@ -25,7 +25,7 @@ use crate::rocksdb::{RocksDb, open_files};
 use crate::wal::Wal;
 use checksum::{SEAL, sum, unsealed};
 
-/// Ends the name of a database that is being removed.
+/// The suffix of a database that is being removed.
 const REMOVED: &str = ".removed";
 
 /// A folder of the file system, locked for this process until it is dropped.
@@ -36,16 +36,16 @@ pub struct FileDirectory {
 }
 
 impl FileDirectory {
-    /// Makes the folder where it is missing, and locks it. [`DiskError::InUse`] names the process that has it.
+    /// Creates the folder if necessary, and locks it. [`DiskError::InUse`] names the process that holds the lock.
     pub fn open(path: impl Into<PathBuf>) -> Result<Self, DiskError> {
         let path = path.into();
         fs::create_dir_all(&path)
             .map_err(|error| DiskError::io(format!("creating {}", path.display()), error))?;
         if let Err(error) = lock::restrict_to_owner(&path) {
-            // A volume's may be another's, who gives us access by its group.
+            // A mounted volume may belong to another user, and grant access through its group.
             tracing::warn!(folder = %path.display(), %error, "failed to restrict the data directory's permissions; other users may be able to read it");
         }
-        // A long log has hundreds open, and is opened before any database.
+        // Raises the limit now, because a long log has hundreds of open files and is opened before any RocksDB.
         open_files::allowed();
         let lock = lock::acquire(&path)?;
         let directory = Self { path, _lock: lock };
@@ -53,12 +53,11 @@ impl FileDirectory {
         Ok(directory)
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Finishes what a crash cut short: removals, and files not yet in place.
+    /// Deletes a crash's leftovers: half-removed databases and temporary files.
     fn sweep(&self) -> Result<(), DiskError> {
         for name in self.names()? {
             let path = self.path.join(&name);
@@ -78,7 +77,7 @@ impl FileDirectory {
         let failed = |error| DiskError::io(format!("listing {}", self.path.display()), error);
         let mut names = Vec::new();
         for entry in fs::read_dir(&self.path).map_err(failed)? {
-            // What is not UTF-8 is not ours.
+            // Reckon creates only UTF-8 names.
             names.extend(entry.map_err(failed)?.file_name().into_string());
         }
         names.sort();
@@ -90,7 +89,7 @@ impl FileDirectory {
     }
 }
 
-/// A name that stays inside its folder.
+/// Rejects a name that could escape its folder.
 fn plain(name: &str) -> Result<&str, DiskError> {
     let fine = !name.is_empty()
         && !name.starts_with('.')
@@ -107,7 +106,7 @@ fn plain(name: &str) -> Result<&str, DiskError> {
     }
 }
 
-/// Whether a checkpoint's file of this ending is a link to its database's; others are copies.
+/// Whether a checkpoint hard-links the files with this extension. It copies the others.
 fn is_shared(ending: &OsStr) -> bool {
     ending == "sst" || ending == "blob"
 }

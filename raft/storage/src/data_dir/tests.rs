@@ -20,7 +20,7 @@ fn the_real_disks_keep_the_contract() {
 fn nobody_but_the_owner_gets_in() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("server-1");
-    // One that is made, and one that stood open.
+    // A new folder, then an existing world-readable one.
     for before in [None, Some(0o755)] {
         if let Some(mode) = before {
             fs::set_permissions(&path, Permissions::from_mode(mode)).unwrap();
@@ -78,7 +78,7 @@ fn a_small_file_with_a_flipped_bit_is_an_error_that_names_it() {
             assert!(error.to_string().contains("/node"), "bit {bit}: {error}");
         }
     }
-    // As it was written before there was a checksum.
+    // Files of earlier releases have no checksum.
     for content in [&b""[..], b"x", b"received-0123456789abcdef"] {
         fs::write(folder.path().join("node"), content).unwrap();
         assert_eq!(directory.read_file("node").unwrap().unwrap(), content);
@@ -170,8 +170,7 @@ fn what_only_a_checkpoint_still_holds_is_told() {
 
 #[test]
 fn a_damaged_file_is_an_error_that_names_it() {
-    // Values that lie beside their keys, and such that lie in a file of their own.
-    // And of those: a record, the beginning, a flag in it, the end.
+    // Small values are in SST files and large ones in blob files. The blob offsets hit a record, the header, a header flag and the footer.
     for (value, suffix, at) in [
         (100, ".sst", 40),
         (1_000, ".blob", 700),
@@ -214,7 +213,7 @@ fn a_damaged_file_is_an_error_that_names_it() {
             _ => file.name,
         };
         assert!(error.to_string().contains(&named), "{error}");
-        // Without the file that names the others it is no new database.
+        // A database without CURRENT must not be taken for a new one.
         fs::remove_file(folder.path().join("state/CURRENT")).unwrap();
         let error = directory.open("state", &options).err().unwrap();
         assert!(error.is_corrupt(), "{error}");
@@ -229,7 +228,7 @@ fn the_room_of_what_is_deleted_is_given_back() {
     let disk = directory
         .open("state", &DiskOptions::without_wal())
         .unwrap();
-    // What can't be compressed; nine of ten go, so that no file goes by itself.
+    // Incompressible values. Only nine in ten are deleted, so no file becomes empty.
     let mut random = 7_u64;
     let mut value = || -> Vec<u8> {
         std::iter::repeat_with(|| {
@@ -266,7 +265,7 @@ fn the_room_of_what_is_deleted_is_given_back() {
             deletes.delete(key.to_be_bytes().to_vec());
         }
         number += 100;
-        // In the end nothing is deleted any more, and still something is written, as it always is.
+        // Writes continue after the deletions have ended, as on a real server.
         deletes.put(&b"z"[..], number.to_be_bytes().to_vec());
         disk.write(deletes, seams::Synced::Yes).unwrap();
         disk.reclaim().unwrap();

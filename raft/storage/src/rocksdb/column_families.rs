@@ -21,14 +21,14 @@ use super::options::bounded;
 const DEFAULT: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
 const PREFIX: &str = "letter-";
 
-/// Those of one database.
+/// A database's column families, other than the default one.
 #[derive(Clone)]
 pub(super) struct ColumnFamilies(Arc<[Family]>);
 
 struct Family {
     letter: u8,
     name: String,
-    /// Keys of this letter lie among the others too.
+    /// The default family also has keys with this prefix.
     mixed: bool,
 }
 
@@ -40,8 +40,8 @@ fn letter_of(name: &str) -> Option<u8> {
     u8::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()
 }
 
-/// Opens a database with families for the letters that are asked for, unless it is only read, and for those that it has already. One that has
-/// others is refused: what is in them belongs to the rest, and only a program that knows them can tell how.
+/// Opens a database with its existing families and, unless it is read-only, one for each requested prefix. A database with unknown families
+/// is refused, because their data belongs to the state and only a newer release can interpret it.
 pub(super) fn open(
     path: &Path,
     asked: &DiskOptions,
@@ -49,7 +49,7 @@ pub(super) fn open(
     apart: &Options,
 ) -> Result<(DB, ColumnFamilies), DiskError> {
     let opening = format!("opening {}", path.display());
-    // None where there is no database yet. What is wrong with one, opening it says.
+    // Empty for a new database. Opening it reports any other error.
     let there = DB::list_cf(options, path).unwrap_or_default();
     let known = |name: &str| {
         name == DEFAULT || letter_of(name).is_some_and(|letter| name_of(letter) == name)
@@ -123,7 +123,7 @@ impl ColumnFamilies {
     }
 }
 
-/// The families of an open database.
+/// The column family handles of an open database.
 pub(super) struct Handles<'a> {
     default: &'a ColumnFamily,
     families: Vec<(&'a Family, &'a ColumnFamily)>,
@@ -135,12 +135,12 @@ impl<'a> Handles<'a> {
         families.chain(once(self.default)).collect()
     }
 
-    /// Where a key is put.
+    /// The family to which `key` is written.
     pub fn put(&self, key: &[u8]) -> &'a ColumnFamily {
         self.family(key).map_or(self.default, |(_, handle)| handle)
     }
 
-    /// Where a key may be: the first that has it, has it as it was put last.
+    /// The families that may hold `key`. The first that has it has the newest value.
     pub fn find(&self, key: &[u8]) -> impl Iterator<Item = &'a ColumnFamily> + use<'a> {
         let family = self.family(key);
         let among = family.is_none_or(|(family, _)| family.mixed);
@@ -148,7 +148,7 @@ impl<'a> Handles<'a> {
         family.into_iter().chain(among.then_some(self.default))
     }
 
-    /// Where keys of a range may be, in the same order.
+    /// The families that may hold keys of `range`, in the same order of precedence.
     pub fn span(&self, range: &Range) -> Vec<&'a ColumnFamily> {
         let overlapping = self.families.iter().filter(|(family, _)| {
             let letter = Range::prefix([family.letter]);
@@ -164,7 +164,7 @@ impl<'a> Handles<'a> {
         families.chain(among.then_some(self.default)).collect()
     }
 
-    /// Where what is forgotten lies: by itself, and among others.
+    /// Locates a range for lazy deletion: the prefix of its own family, and the default family if that may hold some of its keys.
     pub fn forget(&self, range: &Range) -> (Option<u8>, Option<&'a ColumnFamily>) {
         match self.family(&range.from) {
             Some((family, _)) if family.has_all(range) => {
@@ -188,7 +188,7 @@ impl<'a> Handles<'a> {
 }
 
 impl Family {
-    /// Whether a range has no keys of other letters.
+    /// Whether all keys of `range` have this family's prefix.
     fn has_all(&self, range: &Range) -> bool {
         let letter = Range::prefix([self.letter]);
         range.from >= letter.from
@@ -200,7 +200,7 @@ impl Family {
     }
 }
 
-/// Several lists of pairs as one, in their order. Of pairs with one key the first list's counts. `moment` is kept as long as they are read.
+/// Merges sorted iterators. For equal keys the first iterator wins. `moment` is kept alive while they are read.
 pub(super) fn merged<'a>(
     lists: Vec<Pairs<'a>>,
     order: Order,
@@ -230,7 +230,7 @@ impl Iterator for Merged<'_> {
         for (number, list) in self.lists.iter_mut().enumerate() {
             let key = match list.peek() {
                 None => continue,
-                // It is the end of what can be said in order.
+                // The error is returned at once, because the order is unknown from here on.
                 Some(Err(_)) => return list.next(),
                 Some(Ok((key, _))) => key.clone(),
             };
@@ -311,7 +311,7 @@ mod tests {
         }
     }
 
-    /// Against a plain map: a database of before, and ones with more and more letters apart, once or for good.
+    /// Compares with a map, while the database is reopened with changing sets of prefix families, starting with none.
     #[test]
     fn keys_are_found_in_whichever_family_they_are() {
         let folder = tempfile::tempdir().unwrap();
@@ -418,7 +418,7 @@ mod tests {
         assert!(RocksDb::open(folder.path(), "none", &options).is_err());
     }
 
-    /// All families go back to the same moment: one that was flushed without the other would be half a batch.
+    /// After a crash all families must be at the same point, or a batch would be half applied.
     #[test]
     fn families_are_flushed_together() {
         let folder = tempfile::tempdir().unwrap();
@@ -430,7 +430,7 @@ mod tests {
         let mut checkpoints = 0;
         for number in 0..4_000_u32 {
             let mut batch = Batch::new();
-            // What is not in order fills its buffer ten times as fast.
+            // The default family's memtable fills ten times as fast.
             batch.put([&b"e"[..], &number.to_be_bytes()].concat(), vec![1; 20]);
             batch.put([&b"v"[..], &number.to_be_bytes()].concat(), vec![1; 200]);
             disk.write(batch, Synced::No).unwrap();
@@ -453,7 +453,7 @@ mod tests {
         assert!(checkpoints > 0, "nothing was ever flushed");
     }
 
-    /// As a crash at this moment would leave it, but for what the disk itself loses.
+    /// Copies the files as a process crash would leave them.
     fn copied(from: &Path, to: &Path) {
         fs::create_dir(to).unwrap();
         for file in fs::read_dir(from).unwrap() {

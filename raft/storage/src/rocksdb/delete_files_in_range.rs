@@ -11,7 +11,7 @@ use bytes::Bytes;
 use super::{IN_MEMORY, RocksDb};
 use seams::{Disk, DiskError};
 
-/// The last range of each letter, from inclusive, to exclusive.
+/// The latest deletable range of each prefix, with an exclusive end.
 #[derive(Default)]
 pub(super) struct DeletableRanges(Mutex<BTreeMap<u8, (Bytes, Bytes)>>);
 
@@ -26,8 +26,8 @@ impl DeletableRanges {
 }
 
 impl RocksDb {
-    /// Drops files once they are as much as a flush writes, for it takes one. With fewer bytes free than that needs none goes: a flush that
-    /// fails ends the server.
+    /// Deletes the files in the deletable ranges once they total a write buffer's size, because this costs a flush. Deletes nothing if
+    /// `free` is too small for that flush, because a failed flush stops the server.
     pub(super) fn delete_files_in_ranges(&self, free: u64) -> Result<(), DiskError> {
         let forgotten = self.forgotten.lock().clone();
         let families = self.families.of(&self.db);
@@ -39,7 +39,7 @@ impl RocksDb {
             let Some(last) = last.filter(|_| bytes >= self.write_buffer_bytes) else {
                 continue;
             };
-            // A view may be of before. It is for the length of a request, and this is asked again.
+            // An open view may still need the files. It lasts only for a request, so a later call deletes them.
             if self.views()? > 0 {
                 return Ok(());
             }
@@ -51,9 +51,9 @@ impl RocksDb {
                     ),
                 });
             }
-            // What says that they are not read comes back from a crash: else they would be missing.
+            // The write that marks these keys as pruned must be durable first, or they would appear lost after a crash.
             self.flush()?;
-            // Inclusive, so not up to where what is left begins.
+            // The end is inclusive, so it must not be `to`, the first retained key.
             self.db
                 .delete_file_in_range_cf(&family, &*from, &last)
                 .map_err(|error| self.failed("deleting files of", error))?;
@@ -61,7 +61,7 @@ impl RocksDb {
         Ok(())
     }
 
-    /// How much the files come to that lie in a range, and the last key in them. RocksDB drops none that was just flushed.
+    /// The total size and the last key of the files that lie entirely in a range. Excludes level 0, from which RocksDB deletes no files.
     fn within(
         &self,
         family: &str,
@@ -104,11 +104,11 @@ mod tests {
 
     const EACH: u32 = 500;
     const BUFFER_BYTES: usize = 256 << 10;
-    /// What a record takes: it can't be compressed.
+    /// The size of one incompressible record.
     const RECORD_BYTES: u64 = 320;
     const EVENTS: u32 = 60_000;
     const ALIVE: u32 = 12_000;
-    /// Where it is written down which record is the first that is left.
+    /// The key that stores the number of the first retained record.
     const FIRST: &[u8] = b"p";
 
     fn open(folder: &Path) -> RocksDb {
@@ -145,7 +145,7 @@ mod tests {
         batch.put(FIRST, to.to_be_bytes().to_vec());
     }
 
-    /// Adds some records behind `number`, and does away with as many of the oldest.
+    /// Appends records from `number` on, and prunes as many of the oldest.
     fn step(disk: &RocksDb, number: u32, away: Away) {
         disk.reclaim().unwrap();
         let mut batch = Batch::new();
@@ -170,7 +170,7 @@ mod tests {
         disk.get(FIRST).unwrap().map_or(0, |first| number(&first))
     }
 
-    /// From the first that is left on all are there.
+    /// Asserts that the retained records have no gap, and returns the number after the last.
     fn is_whole(disk: &RocksDb) -> u32 {
         let pairs = disk.iterate(&Range::prefix("e"), Order::Ascending).unwrap();
         let numbers = pairs.map(|pair| pair.unwrap());
@@ -183,7 +183,7 @@ mod tests {
         next
     }
 
-    /// As a crash at this moment would leave it, but for what the disk itself loses.
+    /// Copies the files as a process crash would leave them.
     fn crashed(folder: &Path) -> tempfile::TempDir {
         let copy = tempfile::tempdir().unwrap();
         fs::create_dir(copy.path().join("state")).unwrap();
@@ -219,11 +219,11 @@ mod tests {
             assert_eq!(is_whole(&open(folder.path())), EVENTS);
         }
         let (most, bytes) = compacted["forgotten"];
-        // What was flushed before RocksDB moves it down, what is worth a flush, and a file that is shared.
+        // Allows for the files in level 0, those below the deletion threshold, and one that is partly retained.
         let few = (FLUSHED_FILES as u64 + 4) * BUFFER_BYTES as u64;
         let alive = u64::from(ALIVE) * RECORD_BYTES;
         assert!(most < alive + few, "{most} bytes of {alive} that are alive");
-        // What is in no order still is.
+        // The default family is still compacted.
         assert!(
             100 * bytes < compacted["deleted"].1,
             "{bytes} bytes were written again"
@@ -239,7 +239,7 @@ mod tests {
         disk
     }
 
-    /// All but the last.
+    /// Prunes all records but the last.
     fn forget_all(disk: &RocksDb) {
         let mut batch = Batch::new();
         forgotten(&mut batch, 0, EVENTS - 1);
@@ -295,7 +295,7 @@ mod tests {
         assert!(disk.get(&key(EVENTS - 1)).unwrap().is_some());
     }
 
-    /// In a database of before they lie among others.
+    /// In a database of an earlier release, the ordered keys are in the default family.
     #[test]
     fn what_lies_among_others_is_deleted() {
         let folder = tempfile::tempdir().unwrap();

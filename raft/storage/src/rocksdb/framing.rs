@@ -12,10 +12,10 @@ use crc_fast::{CrcAlgorithm, Digest};
 
 const BLOCK: usize = 32 << 10;
 const HEADER: usize = 7;
-/// Whole, first, middle and last: what RocksDB writes as it is opened here.
+/// The record types full, first, middle and last, which are all that RocksDB writes with these options.
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
 
-/// What is wrong with a database's logs, by the name of the file; None where nothing is, or where RocksDB says it itself.
+/// Describes any corruption that RocksDB would miss, with the file's name.
 pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
     let files = match fs::read_dir(database) {
         Ok(files) => files,
@@ -40,7 +40,8 @@ pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
     Ok(None)
 }
 
-/// The file that names the MANIFEST has no checksum. Without it RocksDB takes the folder for a new database, and its files for rubbish.
+/// Checks CURRENT, which names the MANIFEST and has no checksum. Without it RocksDB would create a new database and treat the existing
+/// files as obsolete.
 fn current(database: &Path) -> io::Result<Option<String>> {
     let path = database.join("CURRENT");
     let says = match fs::read(&path) {
@@ -60,7 +61,7 @@ fn current(database: &Path) -> io::Result<Option<String>> {
     Ok((!is_there).then(|| format!("{} does not name an existing MANIFEST", path.display())))
 }
 
-/// Where a record begins that is neither whole nor torn.
+/// The offset of the first record that is neither complete nor torn.
 fn damaged_at(content: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let Some(header) = header_at(content, at) {
@@ -71,7 +72,7 @@ fn damaged_at(content: &[u8]) -> Option<usize> {
         }
         let end = at + HEADER + header.len;
         if header == Header::default() {
-            // Room that was set aside and not written.
+            // Preallocated space that was never written.
             return None;
         }
         if !KINDS.contains(&header.kind) {
@@ -89,7 +90,8 @@ fn damaged_at(content: &[u8]) -> Option<usize> {
     None
 }
 
-/// Whether what reaches behind the file's end is not torn off there: it is whole with another length, or sound records follow.
+/// Whether a record that extends past the end of the file has a corrupt length, rather than being torn: its checksum matches at another
+/// length, or valid records follow.
 fn goes_on(content: &[u8], at: usize) -> bool {
     let Some(header) = header_at(content, at) else {
         return false;
@@ -99,7 +101,7 @@ fn goes_on(content: &[u8], at: usize) -> bool {
         sum.update(&[*byte]);
         header.is(&sum)
     });
-    // By bytes, for nothing says where the next begins.
+    // Tries every offset, because the next record's is unknown.
     whole
         || (at + 1..content.len()).any(|next| {
             header_at(content, next).is_some_and(|header| {
@@ -118,7 +120,7 @@ struct Header {
 }
 
 impl Header {
-    /// The checksum is over the kind and the body.
+    /// Starts the checksum, which covers the record type and the body.
     fn begun(&self) -> Digest {
         let mut sum = Digest::new(CrcAlgorithm::Crc32Iscsi);
         sum.update(&[self.kind]);

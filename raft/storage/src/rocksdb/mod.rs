@@ -34,14 +34,14 @@ use options::{in_order_options, rocks_options, takes_direct_io};
 use read::View;
 use reclaim::Reclaim;
 
-/// What a flush would write, and what is written already and still read.
+/// The size of the active and the unflushed immutable memtables.
 const IN_MEMORY: &CStr = c"rocksdb.cur-size-all-mem-tables";
 
 /// An open RocksDB.
 pub(crate) struct RocksDb {
     db: Arc<DB>,
     families: ColumnFamilies,
-    /// Kept, for the statistics live here.
+    /// Kept because it owns the statistics.
     options: Options,
     name: String,
     parent: PathBuf,
@@ -69,7 +69,7 @@ impl RocksDb {
             Err(error) => return Err(DiskError::io(opening, error)),
         }
         let (db, families) = column_families::open(&path, options, &rocks_options, &apart)?;
-        // RocksDB syncs its own files; that the folder is there at all is for us to make durable.
+        // RocksDB syncs its files, but not the folder's entry in its parent.
         sync_folder(parent)?;
         Ok(Self {
             db: Arc::new(db),
@@ -88,7 +88,7 @@ impl RocksDb {
         self.parent.join(&self.name)
     }
 
-    /// Of these properties, over all families.
+    /// Sums integer properties over all column families.
     fn sum(&self, properties: &[&CStr]) -> Result<u64, DiskError> {
         let families = self.families.of(&self.db).all();
         let mut sum = 0;
@@ -123,7 +123,7 @@ impl Disk for RocksDb {
         Ok(Box::new(View::of(self)))
     }
 
-    /// With one buffer full, the next to fill up may be followed by a pause.
+    /// False as soon as one memtable awaits its flush, because filling the next could stall writes.
     fn takes_at_once(&self) -> bool {
         let zero = |family: &ColumnFamily, property: &CStr| {
             let value = self.db.property_int_value_cf(family, property);

@@ -6,13 +6,12 @@ use std::sync::OnceLock;
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
-/// Of what the process may have open this part is one database's: it is read beside a snapshot of it that is verified, and the rest are
-/// connections.
+/// One database may use a quarter of the process's limit. The rest is for a snapshot that is being verified, and for connections.
 const PART: u64 = 4;
-/// What has not been read for long is opened again in a moment, and each that is open takes memory.
+/// The upper bound for one database. Each open file takes memory, and reopening one is cheap.
 const MOST: u64 = 4_096;
 
-/// Asks for all that this process can have, and says how many that are.
+/// Raises the soft limit to the hard limit, once, and returns the resulting limit.
 pub(crate) fn allowed() -> u64 {
     static ALLOWED: OnceLock<u64> = OnceLock::new();
     *ALLOWED.get_or_init(|| match getrlimit(Resource::RLIMIT_NOFILE) {
@@ -37,7 +36,7 @@ mod tests {
     use crate::rocksdb::tests::{numbered, rests};
     use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
-    /// What the process may have open, here and in `it_does_with_few`.
+    /// The child process's limit on open files.
     const MAY: &str = "100";
     const FLUSHES: u32 = 150;
 
@@ -54,7 +53,7 @@ mod tests {
         RocksDb::open(folder, "state", &options).unwrap()
     }
 
-    /// Run by the next, in a process of its own.
+    /// The next test runs this one in a child process.
     #[test]
     #[ignore = "it needs a process that may open few files"]
     fn with_few() {

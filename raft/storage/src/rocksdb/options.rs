@@ -15,26 +15,26 @@ use super::open_files;
 /// RocksDB's info log (`LOG`), of which the newest few files are enough.
 const INFO_LOG_FILES_MAX: usize = 4;
 const INFO_LOG_FILE_BYTES: usize = 1 << 20;
-/// Threads for flushes and compactions of one database: one for each, and one more, which RocksDB takes where flushed files pile up beside a
-/// compaction that takes long. Without it writers would wait for all of that.
+/// One thread for flushes, one for compactions, and one for the level 0 files that accumulate during a long compaction. Without the third,
+/// writes would stall until that ends.
 const BACKGROUND_JOBS: i32 = 3;
 const SYNC_EVERY_BYTES: u64 = 1 << 20;
 const WRITTEN_AT_ONCE: u64 = 64 << 10;
-/// What may be written in the background is counted anew so often: a hundredth of a second's part at once is no burst.
+/// The rate limiter's refill period, short enough to avoid bursts.
 const BACKGROUND_REFILL_US: i64 = 10_000;
-/// A flush lets a compaction go first once in so many times, so that neither starves the other.
+/// The rate limiter serves a compaction before a flush once in this many times, so that neither starves.
 const BACKGROUND_FAIRNESS: i32 = 10;
-/// Buffers full or being filled; past it writers wait for a flush.
+/// The most memtables, full or active. Beyond it, writes wait for a flush.
 const WRITE_BUFFERS_MAX: i32 = 4;
-/// Flushed files that are compacted together; three times as many slow writers down.
+/// The number of level 0 files that triggers a compaction. Three times as many slow writes down.
 pub(super) const FLUSHED_FILES: i32 = 12;
-/// A value from which on it lies apart from its key.
+/// Values of at least this size are stored in blob files.
 const BLOB_BYTES_MIN: u64 = 512;
-/// Bits of bloom filter a key; 10 give about 1 % false positives.
+/// Bloom filter bits per key; 10 give about 1 % false positives.
 const BLOOM_BITS: f64 = 10.0;
 
-/// The threads that flush and compact, which all databases share. They come after those that somebody waits for: buffers take what is
-/// written meanwhile, and once these are full nobody else has anything to do.
+/// The flush and compaction threads, which all databases share. They have low CPU priority, so that requests go first. They cannot starve:
+/// once the memtables are full, writers stall and leave them the CPU.
 fn background() -> Option<&'static Env> {
     static ENV: OnceLock<Option<Env>> = OnceLock::new();
     let made = || {
@@ -46,8 +46,8 @@ fn background() -> Option<&'static Env> {
     ENV.get_or_init(made).as_ref()
 }
 
-/// For keys that are written in their order and never again. With one compression all the way down, a file is moved as it is; no other
-/// file has a key in its range, so nothing is to be had of a filter.
+/// Options for keys that are written once, in ascending order. The same compression on all levels lets RocksDB move files without rewriting
+/// them. The files do not overlap, so a Bloom filter would not help.
 pub(super) fn in_order_options(others: &Options, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
@@ -72,24 +72,24 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     rocks.create_missing_column_families(true);
     rocks.set_paranoid_checks(true);
     rocks.enable_statistics();
-    // Counters are what is read; timing each operation besides would cost more than they do.
+    // Only the counters are read, and timers would cost more than they do.
     rocks.set_statistics_level(StatsLevel::ExceptHistogramOrTimers);
     rocks.set_block_based_table_factory(&blocks);
-    // What is flushed is soon written again, by a compaction: that is when compressing it pays.
+    // Flushed files are not compressed, because a compaction soon rewrites them.
     rocks.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
-    // Large values lie in files of their own, written once, at the flush; a compaction moves their places. A file goes when all in it is
-    // deleted. What is left in files of holes is written anew by `reclaim`.
+    // Large values are written to blob files once, at the flush, and compactions move only their references. A blob file is deleted when
+    // all its values are. `reclaim` rewrites the files that are mostly garbage.
     rocks.set_enable_blob_files(true);
     rocks.set_min_blob_size(BLOB_BYTES_MIN);
-    // Each family has one of its own; what comes in order is the smaller part of what is written.
+    // Each family has its own memtable, and the ordered keys are the smaller share of the writes.
     let of_each = match options.in_order.as_slice() {
         [] => options.write_buffer_bytes,
         _ => options.write_buffer_bytes / 4 * 3,
     };
     rocks.set_write_buffer_size(of_each);
     rocks.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
-    // Files of about the same size are written together into the next larger one, so a record is written again as often as the whole grows
-    // several times. By levels, each dozen of flushes would be written into all that there is, up to hundreds of MiB of records of few bytes.
+    // Universal compaction merges files of similar size, so a record is rewritten only each time the database has grown severalfold.
+    // Levelled compaction would merge every dozen flushes into all existing data, up to hundreds of MiB of small records.
     rocks.set_compaction_style(DBCompactionStyle::Universal);
     rocks.set_level_zero_file_num_compaction_trigger(FLUSHED_FILES);
     rocks.set_level_zero_slowdown_writes_trigger(3 * FLUSHED_FILES);
@@ -101,15 +101,15 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
         BACKGROUND_REFILL_US,
         BACKGROUND_FAIRNESS,
     );
-    // What is flushed or compacted goes to the disk as it is written, in pieces that the log's next sync does not wait long behind.
+    // Flushes and compactions write to the disk in small pieces, so that the Raft log's next sync does not queue behind them for long.
     rocks.set_bytes_per_sync(SYNC_EVERY_BYTES);
     rocks.set_writable_file_max_buffer_size(WRITTEN_AT_ONCE);
     rocks.set_keep_log_file_num(INFO_LOG_FILES_MAX);
     rocks.set_max_log_file_size(INFO_LOG_FILE_BYTES);
     if options.wal {
-        // Not point-in-time, RocksDB's default: that one forgets in silence whatever stands behind a damaged record.
+        // RocksDB's default, point-in-time recovery, silently drops everything after a corrupt record.
         rocks.set_wal_recovery_mode(DBRecoveryMode::TolerateCorruptedTailRecords);
-        // An old segment that is written over could pass for a tail.
+        // The old content of a recycled file could be mistaken for a torn tail.
         rocks.set_recycle_log_file_num(0);
     } else {
         rocks.set_atomic_flush(true);
@@ -118,8 +118,8 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     rocks
 }
 
-/// Whether files here can be written past the page cache. What is flushed or compacted is read again rarely, and copying it into the
-/// cache costs more than making it; file systems in memory, for one, may not take it.
+/// Whether the file system supports `O_DIRECT`; tmpfs, for example, may not. The output of flushes and compactions is rarely read again,
+/// and copying it into the page cache costs more than producing it.
 pub(super) fn takes_direct_io(folder: &Path) -> Result<bool, DiskError> {
     use std::os::unix::fs::OpenOptionsExt;
     let probe = folder.join(".direct-io");

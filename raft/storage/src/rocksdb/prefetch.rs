@@ -7,14 +7,14 @@ use std::path::{Path, PathBuf};
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
 use rocksdb::{DB, DEFAULT_COLUMN_FAMILY_NAME};
 
-/// Of the newest tables so much is fetched: they say where values lie.
+/// The prefetch limit for SST files, which hold the references to values.
 const TABLE_BYTES_MAX: u64 = 32 << 20;
-/// Of the newest values no more than this.
+/// The prefetch limit for blob files.
 const VALUE_BYTES_MAX: u64 = 128 << 20;
-/// Linux fetches no more than its readahead for one call.
+/// Linux reads at most its readahead size per call.
 const AT_ONCE: usize = 128 << 10;
 
-/// The newest tables. What lies in order is read in order, and needs nobody who asks for it.
+/// Prefetches the default family's newest SST files. The ordered families are read sequentially, and need no hint.
 pub(super) fn tables(db: &DB, database: &Path) {
     let files = db.live_files().unwrap_or_default();
     let tables = files
@@ -24,7 +24,7 @@ pub(super) fn tables(db: &DB, database: &Path) {
     newest(tables.collect(), TABLE_BYTES_MAX);
 }
 
-/// The newest files of large values, so many bytes of them.
+/// Prefetches about `bytes` of the newest blob files.
 pub(super) fn values(database: &Path, bytes: u64) {
     let files = fs::read_dir(database).into_iter().flatten().flatten();
     let values = files
@@ -44,12 +44,12 @@ fn newest(mut files: Vec<PathBuf>, bytes: u64) {
     }
 }
 
-/// Files are numbered as they are made.
+/// A file's number. RocksDB numbers files in order of creation.
 pub(super) fn number(path: &Path) -> Option<u64> {
     path.file_stem()?.to_str()?.parse().ok()
 }
 
-/// All of a file, for in it what is about to be read lies by its keys. Says how long it is.
+/// Prefetches a whole file, because its values are ordered by key and not by age. Returns its length.
 fn fetch(path: &Path) -> u64 {
     let Ok(file) = File::open(path) else { return 0 };
     let len = file.metadata().map_or(0, |metadata| metadata.len());

@@ -14,9 +14,9 @@ use super::column_families::{self, ColumnFamilies, Handles};
 use super::error::translate;
 use super::options::{as_of, bounded};
 
-/// Who reads many keys at once: a disk that is asked for several pieces at a time gives many times as many.
+/// The most threads for one multi-get. Concurrent requests multiply a disk's throughput.
 const READERS: usize = 8;
-/// Keys for which one more reader pays.
+/// The fewest keys that justify another thread.
 const KEYS_OF_A_READER: usize = 64;
 
 impl RocksDb {
@@ -44,7 +44,7 @@ impl Reader for RocksDb {
             let readers = keys.chunks(each).map(|part| {
                 let read = move || self.now().multi_get(part);
                 let reader = std::thread::Builder::new().name("read".to_owned());
-                // Who gets no thread reads here.
+                // If no thread can be spawned, read on this one.
                 reader.spawn_scoped(threads, read).map_err(|_| read())
             });
             let readers: Vec<_> = readers.collect();
@@ -66,7 +66,7 @@ impl Reader for RocksDb {
     }
 }
 
-/// Reads of a database as it is now, or at one moment.
+/// Reads the live database, or a RocksDB snapshot of it.
 pub(super) struct Reading<'a> {
     db: &'a DB,
     moment: Option<&'a Snapshot<'a>>,
@@ -102,7 +102,7 @@ impl<'a> Reading<'a> {
 
     fn iterate(&self, range: &Range, order: Order) -> Pairs<'a> {
         let families = self.families.span(range);
-        // What is read of several is read as of one moment.
+        // A scan of several families needs a snapshot to be consistent.
         let now = (self.moment.is_none() && families.len() > 1).then(|| self.db.snapshot());
         let moment = self.moment.or(now.as_ref());
         let lists = families
@@ -143,7 +143,7 @@ impl<'a> Reading<'a> {
         Ok(found)
     }
 
-    /// Of one family.
+    /// Iterates over one family.
     fn pairs(
         &self,
         family: &ColumnFamily,
@@ -185,7 +185,7 @@ self_cell! {
     }
 }
 
-/// The database as it was at one moment.
+/// A point-in-time view of the database.
 pub(super) struct View {
     moment: Moment,
     families: ColumnFamilies,

@@ -12,20 +12,20 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Error};
 
 use super::prefetch::number;
 
-/// Which part of the files of large values may be holes, and which part of the records what only deletes others, before room is given back.
+/// The thresholds for a compaction: the share of garbage in the blob files, and the share of tombstones among the records.
 const HOLES_MAX: f64 = 0.5;
 const DELETIONS_MAX: f64 = 0.25;
-/// Of what is free, this part is the most that is written for it; the rest is for who writes meanwhile.
+/// The compaction writes at most half of the free space, which leaves the rest for concurrent writes.
 const FREE_PART: u64 = 2;
-/// Of the files of large values, this part is moved at once at the most, the oldest first.
+/// One compaction rewrites at most the oldest quarter of the blob files.
 const MOVED_PART: usize = 4;
 
-/// Whether it is being given back just now.
+/// The thread of the current manual compaction, if any.
 #[derive(Default)]
 pub(super) struct Reclaim(Mutex<Option<JoinHandle<()>>>);
 
 impl Reclaim {
-    /// Gives it back, on a thread of its own, if there is much, none is at it, and so many bytes free are enough for it.
+    /// Starts a compaction on its own thread, if none is running, a threshold is reached, and `free` bytes are enough.
     pub fn begin(&self, db: &Arc<DB>, folder: &Path, free: u64) -> Result<(), Error> {
         let mut running = self.running();
         if running.as_ref().is_some_and(|one| !one.is_finished()) {
@@ -41,7 +41,7 @@ impl Reclaim {
             tracing::debug!(free, "skipping compaction: not enough free disk space");
             return Ok(());
         };
-        // Families have no large values apart.
+        // Only the default family has blob files.
         db.set_options(&[
             ("enable_blob_garbage_collection", "true"),
             ("blob_garbage_collection_age_cutoff", &part.to_string()),
@@ -52,7 +52,7 @@ impl Reclaim {
             how.set_exclusive_manual_compaction(false);
             how.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
             db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &how);
-            // Or any later compaction would move as many large values, whatever room there is by then.
+            // Otherwise later compactions would rewrite blob files too, regardless of free space.
             if let Err(error) = db.set_options(&[("enable_blob_garbage_collection", "false")]) {
                 tracing::warn!(%error, "failed to disable blob garbage collection");
             }
@@ -69,13 +69,13 @@ impl Reclaim {
         Ok(())
     }
 
-    /// Cuts it short, for the database is about to be closed.
+    /// Cancels the compaction and waits for it, before the database is closed.
     pub fn end(&self, db: &DB) {
         if let Some(thread) = self.running().take() {
             if !thread.is_finished() {
                 db.cancel_all_background_work(false);
             }
-            // One that panicked has said so.
+            // A panic has already been reported.
             drop(thread.join());
         }
     }
@@ -85,7 +85,7 @@ impl Reclaim {
     }
 }
 
-/// How long the files of large values are, the oldest first.
+/// The sizes of the blob files, oldest first.
 fn values(folder: &Path) -> Vec<u64> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten();
     let files = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "blob"));
@@ -96,8 +96,9 @@ fn values(folder: &Path) -> Vec<u64> {
     files.into_iter().map(|(_, len)| len).collect()
 }
 
-/// Which part of the files of large values can be moved, where so many bytes are free and all tables are written again. None: there is no
-/// room for these, or it is not enough to be worth writing them; where that gives back room itself, it always is.
+/// The fraction of the blob files that can be rewritten with `free` bytes, besides all SST files (`tables` bytes). `None` if the SST files
+/// do not fit, or if too few blob files fit to justify rewriting them. `always` skips the second check, for when rewriting the SST files
+/// frees space by itself.
 fn movable(free: u64, tables: u64, values: &[u64], always: bool) -> Option<f64> {
     let most = free / FREE_PART;
     let mut left = most.checked_sub(tables)?;
@@ -111,7 +112,7 @@ fn movable(free: u64, tables: u64, values: &[u64], always: bool) -> Option<f64> 
     if moved == oldest.len() {
         return Some(1.0 / MOVED_PART as f64);
     }
-    // RocksDB takes the whole number below: half a file more, so that it is this one.
+    // Adds half a file, because RocksDB rounds the file count down.
     let part = (moved as f64 + 0.5) / values.len() as f64;
     (always || most - left >= 2 * tables).then_some(part)
 }
@@ -122,7 +123,7 @@ fn has_many_holes(db: &DB) -> Result<bool, Error> {
     Ok(holes > 0.0 && holes >= HOLES_MAX * bytes(c"rocksdb.live-blob-file-size")?)
 }
 
-/// What is still in memory counts: where little else is written, it would not be flushed for long.
+/// Includes the memtable, which may not be flushed for a long time if there are few writes.
 fn has_many_deletions(db: &DB) -> Result<bool, Error> {
     let count = |property| Ok::<_, Error>(db.property_int_value(property)?.unwrap_or(0));
     let mut records = count(c"rocksdb.num-entries-active-mem-table")?;
@@ -151,7 +152,7 @@ mod tests {
 
     #[test]
     fn no_more_is_moved_than_there_is_room_for() {
-        // Of eight files of 100 bytes, the oldest quarter at the most. `moved`: how many; None: nothing is done at all.
+        // Of eight files of 100 bytes, at most two are rewritten. `moved` is the expected number, or `None` for no compaction.
         let check = |free: u64, tables: u64, always: bool, moved: Option<usize>| {
             let part = movable(free, tables, &[100; 8], always);
             let found = part.map(|part| (part * 8.0) as usize);
@@ -165,7 +166,7 @@ mod tests {
         check(239, 20, true, Some(0));
         check(40, 20, true, Some(0));
         check(39, 20, true, None);
-        // To move one is not worth writing more than that again.
+        // One blob file does not justify rewriting SST files that are larger than it.
         check(450, 101, false, None);
         check(450, 101, true, Some(1));
         assert_eq!(movable(10, 5, &[], false), Some(0.25));
@@ -258,7 +259,7 @@ mod tests {
         running.as_ref().is_some_and(|one| !one.is_finished())
     }
 
-    /// Records that can't be compressed, and lie beside their keys.
+    /// Writes incompressible records that are too small for blob files.
     fn fill(disk: &RocksDb, numbers: std::ops::Range<u32>) {
         for round in numbers.step_by(1_000) {
             let mut batch = Batch::new();
@@ -277,7 +278,7 @@ mod tests {
     #[test]
     fn it_takes_its_time_and_flushes_go_first() {
         const BYTES_PER_S: u64 = 1 << 20;
-        /// What the first moment's part and what RocksDB has counted but not yet written come to, at the most.
+        /// Allows for the rate limiter's first burst, and for bytes that RocksDB has counted but not yet written.
         const SLACK: f64 = 1.5 * (1 << 20) as f64;
         let folder = tempfile::tempdir().unwrap();
         let open = |options| RocksDb::open(folder.path(), "state", &options).unwrap();
@@ -307,13 +308,13 @@ mod tests {
             }
             let most = took * BYTES_PER_S as f64 + SLACK;
             assert!(written <= most, "{written} bytes after {took} s");
-            // What a writer does meanwhile, and its flush, wait for no more than what is being written just then.
+            // A concurrent write and its flush wait only for the I/O in progress.
             let asked = Instant::now();
             let mut batch = Batch::new();
             batch.put(format!("new-{number}").into_bytes(), vec![7; 1_000]);
             disk.write(batch, Synced::Yes).unwrap();
             longest = longest.max(asked.elapsed());
-            // More in all than may pile up: what is flushed has to be compacted beside.
+            // The flushes add up to more level 0 files than are allowed, so a second compaction must run concurrently.
             thread::sleep(Duration::from_millis(150));
         }
         let took = begun.elapsed();

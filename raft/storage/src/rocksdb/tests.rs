@@ -8,7 +8,7 @@ use seams::Reader;
 
 use super::*;
 
-/// Waits until nothing is flushed or compacted.
+/// Waits until no flush or compaction is pending or running.
 pub(super) fn rests(disk: &RocksDb) {
     let busy = [
         "rocksdb.mem-table-flush-pending",
@@ -28,7 +28,7 @@ pub(super) fn rests(disk: &RocksDb) {
     }
 }
 
-/// A key for each number, in no order.
+/// A unique pseudo-random key for each number.
 pub(super) fn numbered(number: u32) -> Vec<u8> {
     number.wrapping_mul(2_654_435_761).to_be_bytes().to_vec()
 }
@@ -64,7 +64,7 @@ fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
         let mut batch = Batch::new();
         for number in flush * EACH..(flush + 1) * EACH {
             let key = numbered(number);
-            // What can't be compressed, so that bytes count records.
+            // Incompressible values, so that bytes are proportional to records.
             let value: Vec<u8> = (1..12)
                 .flat_map(|part| numbered(number + (part << 20)))
                 .collect();
@@ -76,7 +76,7 @@ fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
     }
     let written = disk.statistics();
     let times = written.compaction_bytes as f64 / written.flush_bytes as f64;
-    // By levels it would be half of a dozen's part of the flushes: six times.
+    // Levelled compaction would rewrite each record 144 / 12 / 2 = 6 times.
     assert!(times > 0.5 && times < 3.0, "{times} times");
     for number in 0..FLUSHES * EACH {
         assert!(
@@ -91,7 +91,7 @@ fn it_takes_at_once_what_no_buffer_waits_before() {
     let folder = tempfile::tempdir().unwrap();
     let options = DiskOptions {
         write_buffer_bytes: 256 << 10,
-        // What is full takes seconds to be written.
+        // Flushing a full memtable takes seconds.
         background_bytes_per_s: 64 << 10,
         ..DiskOptions::without_wal()
     };
@@ -107,7 +107,7 @@ fn it_takes_at_once_what_no_buffer_waits_before() {
     assert!((100..300).contains(&at_once), "{at_once} of 300");
     disk.flush().unwrap();
     assert!(disk.takes_at_once());
-    // There each write is synced.
+    // With a write-ahead log, every write goes to the file system.
     let log = RocksDb::open(folder.path(), "log", &DiskOptions::with_wal()).unwrap();
     assert!(!log.takes_at_once());
 }

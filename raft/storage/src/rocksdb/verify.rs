@@ -11,10 +11,10 @@ use super::error::translate;
 use super::{framing, open_files};
 use seams::DiskError;
 
-/// Read at once: it is gone through in order.
+/// The readahead for the sequential scan.
 const READ_AHEAD_BYTES: usize = 2 << 20;
 
-/// An error names the file.
+/// Verifies the database at `path`. An error names the corrupt file, if RocksDB reports it.
 pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
     let doing = format!("verifying {}", path.display());
     match framing::damage(path) {
@@ -32,8 +32,8 @@ pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
     let mut options = Options::default();
     options.set_paranoid_checks(true);
     options.set_max_open_files(open_files::most());
-    // Large values lie in the order of their keys. RocksDB would tell the system to read no more than what is asked for: a page at a time, which
-    // takes hours for 100 GiB.
+    // Blob files are in key order, so this scan reads them sequentially. RocksDB's default disables the kernel's readahead, and reading 100
+    // GiB a page at a time takes hours.
     options.set_advise_random_on_open(false);
     let names = DB::list_cf(&options, path).map_err(failed)?;
     let db = DB::open_cf_for_read_only(&options, path, &names, false).map_err(failed)?;

@@ -6,7 +6,7 @@ use seams::{Batch, Disk, DiskError, Operation, Range, Synced};
 
 use super::RocksDb;
 
-/// What RocksDB puts before each key and value of a batch, at most, and before the batch.
+/// The most overhead that RocksDB adds per operation, and for the batch's header.
 const OPERATION_BYTES: usize = 16;
 
 impl RocksDb {
@@ -33,7 +33,7 @@ impl RocksDb {
                     let range = Range::new(from.clone(), to.clone());
                     let (apart, among) = families.forget(&range);
                     forgotten.extend(apart.map(|letter| (letter, from, to)));
-                    // From where there is one: what was deleted before is not to be deleted again each time.
+                    // Starts at the first existing key, so that no tombstone covers the same keys again.
                     if let Some(family) = among
                         && let Some((first, _)) = self.now().first(family, &range)?
                     {
@@ -58,8 +58,8 @@ impl RocksDb {
     }
 }
 
-/// By key, for RocksDB finds the place of what comes right behind what it inserted last without a search. Those of one key stay in
-/// their order; so does all of a batch with a range in it, which covers what came before it and not what comes after.
+/// Sorts the operations by key, because RocksDB inserts ascending keys without a search. The sort is stable. A batch with a range deletion
+/// is left unsorted, because that must affect only the operations before it.
 fn in_order(batch: &Batch) -> Vec<&Operation> {
     fn key(operation: &Operation) -> Option<&Bytes> {
         match operation {

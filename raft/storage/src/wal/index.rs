@@ -11,14 +11,14 @@ use seams::{DiskError, Operation, Range};
 use super::record::{Within, checksum};
 use super::segment::Segment;
 
-/// Values up to this are kept in memory.
+/// Values up to this size are stored inline in the index.
 const SMALL_BYTES: usize = 64;
 
-/// What lives, and where.
+/// The location of every live key.
 #[derive(Default, Clone)]
 pub(super) struct Index {
     pub(super) values: BTreeMap<Bytes, Stored>,
-    /// How much of each segment lives. One that is not here is empty.
+    /// The live data by segment number. Segments with none are absent.
     pub(super) alive: BTreeMap<u64, Alive>,
 }
 
@@ -71,7 +71,7 @@ impl Index {
                     segment: segment.clone(),
                     value,
                 };
-                // A slice of a record would keep all of it in memory.
+                // Copied, because a slice would keep the whole record in memory.
                 let kept = Bytes::copy_from_slice(key);
                 if let Some(before) = self.values.insert(kept, stored) {
                     self.forget(key, &before);
@@ -103,7 +103,7 @@ impl Index {
         }
     }
 
-    /// Where the values of a range are.
+    /// The keys of a range, with their values' locations.
     pub(super) fn range(&self, range: &Range) -> Vec<(Bytes, Stored)> {
         let to = range.to.as_deref();
         if to.is_some_and(|to| to <= range.from.as_slice()) {

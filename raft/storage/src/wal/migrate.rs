@@ -12,11 +12,11 @@ use crate::filesystem::sync_folder;
 use crate::rocksdb::RocksDb;
 use seams::{Batch, DiskError, DiskOptions, Order, Range, Reader};
 
-/// Where RocksDB looks for what it has.
+/// The file that identifies a RocksDB.
 const MARK: &str = "CURRENT";
-/// In a folder beside, which a crash may leave behind.
+/// The temporary subfolder for the new segment. A crash can leave it behind.
 const BESIDE: &str = "migrating";
-/// What one record takes of it.
+/// The approximate size of each migrated record.
 const RECORD_BYTES: usize = 4 << 20;
 
 pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
@@ -31,13 +31,13 @@ pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
     remove(&folder)
 }
 
-/// None of it is turned yet.
+/// Whether the folder has a RocksDB and no segment yet.
 pub(super) fn is_due(folder: &Path) -> Result<bool, DiskError> {
     Ok(folder.join(MARK).exists() && !segment::any(folder)?)
 }
 
 fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
-    // Before anything else: one that is damaged is refused, and left as it is.
+    // Opened first, so that a corrupt log is refused and left unchanged.
     let rocks = RocksDb::open(parent, name, &DiskOptions::with_wal())?;
     let folder = parent.join(name);
     let beside = folder.join(BESIDE);
@@ -63,7 +63,7 @@ fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
             put(&std::mem::take(&mut batch))?;
         }
     }
-    // There is one record at least: a segment without any would be a log without anything.
+    // Always writes a record, because a segment without one would look like an unused log.
     put(&batch)?;
     segment.sync()?;
     drop(rocks);
@@ -73,7 +73,7 @@ fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     sync_folder(&folder)
 }
 
-/// All that is not the log's own.
+/// Removes everything but segments and spares.
 fn remove(folder: &Path) -> Result<(), DiskError> {
     let gone = || -> std::io::Result<()> {
         let mut marks = Vec::new();
@@ -85,7 +85,7 @@ fn remove(folder: &Path) -> Result<(), DiskError> {
             if own {
                 continue;
             }
-            // The name by which RocksDB's files are known goes last.
+            // CURRENT is removed last, so that the next start resumes an interrupted removal.
             if path.ends_with(MARK) {
                 marks.push(path);
             } else if path.is_dir() {

@@ -29,7 +29,7 @@ use read::View;
 use record::Image;
 use segment::{SEGMENT_BYTES, Segment, Spare};
 
-/// What a copy writes at once.
+/// The batch size for writing a checkpoint.
 const COPIED_AT_ONCE: usize = 4 << 20;
 
 /// An open log.
@@ -48,11 +48,11 @@ pub(crate) struct Wal {
 struct Writer {
     /// Oldest first; the last is being written.
     segments: VecDeque<Arc<Segment>>,
-    /// Where its next record goes.
+    /// The next record's offset in the last segment.
     at: u64,
-    /// The next record's.
+    /// The next record's sequence number.
     sequence: u64,
-    /// Up to which all is synced.
+    /// All records with a lower sequence number are synced.
     durable: u64,
     image: Image,
     failed: bool,
@@ -99,7 +99,7 @@ impl Wal {
             }
         }
         match segments.back() {
-            // What a process wrote and did not sync is there after its end, but not yet on the disk.
+            // The previous process's unsynced writes are readable, but may not be durable yet.
             Some(last) => last.sync()?,
             None => {
                 let spare = match ready.pop() {
@@ -139,13 +139,13 @@ impl Wal {
         Ok(wal)
     }
 
-    /// Whether opening it would turn it from what the first releases wrote into segments.
+    /// Whether opening the log would migrate it from RocksDB to segments.
     pub(crate) fn needs_migration(parent: &Path, name: &str) -> Result<bool, DiskError> {
         migrate::is_due(&parent.join(name))
     }
 
     fn read_index(&self) -> RwLockReadGuard<'_, Index> {
-        // A panic under a lock leaves at worst a count wrong in a server that is going down.
+        // Poisoning is ignored: at worst a counter is wrong in a server that is going down.
         self.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -170,7 +170,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 impl Writer {
     fn current(&self) -> &Arc<Segment> {
-        // There is one from the start on, and the last is never retired.
+        // `open` creates a segment, and the last one is never retired.
         &self.segments[self.segments.len() - 1]
     }
 }
@@ -246,7 +246,7 @@ impl Disk for Wal {
 impl Drop for Wal {
     fn drop(&mut self) {
         self.spares.stop.store(true, Ordering::Relaxed);
-        // The folder may be removed next.
+        // Joins the thread, because the caller may remove the folder next.
         if let Some(filler) = lock(&self.filler).take() {
             filler.thread().unpark();
             drop(filler.join());

@@ -42,7 +42,7 @@ impl Reader for Wal {
     }
 }
 
-/// The log as it was at one moment.
+/// A point-in-time view of the log.
 pub(super) struct View {
     pub(super) index: Index,
     pub(super) folder: PathBuf,

@@ -21,10 +21,10 @@ use seams::{Batch, Operation};
 
 pub(super) const SECTOR: usize = 512;
 const STAMP: usize = 8;
-/// Of a sector, without its stamp.
+/// A sector's size without its stamp.
 const ROOM: usize = SECTOR - STAMP;
 const HEADER: usize = 28;
-/// The header without its own sum.
+/// The header's size without its own checksum.
 const HEADER_FIELDS: usize = HEADER - 4;
 const OPERATION: usize = 9;
 
@@ -32,12 +32,12 @@ const PUT: u8 = 1;
 const DELETE: u8 = 2;
 const DELETE_RANGE: u8 = 3;
 
-/// What a sector's stamp says.
+/// A sector's state according to its stamp. The discriminants of `First` and `Rest` are part of the stamp's checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Written {
     First,
     Rest,
-    /// Not since the file became this segment.
+    /// Not written since the file became this segment.
     No,
     Damaged,
 }
@@ -51,7 +51,7 @@ pub(super) struct Stamps {
 
 impl Stamps {
     pub(super) fn of(number: u64) -> Self {
-        // Of two that are both on the disk, none is four thousand million behind the other.
+        // Truncation is safe, because segment numbers on disk are never 2^32 apart.
         let number = number as u32;
         Self {
             first: stamp(number, Written::First),
@@ -90,7 +90,7 @@ fn stamp(number: u32, kind: Written) -> [u8; STAMP] {
     stamp
 }
 
-/// Where in its record a value lies: counted without stamps, from the first sector's on.
+/// A value's offset and length in its record, not counting stamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Within {
     pub(super) at: usize,
@@ -98,7 +98,7 @@ pub(super) struct Within {
 }
 
 impl Within {
-    /// Which bytes of the record hold it.
+    /// The record's bytes that hold the value, including any stamps in between.
     pub(super) fn range(self) -> std::ops::Range<usize> {
         let end = self.at + self.len;
         let last = end.saturating_sub(1).max(self.at);
@@ -109,7 +109,7 @@ impl Within {
         }
     }
 
-    /// The value, from those bytes.
+    /// Extracts the value from the bytes of [`Self::range`] by removing the stamps.
     pub(super) fn strip(self, bytes: &[u8]) -> Vec<u8> {
         let mut value = Vec::with_capacity(self.len);
         let mut left = bytes;
@@ -128,29 +128,29 @@ fn physical(at: usize) -> usize {
     at / ROOM * SECTOR + STAMP + at % ROOM
 }
 
-/// The bytes of a record with so much content.
+/// The size of a record with `content` bytes of operations.
 fn sectors(content: usize) -> usize {
     (HEADER + content).div_ceil(ROOM) * SECTOR
 }
 
-/// The bytes that a batch's record takes.
+/// The size of a batch's record.
 pub(super) fn len(batch: &Batch) -> usize {
     sectors(batch.bytes() + OPERATION * batch.operations().len())
 }
 
-/// What a write past the system's cache has to be aligned to in memory, on any disk.
+/// A memory alignment that satisfies `O_DIRECT` on any disk.
 const ALIGNMENT: usize = 4 << 10;
 
-/// A record being put together; its memory is used again.
+/// A reusable buffer for encoding records.
 #[derive(Default)]
 pub(super) struct Image {
-    /// The record, from `begin` on.
+    /// Alignment padding, and then the record from offset `begin`.
     bytes: Vec<u8>,
     begin: usize,
 }
 
 impl Image {
-    /// The record of a batch, aligned, and where the value of each of its operations lies.
+    /// Encodes a batch. Returns the aligned record, and the location of each operation's value.
     pub(super) fn record(
         &mut self,
         stamps: &Stamps,
@@ -160,7 +160,7 @@ impl Image {
     ) -> (&[u8], Vec<Within>) {
         let content = batch.bytes() + OPERATION * batch.operations().len();
         self.bytes.clear();
-        // So much that it stays where it is.
+        // Reserves everything first, because a reallocation would break the alignment.
         self.bytes.reserve(ALIGNMENT + sectors(content));
         self.begin = self.bytes.as_ptr().align_offset(ALIGNMENT) % ALIGNMENT;
         self.bytes.resize(self.begin, 0);
@@ -214,7 +214,7 @@ impl Image {
     }
 }
 
-/// A record's first bytes.
+/// A record's header.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Header {
     pub(super) sequence: u64,
@@ -224,7 +224,7 @@ pub(super) struct Header {
 }
 
 impl Header {
-    /// Of a first sector, if it is sound.
+    /// Parses a record's first sector. `None` if the header's checksum does not match.
     pub(super) fn of(sector: &[u8]) -> Option<Self> {
         let (stamp, rest) = sector.split_first_chunk::<STAMP>()?;
         let header = rest.first_chunk::<HEADER>()?;
@@ -239,12 +239,12 @@ impl Header {
         })
     }
 
-    /// How many bytes the record takes.
+    /// The record's size on disk.
     pub(super) fn len(&self) -> usize {
         sectors(self.content)
     }
 
-    /// Its operations, each with where its value lies; None: it is not what was written.
+    /// Decodes the operations and their values' locations. `None` if the record is torn or corrupt.
     pub(super) fn operations(&self, record: &[u8]) -> Option<Vec<(Operation, Within)>> {
         let body = record.get(STAMP + HEADER..)?;
         if record.len() != self.len() || checksum(&[body]) != self.body {

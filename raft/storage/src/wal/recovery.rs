@@ -4,14 +4,14 @@ use seams::Operation;
 
 use super::record::{Header, SECTOR, Stamps, Within, Written};
 
-/// What is in a segment's file.
+/// The content of a segment file.
 pub(super) struct Records<'a> {
     pub(super) content: &'a [u8],
     pub(super) stamps: &'a Stamps,
 }
 
 impl<'a> Records<'a> {
-    /// A sector that is there wholly.
+    /// The sector at `at`, unless the file ends within it.
     fn sector(&self, at: usize) -> Option<&'a [u8]> {
         self.content.get(at..at + SECTOR)
     }
@@ -21,7 +21,7 @@ impl<'a> Records<'a> {
             .map_or(Written::No, |sector| self.stamps.read(sector))
     }
 
-    /// Gives each whole record to `each`, and says where they end. The error is where the damage begins.
+    /// Calls `each` for every complete record, and returns the offset after the last. The error is the offset of the corruption.
     pub(super) fn whole(
         &self,
         sequence: &mut Option<u64>,
@@ -53,7 +53,8 @@ impl<'a> Records<'a> {
         }
     }
 
-    /// The sectors behind the last whole record that were written. The error: this was no crash, for the next record was synced.
+    /// The offsets of the written sectors after `end`, which a torn write left. Fails with an offset if a sector is corrupt, or if a later
+    /// record proves that the record with sequence `missing` was synced.
     pub(super) fn torn(&self, end: usize, missing: u64) -> Result<Vec<usize>, usize> {
         let mut torn = Vec::new();
         for at in (end..self.content.len()).step_by(SECTOR) {

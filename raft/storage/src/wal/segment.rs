@@ -18,18 +18,19 @@ use super::record::{SECTOR, Stamps, Within};
 use super::recovery::Records;
 use crate::filesystem::sync_folder;
 
-/// What a segment takes; only a record that is larger makes a larger one.
+/// A segment's size, unless a single record is larger.
 pub(super) const SEGMENT_BYTES: u64 = 8 << 20;
 const SEGMENT: &str = "segment";
 const SPARE: &str = "spare";
 /// The name of a spare that is being filled.
 const UNFINISHED: &str = "unfinished";
-/// What is written to fill a new file before it is synced, so that a record's sync does not wait long behind it.
+/// A new file is zeroed and synced in chunks of this size, so that a record's sync never queues behind it for long.
 const FILLED_AT_ONCE: u64 = 256 << 10;
-/// How much longer than it fills a file the thread rests. On a disk that is the limit the zeros would take from the log as much as they
-/// save it; it goes on then in files that have their blocks and nothing in them.
+/// After each chunk, the zeroing thread pauses for this multiple of the time that it took. On a saturated disk, zeroing would cost the log
+/// as much as it saves; the log then uses files that are allocated but not zeroed.
 const REST_AFTER_FILLING: u32 = 9;
-/// The system keeps in its cache as one what was written as one, and counts all of it as written when a byte of it changes.
+/// Buffered zeros are written page by page, because the kernel caches a larger write as one unit, and dirties all of it when one byte
+/// changes.
 const PAGE: usize = 4 << 10;
 
 /// A file of records.
@@ -40,11 +41,11 @@ pub(super) struct Segment {
     pub(super) path: PathBuf,
     pub(super) len: u64,
     file: File,
-    /// The same, past the cache. None: the file system can't.
+    /// The same file opened with `O_DIRECT`, if the file system supports that.
     direct: Option<File>,
-    /// The disk can't either: its sectors are larger than a record's.
+    /// The disk rejected a direct write, because its sectors are larger than a record's.
     refused: AtomicBool,
-    /// Something was written to the cache, and not synced.
+    /// The page cache may hold unsynced writes.
     unsynced: AtomicBool,
 }
 
@@ -58,18 +59,18 @@ impl Segment {
             len,
             file,
             refused: AtomicBool::new(false),
-            // As far as it is known.
+            // An existing file may have unsynced writes.
             unsynced: AtomicBool::new(true),
         }
     }
 
-    /// A new file, with its blocks where the file system can do that, and nothing in them.
+    /// Creates a segment that is allocated, if the file system supports that, but not zeroed.
     pub(super) fn create(folder: &Path, number: u64, len: u64) -> Result<Self, DiskError> {
         let path = folder.join(named(number));
         let made = || {
             let file = File::create_new(&path)?;
             match allocate(&file, len) {
-                // A full disk may still take the next record. It gets back what it gave.
+                // A nearly full disk may still have space for the next record. Release the partial allocation and use a sparse file.
                 Err(error) if error.kind() == io::ErrorKind::StorageFull => {
                     file.set_len(0).and_then(|()| file.set_len(len))?;
                 }
@@ -82,18 +83,18 @@ impl Segment {
         Ok(Self::new(number, path, len, file))
     }
 
-    /// A file that was made before, or used.
+    /// Turns a spare file into a segment.
     pub(super) fn reuse(folder: &Path, number: u64, spare: &Spare) -> Result<Self, DiskError> {
         let path = folder.join(named(number));
         let file = fs::rename(&spare.path, &path)
             .and_then(|()| opened(&path))
             .map_err(|error| failed("reusing", &spare.path, error))?;
-        // Before anything is in it: under its old name it would be of no segment.
+        // The rename must be durable before the first write, because recovery ignores spares.
         sync_folder(folder)?;
         Ok(Self::new(number, path, SEGMENT_BYTES, file))
     }
 
-    /// All of a folder, oldest first.
+    /// Opens all segments in a folder, oldest first.
     pub(super) fn all(folder: &Path) -> Result<Vec<Self>, DiskError> {
         let mut segments = Vec::new();
         for (path, name) in files(folder)? {
@@ -111,7 +112,7 @@ impl Segment {
         Ok(segments)
     }
 
-    /// Writes a record, aligned as [`super::record::Image`] makes it. It is on the disk after the next `sync`.
+    /// Writes a record that [`super::record::Image`] has aligned. It is durable after the next `sync`.
     pub(super) fn write(&self, record: &[u8], at: u64) -> Result<(), DiskError> {
         match &self.direct {
             Some(direct) if !self.refused.load(Ordering::Relaxed) => {
@@ -135,7 +136,7 @@ impl Segment {
     }
 
     pub(super) fn sync(&self) -> Result<(), DiskError> {
-        // One that fails is never asked again: nothing more is written then.
+        // Clearing the flag first is safe, because a failed sync is never retried: the log stops writing.
         if !self.unsynced.swap(false, Ordering::Relaxed) {
             return Ok(());
         }
@@ -144,7 +145,7 @@ impl Segment {
             .map_err(|error| failed("syncing", &self.path, error))
     }
 
-    /// A value of the record that begins there.
+    /// Reads a value from the record at offset `record`.
     pub(super) fn read(&self, record: u64, within: Within) -> Result<Vec<u8>, DiskError> {
         let range = within.range();
         let mut bytes = vec![0; range.len()];
@@ -154,8 +155,8 @@ impl Segment {
         Ok(within.strip(&bytes))
     }
 
-    /// Gives each whole record to `each`, with where it begins; says where they end. Whatever a crash tore behind that is wiped. What is
-    /// in the file is read into `content`, whose memory the next segment uses again.
+    /// Calls `each` with every complete record and its offset, zeroes any torn write after them, and returns their end offset. `content` is
+    /// a read buffer that is reused across segments.
     pub(super) fn recover(
         &self,
         content: &mut Vec<u8>,
@@ -199,7 +200,7 @@ impl Segment {
         Ok(end as u64)
     }
 
-    /// No longer a part of the log. The file is kept as a spare, or gone.
+    /// Takes the segment out of the log. Its file becomes a spare or is deleted.
     pub(super) fn retire(&self, keep: bool) -> Result<Option<Spare>, DiskError> {
         let folder = self.path.parent().unwrap_or(Path::new("."));
         let spare = Spare {
@@ -212,7 +213,7 @@ impl Segment {
             fs::remove_file(&self.path)
         };
         moved.map_err(|error| failed("removing", &self.path, error))?;
-        // Before the next goes: a gap between segments is damage.
+        // Synced before the next segment is retired, because a gap between segments counts as corruption.
         sync_folder(folder)?;
         Ok(kept.then_some(spare))
     }
@@ -225,8 +226,8 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// A new one, filled with zeros; None once `stop` says so.
-    /// The thread can be woken from its pauses.
+    /// Creates a zeroed spare, or returns `None` once `stop` is true. Unless `waited_for` is set, it pauses between chunks; unparking the
+    /// thread ends a pause.
     pub(super) fn fill(
         folder: &Path,
         waited_for: bool,
@@ -239,14 +240,14 @@ impl Spare {
         let filled = || {
             let file = File::create(&unfinished)?;
             allocate(&file, SEGMENT_BYTES)?;
-            // In the cache the zeros would cost a copy, and each record the time to throw them out.
+            // Direct I/O avoids copying the zeros into the page cache, from which each record's write would have to evict them.
             let direct = opened_direct(&unfinished);
             let memory = vec![0_u8; PAGE + FILLED_AT_ONCE as usize];
             let zeros =
                 &memory[memory.as_ptr().align_offset(PAGE) % PAGE..][..FILLED_AT_ONCE as usize];
             for piece in (0..SEGMENT_BYTES).step_by(FILLED_AT_ONCE as usize) {
                 let begun = Instant::now();
-                // What the disk refuses past the cache is tried through it, and fails there if it must.
+                // A failed direct write falls back to a buffered one, which reports any real error.
                 let past_the_cache = |direct: &File| direct.write_all_at(zeros, piece).is_ok();
                 if !direct.as_ref().is_some_and(past_the_cache) {
                     for at in (piece..piece + FILLED_AT_ONCE).step_by(PAGE) {
@@ -267,14 +268,14 @@ impl Spare {
         };
         let filled = filled();
         if !matches!(filled, Ok(true)) {
-            // On a full disk others need the room. What is left of it goes with the next start.
+            // Frees the space, because the disk may be full. If this fails, the next start removes the file.
             drop(fs::remove_file(&unfinished));
         }
         let filled = filled.map_err(|error| failed("preallocating", &unfinished, error))?;
         Ok(filled.then_some(spare))
     }
 
-    /// All of a folder. What was not finished is removed.
+    /// Lists the spares in a folder, and removes incomplete ones.
     pub(super) fn all(folder: &Path) -> Result<Vec<Self>, DiskError> {
         let mut spares = Vec::new();
         for (path, name) in files(folder)? {
@@ -316,7 +317,7 @@ fn numbered(name: &str, kind: &str) -> Option<u64> {
     name.strip_suffix(kind)?.strip_suffix('.')?.parse().ok()
 }
 
-/// Gives a new file its length, and its blocks at once.
+/// Sets a new file's length, and allocates its blocks if the file system can.
 fn allocate(file: &File, len: u64) -> io::Result<()> {
     match fallocate(file, FallocateFlags::empty(), 0, len as i64) {
         Ok(()) => Ok(()),
@@ -350,12 +351,12 @@ mod tests {
     use super::*;
     use seams::Batch;
 
-    /// Nothing else syncs what goes past the cache.
+    /// `sync` skips direct writes, so they must use `O_DSYNC`.
     #[test]
     fn what_goes_past_the_cache_is_synced_by_the_write() {
         let folder = tempfile::tempdir().unwrap();
         let segment = Segment::create(folder.path(), 1, SEGMENT_BYTES).unwrap();
-        // None on a file system that can't, as in memory.
+        // `None` on a file system without direct I/O.
         if let Some(direct) = &segment.direct {
             let flags = fcntl(direct, FcntlArg::F_GETFL).unwrap();
             let flags = OFlag::from_bits_retain(flags);
@@ -380,14 +381,14 @@ mod tests {
             memory[at..at + record.len()].copy_from_slice(&record);
             (memory, at..at + record.len())
         };
-        // What this file system and disk do without us: some take anything.
+        // Probes the file system, because some accept unaligned direct writes.
         let (memory, there) = placed(false);
         let takes_any = segment
             .direct
             .as_ref()
             .is_some_and(|direct| direct.write_all_at(&memory[there], 0).is_ok());
         let past_the_cache = segment.direct.is_some();
-        // Where it lies in memory; whether a sync has something to do then. A refusal is remembered.
+        // Whether the buffer is aligned, and whether the write then needs a sync. A rejection disables direct I/O for the segment.
         for (number, (aligned, waits)) in [
             (true, !past_the_cache),
             (false, !takes_any),
@@ -403,7 +404,7 @@ mod tests {
             assert_eq!(unsynced, waits, "{number}");
             segment.sync().unwrap();
             assert!(!segment.unsynced.load(Ordering::Relaxed), "{number}");
-            // Through the cache, which has not kept what was there before.
+            // A buffered read must not return stale data.
             let mut read = vec![0; record.len()];
             segment.file.read_exact_at(&mut read, place).unwrap();
             assert!(read == record, "{number}");

@@ -39,7 +39,7 @@ fn files(parent: &Path, kind: &str) -> Vec<PathBuf> {
     files
 }
 
-/// The same log with another content of its last segment.
+/// Copies the log, replacing one segment's content.
 fn with(parent: &Path, segment: &Path, content: &[u8]) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     fs::create_dir(copy.path().join(LOG)).unwrap();
@@ -51,20 +51,20 @@ fn with(parent: &Path, segment: &Path, content: &[u8]) -> TempDir {
             fs::copy(file, to).unwrap();
         }
     }
-    // So that no file is filled for nothing.
+    // An existing spare avoids preallocating the next segment.
     let spare = fs::File::create(copy.path().join(LOG).join("0.spare")).unwrap();
     spare.set_len(SEGMENT_BYTES).unwrap();
     copy
 }
 
-/// A log in its first file, and one in a file that was used before. Each with the segment that is written.
+/// Two logs, one in a new file and one in a recycled file, each with its current segment.
 fn logs() -> Vec<(TempDir, PathBuf, Wal)> {
     let new = tempfile::tempdir().unwrap();
     let log = open(new.path()).unwrap();
     let segment = files(new.path(), "segment").pop().unwrap();
     let used = tempfile::tempdir().unwrap();
     let again = open(used.path()).unwrap();
-    // The same key again and again: nothing lives in the older segments.
+    // Overwriting one key leaves no live data in the older segments.
     for round in 0..30 {
         again
             .write(put("large", 1 << 20, round), Synced::Yes)
@@ -80,7 +80,7 @@ fn logs() -> Vec<(TempDir, PathBuf, Wal)> {
     vec![(new, segment, log), (used, current, again)]
 }
 
-/// What was written, and some of what comes behind it: the rest of a segment says no more.
+/// The segment's content up to a few sectors after `end`. The rest does not affect recovery.
 fn beginning(segment: &Path, end: usize) -> Vec<u8> {
     let mut content = fs::read(segment).unwrap();
     content.truncate(end + 4 * SECTOR);
@@ -93,7 +93,7 @@ fn a_crash_keeps_whole_records_up_to_the_last_sync_at_least() {
         log.write(put("synced", 700, 1), Synced::Yes).unwrap();
         let synced = content(&log);
         let begin = lock(&log.writer).at as usize;
-        // Not synced, of two sectors and of three.
+        // Two unsynced records, of two and three sectors.
         log.write(put("one", 700, 2), Synced::No).unwrap();
         let one = content(&log);
         log.write(put("two", 1_200, 3), Synced::No).unwrap();
@@ -107,7 +107,7 @@ fn a_crash_keeps_whole_records_up_to_the_last_sync_at_least() {
             let mut torn = whole.clone();
             for sector in (0..sectors).filter(|sector| there & (1 << sector) == 0) {
                 let at = begin + sector * SECTOR;
-                // What lay there before: of a used file, some sector of it from elsewhere.
+                // Stands in for the sector's old content: zeros, or another sector of the recycled file.
                 let before = whole[end..end + SECTOR].to_vec();
                 torn[at..at + SECTOR].copy_from_slice(&before);
             }
@@ -121,7 +121,7 @@ fn a_crash_keeps_whole_records_up_to_the_last_sync_at_least() {
                 let log = open(folder.path()).unwrap();
                 assert!(content(&log) == *want, "{segment:?} {there:b}: {round}");
             }
-            // What is written on top is not confused with what was torn.
+            // New records are not confused with the remains of the torn ones.
             let log = open(folder.path()).unwrap();
             log.write(put("after", 100, 4), Synced::Yes).unwrap();
             let want = content(&log);
@@ -144,7 +144,7 @@ fn what_was_synced_is_never_taken_for_torn() {
         drop(log);
         let whole = beginning(&segment, end);
         let before = whole[end..end + SECTOR].to_vec();
-        // A disk that lost sectors of a record, though the next one was written after its sync.
+        // The disk loses a sector of a record that the next record proves was synced.
         for begin in &begins[..2] {
             for sector in 0..2 {
                 let mut lost = whole.clone();
@@ -156,7 +156,7 @@ fn what_was_synced_is_never_taken_for_torn() {
                 );
             }
         }
-        // A bit anywhere in what was written.
+        // One flipped bit, at each written offset.
         for at in begins[0]..end {
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at * 5 % 8);
@@ -197,7 +197,7 @@ fn damage_after_the_start_is_seen_when_it_is_read() {
     assert!(error.to_string().contains("segment"), "{error}");
 }
 
-/// Against a plain map: values of all sizes, files that are used again and again, and starts in between.
+/// Compares with a map, using values of all sizes, recycled files and restarts.
 #[test]
 fn it_holds_what_was_written_through_many_segments() {
     let folder = tempfile::tempdir().unwrap();
@@ -232,7 +232,7 @@ fn it_holds_what_was_written_through_many_segments() {
                 }
             }
         }
-        // A mark that is written once, and has to be carried from file to file.
+        // A key that is written once, and must be carried forward from segment to segment.
         if step == 0 {
             model.insert(b"mark".to_vec(), b"once".to_vec());
             batch.put("mark", "once");
@@ -252,7 +252,7 @@ fn it_holds_what_was_written_through_many_segments() {
     }
     let rolled = lock(&log.writer).current().number;
     let kept = files(folder.path(), "segment").len() + files(folder.path(), "spare").len();
-    // At most 20 values of 1 MiB live.
+    // At most 20 values of 1 MiB are live.
     let most = 5 + SPARES;
     assert!(kept <= most, "{kept} of {rolled} files are kept");
     let rolled = rolled as usize;
@@ -271,9 +271,9 @@ fn a_record_larger_than_a_segment_gets_its_own() {
     drop(log);
     let log = open(folder.path()).unwrap();
     assert!(content(&log) == want);
-    // The first holds nothing any more: its one small value was carried.
+    // The first segment was retired, because its one small value was carried forward.
     assert_eq!(files(folder.path(), "segment").len(), 2);
-    // Its file is of no use for another.
+    // The oversized file is not recycled.
     log.write(put("large", 10, 5), Synced::Yes).unwrap();
     for round in 0..3 {
         log.write(put("a", SEGMENT_BYTES as usize / 2, round), Synced::Yes)
@@ -291,7 +291,7 @@ fn a_record_larger_than_a_segment_gets_its_own() {
     }
 }
 
-/// As where a log is cut off below, and the server stops.
+/// As when a server purges its log and stops.
 #[test]
 fn what_little_is_left_of_much_holds_no_files() {
     let folder = tempfile::tempdir().unwrap();
@@ -315,7 +315,7 @@ fn what_little_is_left_of_much_holds_no_files() {
     assert!(content(&open(folder.path()).unwrap()) == want);
 }
 
-/// A log that grows, and is cut off behind each snapshot.
+/// The log grows, and is purged after each snapshot.
 #[test]
 fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
     use std::os::unix::fs::MetadataExt;
@@ -333,7 +333,7 @@ fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
         let inode = |file: &fs::File| file.metadata().unwrap().ino();
         files.iter().map(inode).collect()
     };
-    // As much as a snapshot is made after, and some that comes meanwhile.
+    // The snapshot threshold in MiB, plus the entries that arrive while it is taken.
     let between = 80;
     let mut settled = Vec::new();
     for snapshot in 1..=4 {
@@ -345,12 +345,12 @@ fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
         batch.delete_range("", format!("{:05}", snapshot * between - 20));
         log.write(batch, Synced::Yes).unwrap();
         if snapshot == 2 {
-            // Held open, so that no other file gets their numbers.
+            // Held open, so that their inode numbers are not reused.
             settled = all();
         }
     }
     let new = &which(&all()) - &which(&settled);
-    // One more where the last segment was nearly full.
+    // One more file is needed if the last segment was nearly full.
     assert!(new.len() <= 1, "{} files are new", new.len());
 }
 
@@ -382,7 +382,7 @@ fn what_rocksdb_held_is_taken_over() {
     rocks.write(put("vote", 10, 1), Synced::Yes).unwrap();
     let want = content(&rocks);
     drop(rocks);
-    // Broken off before its end, by whatever stopped it.
+    // The leftovers of an interrupted migration.
     fs::create_dir(folder.path().join(LOG).join("migrating")).unwrap();
     fs::write(folder.path().join(LOG).join("migrating/1.segment"), "x").unwrap();
     for round in 0..2 {
@@ -404,7 +404,7 @@ fn what_rocksdb_held_is_taken_over() {
     assert_eq!(log.get(b"vote").unwrap().unwrap(), vec![2; 10]);
 }
 
-/// The release that wrote it goes on with it.
+/// The release that wrote the log can still use it afterwards.
 #[test]
 fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
     let folder = tempfile::tempdir().unwrap();
@@ -433,7 +433,7 @@ fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
     assert!(!files(folder.path(), "segment").is_empty());
 }
 
-/// What a database has on disk, but for the diary that each opening begins.
+/// A database's files, except for the info log that each open creates.
 fn files_of(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
     let files = fs::read_dir(folder.join(LOG)).unwrap();
     let files = files.map(|file| file.unwrap());
@@ -443,7 +443,7 @@ fn files_of(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
         .collect()
 }
 
-/// Its own reader would take some damage for an end.
+/// RocksDB's own reader would take some corruption for the end of the log.
 #[test]
 fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
     let folder = tempfile::tempdir().unwrap();
@@ -456,7 +456,7 @@ fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
         versions.push(content(&rocks));
         ends.push(fs::metadata(&wal).unwrap().len() as usize);
     }
-    // As a server that was killed leaves them: closing it would change them.
+    // Copies the files while they are open, as a crash leaves them. Closing would change them.
     let copy = |written: &[u8]| {
         let copy = tempfile::tempdir().unwrap();
         fs::create_dir(copy.path().join(LOG)).unwrap();

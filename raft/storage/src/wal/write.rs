@@ -8,10 +8,10 @@ use seams::{Batch, DiskError, Operation, Synced};
 use super::segment::{SEGMENT_BYTES, Segment, Spare};
 use super::{Wal, Writer, lock, record};
 
-/// The oldest segments with no more than this alive together are emptied, by writing that again.
+/// If the oldest segments together have at most this much live data, it is rewritten so that they can be retired.
 const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
-/// Files kept for the next segments: as many as a snapshot lets go of at once, which the log fills again before the next one: 64 MiB of entries
-/// and what came while it was made. A file that is new is written twice, or costs each record's sync a change to what the file system knows of it.
+/// The most spare files kept. It covers what one purge frees and the log refills before the next: 64 MiB of entries, plus those that arrive
+/// during the snapshot. A new file would have to be zeroed first, or cost a metadata update at every sync.
 pub(super) const SPARES: usize = 16;
 
 impl Wal {
@@ -26,7 +26,7 @@ impl Wal {
             self.append(writer, batch)?;
         }
         let rolled = writer.current().number != before;
-        // Where much has gone at once, what little is left would hold files that the next start reads.
+        // After a purge, a few live keys would otherwise pin segments that the next start must read.
         let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
         if rolled || batch.operations().iter().any(is_range) {
             self.carry(writer)?;
@@ -41,7 +41,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Writes a record behind the last.
+    /// Appends a record and updates the index.
     fn append(&self, writer: &mut Writer, batch: &Batch) -> Result<(), DiskError> {
         let len = record::len(batch) as u64;
         if writer.at > 0 && writer.at + len > writer.current().len {
@@ -62,9 +62,9 @@ impl Wal {
         Ok(())
     }
 
-    /// Goes on in another file.
+    /// Starts a new segment that can hold a record of `len` bytes.
     fn roll(&self, writer: &mut Writer, len: u64) -> Result<(), DiskError> {
-        // Only in the last segment may anything be torn.
+        // Recovery accepts a torn write only in the last segment.
         self.sync(writer)?;
         let number = writer.current().number + 1;
         let spare = if len <= SEGMENT_BYTES {
@@ -90,7 +90,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Gives up the oldest segments in which nothing lives.
+    /// Retires the oldest segments that have no live keys.
     fn retire(&self, writer: &mut Writer) -> Result<(), DiskError> {
         loop {
             let Some(oldest) = writer.segments.front() else {
@@ -99,18 +99,18 @@ impl Wal {
             if writer.segments.len() == 1 || self.read_index().alive.contains_key(&oldest.number) {
                 return Ok(());
             }
-            // Not before what deleted it is on the disk.
+            // The deletions that emptied the segment must be durable first.
             self.sync(writer)?;
             if let Some(oldest) = writer.segments.pop_front() {
                 let mut ready = lock(&self.spares.ready);
-                // Whoever reads of it still must find what it was.
+                // A file that a reader still holds must not be recycled.
                 let keep = Arc::strong_count(&oldest) == 1 && ready.len() < SPARES;
                 ready.extend(oldest.retire(keep)?);
             }
         }
     }
 
-    /// Writes again what lives in the oldest segments, where it is little.
+    /// Rewrites the live keys of the oldest segments into the current one, if they are small.
     fn carry(&self, writer: &mut Writer) -> Result<(), DiskError> {
         let mut carried = Batch::new();
         {
@@ -137,7 +137,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Has a file made for the next segment, while nobody waits for it.
+    /// Prepares a spare file in the background, unless one is ready.
     pub(super) fn fill_spare(&self) {
         let mut filler = lock(&self.filler);
         let filling = filler.as_ref().is_some_and(|filler| !filler.is_finished());
@@ -149,7 +149,7 @@ impl Wal {
             let stop = || spares.stop.load(Ordering::Relaxed) || !lock(&spares.ready).is_empty();
             match Spare::fill(&folder, false, stop) {
                 Ok(spare) => lock(&spares.ready).extend(spare),
-                // The next segment grows as it is written, if there is room.
+                // Not fatal: the next segment is created without a spare.
                 Err(error) => {
                     tracing::warn!(%error, "failed to preallocate the next Raft log segment")
                 }
