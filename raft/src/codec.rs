@@ -16,10 +16,10 @@ use crate::types::{
 
 const VERSION: u8 = 1;
 /// The capacity reserved for the header of a message with entries.
-const USUAL_HEAD_BYTES: usize = 512;
+const HEADER_CAPACITY: usize = 512;
 
 /// An entry's header: version, kind, term and index.
-const ENTRY_HEAD_BYTES: usize = 1 + 1 + 8 + 8;
+const ENTRY_HEADER_BYTES: usize = 1 + 1 + 8 + 8;
 const KIND_BLANK: u8 = 0;
 const KIND_PAYLOAD: u8 = 1;
 const KIND_MEMBERSHIP: u8 = 2;
@@ -36,7 +36,7 @@ pub(crate) fn put_entry(bytes: &mut BytesMut, entry: &Entry) {
     let body = match &entry.payload {
         EntryPayload::Blank => Bytes::new(),
         EntryPayload::Normal(payload) => payload.0.clone(),
-        EntryPayload::Membership(membership) => encode(&FlatMembership::from(membership)),
+        EntryPayload::Membership(membership) => encode(&WireMembership::from(membership)),
     };
     let kind = match &entry.payload {
         EntryPayload::Blank => KIND_BLANK,
@@ -53,7 +53,7 @@ pub(crate) fn put_entry(bytes: &mut BytesMut, entry: &Entry) {
 
 /// The length of [`encode_entry`]'s output. Exact, except for a membership entry.
 pub(crate) fn entry_bytes(entry: &Entry) -> usize {
-    ENTRY_HEAD_BYTES
+    ENTRY_HEADER_BYTES
         + match &entry.payload {
             EntryPayload::Normal(payload) => payload.0.len(),
             EntryPayload::Blank => 0,
@@ -63,22 +63,25 @@ pub(crate) fn entry_bytes(entry: &Entry) -> usize {
 }
 
 pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
-    let Some((head, _)) = bytes.split_first_chunk::<ENTRY_HEAD_BYTES>() else {
+    let Some((header, _)) = bytes.split_first_chunk::<ENTRY_HEADER_BYTES>() else {
         return Err(malformed("truncated entry header"));
     };
-    if head[0] != VERSION {
-        return Err(malformed(format!("unsupported entry version {}", head[0])));
+    if header[0] != VERSION {
+        return Err(malformed(format!(
+            "unsupported entry version {}",
+            header[0]
+        )));
     }
-    let number = |at: usize| u64::from_be_bytes(std::array::from_fn(|offset| head[at + offset]));
+    let number = |at: usize| u64::from_be_bytes(std::array::from_fn(|offset| header[at + offset]));
     let position = Position {
         term: number(2),
         index: number(10),
     };
-    let body = bytes.slice(ENTRY_HEAD_BYTES..);
-    let payload = match head[1] {
+    let body = bytes.slice(ENTRY_HEADER_BYTES..);
+    let payload = match header[1] {
         KIND_BLANK => EntryPayload::Blank,
         KIND_PAYLOAD => EntryPayload::Normal(Payload(body)),
-        KIND_MEMBERSHIP => EntryPayload::Membership(decode::<FlatMembership>(&body)?.try_into()?),
+        KIND_MEMBERSHIP => EntryPayload::Membership(decode::<WireMembership>(&body)?.try_into()?),
         kind => return Err(malformed(format!("unknown entry kind {kind}"))),
     };
     Ok(Entry {
@@ -89,13 +92,13 @@ pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
 
 /// A vote in its stored and wire form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FlatVote {
+pub(crate) struct WireVote {
     term: u64,
     node: u64,
     committed: bool,
 }
 
-impl From<&Vote> for FlatVote {
+impl From<&Vote> for WireVote {
     fn from(vote: &Vote) -> Self {
         let leader = vote.leader_id();
         Self {
@@ -106,24 +109,24 @@ impl From<&Vote> for FlatVote {
     }
 }
 
-impl From<FlatVote> for Vote {
-    fn from(flat: FlatVote) -> Self {
-        if flat.committed {
-            Vote::new_committed(flat.term, flat.node)
+impl From<WireVote> for Vote {
+    fn from(wire: WireVote) -> Self {
+        if wire.committed {
+            Vote::new_committed(wire.term, wire.node)
         } else {
-            Vote::new(flat.term, flat.node)
+            Vote::new(wire.term, wire.node)
         }
     }
 }
 
 /// A membership in its stored and wire form: the joint configurations of voters, and every member's address.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct FlatMembership {
+pub(crate) struct WireMembership {
     configs: Vec<BTreeSet<u64>>,
     nodes: BTreeMap<u64, Address>,
 }
 
-impl From<&Membership> for FlatMembership {
+impl From<&Membership> for WireMembership {
     fn from(membership: &Membership) -> Self {
         Self {
             configs: membership.get_joint_config().clone(),
@@ -135,23 +138,23 @@ impl From<&Membership> for FlatMembership {
     }
 }
 
-impl TryFrom<FlatMembership> for Membership {
+impl TryFrom<WireMembership> for Membership {
     type Error = io::Error;
 
-    fn try_from(flat: FlatMembership) -> io::Result<Self> {
-        Membership::new(flat.configs, flat.nodes).map_err(|error| malformed(error.to_string()))
+    fn try_from(wire: WireMembership) -> io::Result<Self> {
+        Membership::new(wire.configs, wire.nodes).map_err(|error| malformed(error.to_string()))
     }
 }
 
 /// A membership with the entry that set it.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct FlatStoredMembership {
+pub(crate) struct WireStoredMembership {
     position: Option<Position>,
-    membership: Option<FlatMembership>,
+    membership: Option<WireMembership>,
 }
 
 pub(crate) fn encode_membership(stored: &StoredMembership) -> Bytes {
-    encode(&FlatStoredMembership::from(stored))
+    encode(&WireStoredMembership::from(stored))
 }
 
 /// The inverse of [`encode_membership`]. Empty input means that there is no membership yet.
@@ -159,27 +162,27 @@ pub(crate) fn decode_membership(bytes: &Bytes) -> io::Result<StoredMembership> {
     if bytes.is_empty() {
         return Ok(StoredMembership::default());
     }
-    decode::<FlatStoredMembership>(bytes)?.try_into()
+    decode::<WireStoredMembership>(bytes)?.try_into()
 }
 
-impl From<&StoredMembership> for FlatStoredMembership {
+impl From<&StoredMembership> for WireStoredMembership {
     fn from(stored: &StoredMembership) -> Self {
         // Before bootstrap the membership has no configuration, and cannot be rebuilt with `Membership::new`.
-        let formed = !stored.membership().get_joint_config().is_empty();
+        let bootstrapped = !stored.membership().get_joint_config().is_empty();
         Self {
             position: stored.log_id().map(Position::from),
-            membership: formed.then(|| FlatMembership::from(stored.membership())),
+            membership: bootstrapped.then(|| WireMembership::from(stored.membership())),
         }
     }
 }
 
-impl TryFrom<FlatStoredMembership> for StoredMembership {
+impl TryFrom<WireStoredMembership> for StoredMembership {
     type Error = io::Error;
 
-    fn try_from(flat: FlatStoredMembership) -> io::Result<Self> {
-        match flat.membership {
+    fn try_from(wire: WireStoredMembership) -> io::Result<Self> {
+        match wire.membership {
             Some(membership) => Ok(StoredMembership::new(
-                flat.position.map(LogId::from),
+                wire.position.map(LogId::from),
                 membership.try_into()?,
             )),
             None => Ok(StoredMembership::default()),
@@ -191,16 +194,16 @@ impl TryFrom<FlatStoredMembership> for StoredMembership {
 pub(crate) fn encode<T: Serialize>(value: &T) -> Bytes {
     let mut bytes = vec![VERSION];
     bincode::serde::encode_into_std_write(value, &mut bytes, bincode::config::standard())
-        .expect("encoding a flat value into memory cannot fail");
+        .expect("encoding a value into memory cannot fail");
     Bytes::from(bytes)
 }
 
-/// Produces the same bytes as [`encode`] of `head`'s fields followed by a list of encoded entries, but copies each entry only once.
-pub(crate) fn encode_with_entries<T: Serialize>(head: &T, entries: &[Entry]) -> Bytes {
+/// Produces the same bytes as [`encode`] of `header`'s fields followed by a list of encoded entries, but copies each entry once.
+pub(crate) fn encode_with_entries<T: Serialize>(header: &T, entries: &[Entry]) -> Bytes {
     let len: usize = entries.iter().map(|entry| 16 + entry_bytes(entry)).sum();
-    let mut bytes = BytesMut::with_capacity(USUAL_HEAD_BYTES + len);
+    let mut bytes = BytesMut::with_capacity(HEADER_CAPACITY + len);
     bytes.put_u8(VERSION);
-    put(&mut bytes, head);
+    put(&mut bytes, header);
     put(&mut bytes, &(entries.len() as u64));
     for entry in entries {
         if let EntryPayload::Membership(_) = entry.payload {
@@ -215,7 +218,7 @@ pub(crate) fn encode_with_entries<T: Serialize>(head: &T, entries: &[Entry]) -> 
 
 fn put<T: Serialize>(bytes: &mut BytesMut, value: &T) {
     bincode::serde::encode_into_std_write(value, &mut bytes.writer(), bincode::config::standard())
-        .expect("encoding a flat value into memory cannot fail");
+        .expect("encoding a value into memory cannot fail");
 }
 
 /// The inverse of [`encode_with_entries`]. The entries share the message's buffer.
@@ -223,7 +226,7 @@ pub(crate) fn decode_with_entries<T: DeserializeOwned>(
     bytes: &Bytes,
 ) -> io::Result<(T, Vec<Entry>)> {
     let mut rest = bytes.slice_ref(body(bytes)?);
-    let head = take(&mut rest)?;
+    let header = take(&mut rest)?;
     let count: u64 = take(&mut rest)?;
     let mut entries = Vec::new();
     for _ in 0..count {
@@ -234,7 +237,7 @@ pub(crate) fn decode_with_entries<T: DeserializeOwned>(
         entries.push(decode_entry(&rest.split_to(len as usize))?);
     }
     if rest.is_empty() {
-        Ok((head, entries))
+        Ok((header, entries))
     } else {
         Err(malformed("trailing bytes after the message"))
     }
@@ -289,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_come_back_as_they_were() {
+    fn entries_round_trip() {
         let check = |payload: EntryPayload| {
             let entry = Entry {
                 log_id: LogId::from(Position { term: 3, index: 7 }),
@@ -305,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn an_entry_has_these_very_bytes() {
+    fn entry_encoding_is_frozen() {
         let payload = EntryPayload::Normal(Payload(Bytes::from_static(b"x")));
         let entry = Entry {
             log_id: LogId::from(Position { term: 1, index: 2 }),
@@ -318,7 +321,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_entry_is_refused() {
+    fn malformed_entries_are_rejected() {
         for bytes in [
             &b""[..],
             b"\x01\x01",
@@ -334,7 +337,7 @@ mod tests {
     }
 
     #[test]
-    fn entries_behind_a_head_are_what_a_list_of_them_is() {
+    fn encode_with_entries_matches_the_list_encoding() {
         let entry = |index, payload| Entry {
             log_id: LogId::from(Position { term: 3, index }),
             payload,
@@ -350,12 +353,12 @@ mod tests {
             entry(5, long),
         ];
         for entries in [&entries[..], &[]] {
-            let head = (7_u64, Some(300_u32));
-            let bytes = encode_with_entries(&head, entries);
+            let header = (7_u64, Some(300_u32));
+            let bytes = encode_with_entries(&header, entries);
             let list: Vec<Bytes> = entries.iter().map(encode_entry).collect();
-            assert_eq!(bytes, encode(&(head, list)));
+            assert_eq!(bytes, encode(&(header, list)));
             let (read, back) = decode_with_entries::<(u64, Option<u32>)>(&bytes).unwrap();
-            assert_eq!((read, &back[..]), (head, entries));
+            assert_eq!((read, &back[..]), (header, entries));
             for cut in [0, 1, bytes.len() / 2, bytes.len() - 1] {
                 assert!(decode_with_entries::<(u64, Option<u32>)>(&bytes.slice(..cut)).is_err());
             }
@@ -365,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn memberships_and_votes_come_back_as_they_were() {
+    fn memberships_and_votes_round_trip() {
         let stored = StoredMembership::new(
             Some(LogId::from(Position { term: 1, index: 9 })),
             membership(),
@@ -378,9 +381,9 @@ mod tests {
         assert_eq!(decode_membership(&encode_membership(&none)).unwrap(), none);
         assert_eq!(decode_membership(&Bytes::new()).unwrap(), none);
         for vote in [Vote::new(4, 2), Vote::new_committed(4, 2)] {
-            let bytes = encode(&FlatVote::from(&vote));
-            assert_eq!(Vote::from(decode::<FlatVote>(&bytes).unwrap()), vote);
-            assert!(decode::<FlatVote>(&[&bytes[..], b"x"].concat()).is_err());
+            let bytes = encode(&WireVote::from(&vote));
+            assert_eq!(Vote::from(decode::<WireVote>(&bytes).unwrap()), vote);
+            assert!(decode::<WireVote>(&[&bytes[..], b"x"].concat()).is_err());
         }
     }
 }

@@ -57,7 +57,7 @@ mod tests {
     use std::time::Duration;
 
     #[tokio::test(start_paused = true)]
-    async fn each_falls_into_the_first_bucket_that_holds_it() {
+    async fn duration_is_counted_in_the_lowest_matching_bucket() {
         let durations = Durations::default();
         for us in [0, 100, 101, 5_000_000, 60_000_000] {
             let started = Instant::now();

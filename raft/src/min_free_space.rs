@@ -12,19 +12,19 @@ use seams::Directory;
 use tokio::time::Instant;
 
 /// The shortest interval between measurements of free space. Bytes accepted in between are subtracted.
-const MEASURE_EVERY: Duration = Duration::from_millis(250);
+const MEASURE_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the leader's notice that the quorum needs this server is valid. If it is not renewed, the leader or the need is gone.
-const NEEDED_FOR: Duration = Duration::from_secs(10);
+const NEEDED_TTL: Duration = Duration::from_secs(10);
 /// The free space required to take a snapshot, which flushes the memtables. A failed snapshot stops the server.
 const SNAPSHOT_BYTES: u64 = 32 << 20;
 /// Log retention for followers leaves this multiple of the minimum free, which is the free space that users' writes require.
-const SPARED: u64 = 4;
+const RETENTION_RESERVE_FACTOR: u64 = 4;
 
 /// How often the leader retries entries, and a snapshot, with a follower that is out of disk space.
-pub(crate) const ENTRIES_EVERY: Duration = Duration::from_secs(1);
-pub(crate) const SNAPSHOT_EVERY: Duration = Duration::from_secs(10);
+pub(crate) const ENTRIES_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+pub(crate) const SNAPSHOT_RETRY_INTERVAL: Duration = Duration::from_secs(10);
 /// A refusal is no longer reported after this many retry intervals without a retry.
-const TRIES: u32 = 3;
+const REFUSAL_TTL_INTERVALS: u32 = 3;
 
 pub(crate) struct MinFreeSpace {
     directory: Arc<dyn Directory>,
@@ -55,11 +55,11 @@ impl MinFreeSpace {
     /// The bytes available for retaining the log for followers. A follower that is down must not cause users' writes to be refused.
     pub(crate) fn spare(&self) -> u64 {
         let free = self.free(&mut self.lock());
-        free.saturating_sub(self.bytes().saturating_mul(SPARED))
+        free.saturating_sub(self.bytes().saturating_mul(RETENTION_RESERVE_FACTOR))
     }
 
     /// Whether there is enough free space to take a snapshot.
-    pub(crate) fn takes_snapshot(&self) -> bool {
+    pub(crate) fn can_take_snapshot(&self) -> bool {
         self.free(&mut self.lock()) >= SNAPSHOT_BYTES
     }
 
@@ -69,23 +69,23 @@ impl MinFreeSpace {
     }
 
     /// Decides whether to accept `bytes` of entries, and accounts for them if so.
-    pub(crate) fn takes(&self, bytes: u64) -> bool {
+    pub(crate) fn admit_entries(&self, bytes: u64) -> bool {
         let mut state = self.lock();
-        let (free, floor) = (self.free(&mut state), self.bytes());
-        let is_needed = |at: Instant| at.elapsed() < NEEDED_FOR;
-        if free >= floor || state.needed.is_some_and(is_needed) {
+        let (free, minimum) = (self.free(&mut state), self.bytes());
+        let is_needed = |at: Instant| at.elapsed() < NEEDED_TTL;
+        if free >= minimum || state.needed.is_some_and(is_needed) {
             if let Some((_, free)) = &mut state.measured {
                 *free = free.saturating_sub(bytes);
             }
-            state.takes_again();
+            state.clear_refusal();
             return true;
         }
         let why = format!(
             "refusing log entries: the disk has {} MiB free, and {} MiB must stay free",
             free >> 20,
-            floor >> 20
+            minimum >> 20
         );
-        state.refuses(why, ENTRIES_EVERY);
+        state.record_refusal(why, ENTRIES_RETRY_INTERVAL);
         false
     }
 
@@ -93,18 +93,18 @@ impl MinFreeSpace {
     pub(crate) fn fits(&self, bytes: u64) -> Result<(), String> {
         let mut state = self.lock();
         state.measured = None;
-        let (free, floor) = (self.free(&mut state), self.bytes());
-        if free >= bytes.saturating_add(floor) {
-            state.takes_again();
+        let (free, minimum) = (self.free(&mut state), self.bytes());
+        if free >= bytes.saturating_add(minimum) {
+            state.clear_refusal();
             return Ok(());
         }
         let why = format!(
             "a snapshot of {} MiB does not fit: the disk has {} MiB free, and {} MiB must stay free",
             bytes >> 20,
             free >> 20,
-            floor >> 20
+            minimum >> 20
         );
-        state.refuses(why.clone(), SNAPSHOT_EVERY);
+        state.record_refusal(why.clone(), SNAPSHOT_RETRY_INTERVAL);
         Err(why)
     }
 
@@ -112,8 +112,8 @@ impl MinFreeSpace {
     pub(crate) fn refusal(&self) -> Option<String> {
         let state = self.lock();
         let refused = state.refused.as_ref();
-        let lately = refused.filter(|(_, until)| Instant::now() < *until);
-        lately.map(|(why, _)| why.clone())
+        let recent = refused.filter(|(_, until)| Instant::now() < *until);
+        recent.map(|(why, _)| why.clone())
     }
 
     fn bytes(&self) -> u64 {
@@ -121,8 +121,8 @@ impl MinFreeSpace {
     }
 
     fn free(&self, state: &mut State) -> u64 {
-        let lately = |(at, _): &(Instant, u64)| at.elapsed() < MEASURE_EVERY;
-        match state.measured.filter(lately) {
+        let recent = |(at, _): &(Instant, u64)| at.elapsed() < MEASURE_INTERVAL;
+        match state.measured.filter(recent) {
             Some((_, free)) => free,
             None => {
                 let free = self.directory.room().map_or(u64::MAX, |room| room.free);
@@ -138,17 +138,17 @@ impl MinFreeSpace {
 }
 
 impl State {
-    fn refuses(&mut self, why: String, again: Duration) {
+    fn record_refusal(&mut self, why: String, retry_interval: Duration) {
         if self.refused.is_none() {
             tracing::warn!(
                 why,
                 "low disk space; replication to this server is paused until space is freed"
             );
         }
-        self.refused = Some((why, Instant::now() + TRIES * again));
+        self.refused = Some((why, Instant::now() + REFUSAL_TTL_INTERVALS * retry_interval));
     }
 
-    fn takes_again(&mut self) {
+    fn clear_refusal(&mut self) {
         if self.refused.take().is_some() {
             tracing::info!("disk space is available again; replication resumes");
         }
@@ -161,7 +161,7 @@ mod tests {
     use raft_storage::FileDirectory;
 
     #[test]
-    fn what_is_kept_for_others_leaves_four_times_the_floor() {
+    fn retention_leaves_four_times_the_minimum_free() {
         let folder = tempfile::tempdir().unwrap();
         let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());
         let free = directory.room().unwrap().free;

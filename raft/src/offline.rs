@@ -11,20 +11,20 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seams::{Batch, Directory, Disk, DiskOptions, Entropy, Synced};
 
-use crate::codec::{self, FlatVote, decode_membership};
+use crate::codec::{self, WireVote, decode_membership};
 use crate::log_store::stored::{
-    self, AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, gone_key,
+    self, AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, removed_key,
 };
 use crate::log_store::{self, LOG};
-use crate::membership::{Identity, RECOVERED, base, refused};
+use crate::membership::{Identity, RECOVERED_SEPARATOR, base_id, invalid_data};
 use crate::state_machine::{Applied, Committed, committed};
 use crate::types::{
     Address, Entry, EntryPayload, LogId, Member, Membership, NodeId, Payload, Position, Vote,
 };
 
 /// The limits of one read.
-const PIECE: u64 = 1_000;
-const PIECE_BYTES: usize = 16 << 20;
+const READ_ENTRIES_MAX: u64 = 1_000;
+const READ_BYTES_MAX: usize = 16 << 20;
 
 /// The server and cluster that a data directory belongs to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,17 +69,17 @@ impl Offline {
 
     fn open_with(directory: Arc<dyn Directory>, options: &DiskOptions) -> io::Result<Self> {
         let Some(identity) = Identity::read(&*directory)? else {
-            return Err(refused(
+            return Err(invalid_data(
                 "not a server's data directory: the file 'node' is missing",
             ));
         };
-        let gone = || refused("the server's Raft log is missing");
+        let missing = || invalid_data("the server's Raft log is missing");
         if !directory.exists(LOG).map_err(io::Error::other)? {
-            return Err(gone());
+            return Err(missing());
         }
         let disk = directory.open(LOG, options).map_err(io::Error::other)?;
-        if !stored::has_begun(&*disk)? {
-            return Err(gone());
+        if !stored::is_initialized(&*disk)? {
+            return Err(missing());
         }
         let log = log_store::load(&*disk)?;
         Ok(Self {
@@ -124,14 +124,14 @@ impl Offline {
         let end = self.last.map_or(0, |last| last.index + 1);
         let mut from = after.map_or(0, |after| after.index + 1);
         if self.purged.is_some_and(|purged| from <= purged.index) {
-            return Err(refused(
+            return Err(invalid_data(
                 "the Raft log starts after the last applied entry: the state does not belong to this log",
             )
             .into());
         }
         while from < end {
-            let to = (from + PIECE).min(end);
-            let entries = stored::read_disk(&*self.disk, from, to, PIECE_BYTES)?;
+            let to = (from + READ_ENTRIES_MAX).min(end);
+            let entries = stored::read_disk(&*self.disk, from, to, READ_BYTES_MAX)?;
             for entry in &entries {
                 each(committed(entry))?;
             }
@@ -180,15 +180,15 @@ impl Offline {
         let id = self.identity.id;
         let members = self.members(applied)?;
         let Some(me) = members.iter().find(|member| member.peer.id == id) else {
-            return Err(refused(
+            return Err(invalid_data(
                 "this server is not in the last known membership: recover from another server's disk",
             ));
         };
         // The cluster id changes first, so that the former members can never accept the new entries as their own cluster's.
         let identity = Identity {
             cluster: format!(
-                "{}{RECOVERED}{:016x}",
-                base(&self.identity.cluster),
+                "{}{RECOVERED_SEPARATOR}{:016x}",
+                base_id(&self.identity.cluster),
                 entropy.next_u64()
             ),
             ..self.identity.clone()
@@ -196,14 +196,14 @@ impl Offline {
         identity.write(&*self.directory)?;
 
         let Position { term, index } = self.recovers_at(applied);
-        let alone = Membership::new(
+        let single_voter = Membership::new(
             vec![BTreeSet::from([id])],
             BTreeMap::from([(id, Address::from(&me.peer))]),
         )
         .map_err(io::Error::other)?;
         let payloads = payloads.into_iter().map(Payload);
         let payloads = payloads.map(EntryPayload::Normal);
-        let entries = (index..).zip(once(EntryPayload::Membership(alone)).chain(payloads));
+        let entries = (index..).zip(once(EntryPayload::Membership(single_voter)).chain(payloads));
         let mut batch = Batch::new();
         if self.last < applied.position {
             // A snapshot was installed, but the log was not purged yet.
@@ -215,17 +215,17 @@ impl Offline {
         }
         batch.put(
             VOTE_KEY,
-            codec::encode(&FlatVote::from(&Vote::new(term, id))),
+            codec::encode(&WireVote::from(&Vote::new(term, id))),
         );
         for (index, payload) in entries {
             let log_id = LogId::from(Position { term, index });
             batch.put(entry_key(index), entry_value(&Entry { log_id, payload }));
         }
         // Marks every other known server as removed.
-        let seen = stored::read_known(&*self.disk)?.into_keys();
+        let seen = stored::read_known_disks(&*self.disk)?.into_keys();
         let others = members.iter().map(|member| member.peer.id).chain(seen);
         for other in others.filter(|other| *other != id) {
-            batch.put(gone_key(other), Vec::new());
+            batch.put(removed_key(other), Vec::new());
         }
         self.disk
             .write(batch, Synced::Yes)
@@ -249,7 +249,7 @@ pub fn begin_alone(
     if directory.exists(LOG).map_err(io::Error::other)? {
         directory.remove(LOG).map_err(io::Error::other)?;
     }
-    let alone = Membership::new(
+    let single_voter = Membership::new(
         vec![BTreeSet::from([me.id])],
         BTreeMap::from([(me.id, Address::from(me))]),
     )
@@ -257,13 +257,13 @@ pub fn begin_alone(
     let (term, index) = (applied.term + 1, applied.index + 1);
     let entry = Entry {
         log_id: LogId::from(Position { term, index }),
-        payload: EntryPayload::Membership(alone),
+        payload: EntryPayload::Membership(single_voter),
     };
     let mut batch = Batch::new();
     batch.put(PURGED_KEY, codec::encode(&applied));
     batch.put(
         VOTE_KEY,
-        codec::encode(&FlatVote::from(&Vote::new(term, me.id))),
+        codec::encode(&WireVote::from(&Vote::new(term, me.id))),
     );
     batch.put(entry_key(index), entry_value(&entry));
     let disk = directory
@@ -271,8 +271,8 @@ pub fn begin_alone(
         .map_err(io::Error::other)?;
     disk.write(batch, Synced::Yes).map_err(io::Error::other)?;
     // A new id, so that the servers of the original cluster never accept this one as a member.
-    let cluster = format!("{cluster}{RECOVERED}{:016x}", entropy.next_u64());
-    let identity = Identity::settle(directory, entropy, &cluster, me.id)?;
+    let cluster = format!("{cluster}{RECOVERED_SEPARATOR}{:016x}", entropy.next_u64());
+    let identity = Identity::create(directory, entropy, &cluster, me.id)?;
     Ok(DiskIdentity {
         id: identity.id,
         cluster: identity.cluster,

@@ -15,17 +15,17 @@ use seams::{NetworkError, Peer, RefusalCode};
 use tokio::sync::{oneshot, watch};
 use tokio::time::{sleep, timeout};
 
-use crate::codec::FlatVote;
+use crate::codec::WireVote;
 use crate::log_store::LogStore;
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
-use crate::transport::messages::{READ, READ_BY};
+use crate::transport::messages::{READ, READ_WITH_VOTE};
 use crate::types::{LogId, NodeId, Position, Types, Vote};
 
 /// A read's total deadline, for confirmation and for the local apply.
 const READ_DEADLINE: Duration = Duration::from_secs(5);
 /// The delay after a round that no leader confirmed. An election takes less than a second, so retries outlast it.
-const AGAIN_AFTER: Duration = Duration::from_millis(25);
+const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// How long the leader is given for one round.
 const ROUND_DEADLINE: Duration = Duration::from_secs(1);
 /// The most reads that may wait at once.
@@ -55,12 +55,12 @@ pub(crate) struct ReadIndex {
     transport: Arc<TransportShared>,
     applied: watch::Receiver<Option<Position>>,
     /// The queue of local reads, and that of followers' requests to this leader.
-    any: Arc<Mutex<Waiting>>,
-    leader: Arc<Mutex<Waiting>>,
+    local: Arc<Mutex<ReadQueue>>,
+    leader: Arc<Mutex<ReadQueue>>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct ReadQueue {
     running: bool,
     next: Vec<oneshot::Sender<Result<u64, ReadError>>>,
 }
@@ -79,7 +79,7 @@ impl ReadIndex {
             log,
             transport,
             applied,
-            any: Arc::default(),
+            local: Arc::default(),
             leader: Arc::default(),
         }
     }
@@ -88,13 +88,13 @@ impl ReadIndex {
     pub(crate) async fn read(&self) -> Result<u64, ReadError> {
         let mut index = None;
         let mut unconfirmed = "timed out".to_owned();
-        let whole = async {
+        let read = async {
             let confirmed = loop {
-                match self.wait(&self.any, false).await {
+                match self.wait(&self.local, false).await {
                     Err(ReadError::NoLeader(why)) => unconfirmed = why,
                     confirmed => break confirmed?,
                 }
-                sleep(AGAIN_AFTER).await;
+                sleep(RETRY_DELAY).await;
             };
             index = Some(confirmed);
             let mut applied = self.applied.clone();
@@ -103,7 +103,7 @@ impl ReadIndex {
                 .await;
             reached.map(|_| confirmed).map_err(|_| ReadError::Stopped)
         };
-        match timeout(READ_DEADLINE, whole).await {
+        match timeout(READ_DEADLINE, read).await {
             Ok(result) => result,
             Err(_) => Err(match index {
                 Some(index) => ReadError::Behind { index },
@@ -113,7 +113,7 @@ impl ReadIndex {
     }
 
     /// The read index for `member`, if this server leads. `vote` is the member's vote, read after its reads began.
-    pub(crate) async fn asked_by(&self, member: NodeId, vote: Vote) -> Result<u64, ReadError> {
+    pub(crate) async fn for_member(&self, member: NodeId, vote: Vote) -> Result<u64, ReadError> {
         let leader = self.id;
         let committed = move |state: &RaftState<Types>| {
             let committed = state.cluster_committed().copied()?;
@@ -135,7 +135,11 @@ impl ReadIndex {
         self.wait(&self.leader, true).await
     }
 
-    async fn wait(&self, waiting: &Arc<Mutex<Waiting>>, as_leader: bool) -> Result<u64, ReadError> {
+    async fn wait(
+        &self,
+        waiting: &Arc<Mutex<ReadQueue>>,
+        as_leader: bool,
+    ) -> Result<u64, ReadError> {
         let (sender, receiver) = oneshot::channel();
         let start = {
             let mut waiting = waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -153,7 +157,7 @@ impl ReadIndex {
     }
 
     /// Runs rounds until no read is waiting.
-    async fn rounds(self, waiting: Arc<Mutex<Waiting>>, as_leader: bool) {
+    async fn rounds(self, waiting: Arc<Mutex<ReadQueue>>, as_leader: bool) {
         loop {
             let readers = {
                 let mut waiting = waiting.lock().unwrap_or_else(PoisonError::into_inner);
@@ -186,30 +190,30 @@ impl ReadIndex {
         match leader {
             Some(leader) if as_leader || leader.id == self.id => self.confirm().await,
             None if as_leader => self.confirm().await,
-            Some(leader) => self.ask(&leader).await,
+            Some(leader) => self.ask_leader(&leader).await,
             None => Err(ReadError::NoLeader("no leader is known".to_owned())),
         }
     }
 
-    async fn ask(&self, leader: &Peer) -> Result<u64, ReadError> {
-        let vote = self.log.vote().as_ref().map(FlatVote::from);
-        let asked = match vote {
+    async fn ask_leader(&self, leader: &Peer) -> Result<u64, ReadError> {
+        let vote = self.log.vote().as_ref().map(WireVote::from);
+        let response = match vote {
             Some(vote) => {
                 self.transport
-                    .ask(leader, READ_BY, vote, ROUND_DEADLINE)
+                    .call(leader, READ_WITH_VOTE, vote, ROUND_DEADLINE)
                     .await
             }
-            None => self.transport.ask(leader, READ, (), ROUND_DEADLINE).await,
+            None => self.transport.call(leader, READ, (), ROUND_DEADLINE).await,
         };
-        let asked = match asked {
+        let response = match response {
             // A leader of an earlier release.
             Err(NetworkError::Refused {
                 code: RefusalCode::UnknownMethod,
                 ..
-            }) => self.transport.ask(leader, READ, (), ROUND_DEADLINE).await,
-            asked => asked,
+            }) => self.transport.call(leader, READ, (), ROUND_DEADLINE).await,
+            response => response,
         };
-        asked.map_err(|error| ReadError::NoLeader(error.to_string()))
+        response.map_err(|error| ReadError::NoLeader(error.to_string()))
     }
 
     async fn confirm(&self) -> Result<u64, ReadError> {
@@ -262,7 +266,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_leader_is_one_that_both_voted_for_and_that_committed_something() {
+    fn fast_path_needs_matching_votes_and_a_commit_in_this_term() {
         let committed = |term| LogId::from(Position { term, index: 9 });
         let (mine, voted) = (Vote::new_committed(4, 1), Vote::new(4, 1));
         for (mine, others, term, expected) in [
@@ -296,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn two_are_a_majority_of_three_in_each_configuration() {
+    fn majority_is_required_in_every_configuration() {
         type Ids = &'static [u64];
         let rows: [(Ids, &[Ids], bool); 10] = [
             (&[1, 2], &[], false),

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
-use seams::{Joined, TaskError};
+use seams::{TaskError, TaskHandle};
 
 /// Overrides openraft's RPC timeouts, which are not configurable: one heartbeat interval for a heartbeat, and the shortest election timeout
 /// for a vote. With a longer round trip no leader would be confirmed, and with a slower sync none elected. The transport gives each call a
@@ -18,7 +18,7 @@ pub struct TaskGroupRuntime(TokioRuntime);
 
 impl AsyncRuntime for TaskGroupRuntime {
     type JoinError = TaskError;
-    type JoinHandle<T: OptionalSend + 'static> = Joined<T>;
+    type JoinHandle<T: OptionalSend + 'static> = TaskHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;

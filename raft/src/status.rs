@@ -17,7 +17,7 @@ pub struct Status {
     /// The number of leader changes that this server has seen since its start.
     pub leader_changes: u64,
     /// The term and leader of the last counted change.
-    led: Option<(u64, NodeId)>,
+    last_leadership: Option<(u64, NodeId)>,
     /// The last entry in the log here, committed or not.
     pub last_log: Option<u64>,
     pub committed: Option<Position>,
@@ -49,14 +49,14 @@ pub enum Role {
 }
 
 impl Status {
-    pub(crate) fn of(id: NodeId) -> Self {
+    pub(crate) fn new(id: NodeId) -> Self {
         Self {
             id,
             term: 0,
             role: Role::Learner,
             leader: None,
             leader_changes: 0,
-            led: None,
+            last_leadership: None,
             last_log: None,
             committed: None,
             applied: None,
@@ -75,7 +75,7 @@ impl Status {
     }
 
     /// Updates the members. Returns whether they changed.
-    pub(crate) fn take_members(&mut self, membership: &StoredMembership) -> bool {
+    pub(crate) fn update_members(&mut self, membership: &StoredMembership) -> bool {
         let voters: Vec<NodeId> = membership.voter_ids().collect();
         let members: Vec<_> = membership
             .nodes()
@@ -118,21 +118,21 @@ impl Status {
             (self.term, self.role) = (metrics.current_term, role);
             changed = true;
         }
-        let led = self.leader.as_ref().map(|leader| (self.term, leader.id));
-        if led.is_some() && led != self.led {
-            self.led = led;
+        let last_leadership = self.leader.as_ref().map(|leader| (self.term, leader.id));
+        if last_leadership.is_some() && last_leadership != self.last_leadership {
+            self.last_leadership = last_leadership;
             self.leader_changes += 1;
             changed = true;
         }
-        let mut place = |place: &mut Option<Position>, now: Option<LogId>| {
+        let mut set = |field: &mut Option<Position>, now: Option<LogId>| {
             let now = now.map(Position::from);
-            changed |= *place != now;
-            *place = now;
+            changed |= *field != now;
+            *field = now;
         };
-        place(&mut self.committed, metrics.local_committed);
-        place(&mut self.applied, metrics.last_applied);
-        place(&mut self.snapshot, metrics.snapshot);
-        place(&mut self.purged, metrics.purged);
+        set(&mut self.committed, metrics.local_committed);
+        set(&mut self.applied, metrics.last_applied);
+        set(&mut self.snapshot, metrics.snapshot);
+        set(&mut self.purged, metrics.purged);
         if self.last_log != metrics.last_log_index {
             self.last_log = metrics.last_log_index;
             changed = true;

@@ -19,11 +19,11 @@ use std::time::{Duration, Instant};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cluster::screened::{Screen, screened};
-use cluster::{Cluster, POINTER, calm, counted, eventually, peer};
+use cluster::intercepted::{Interceptor, intercepted};
+use cluster::{Cluster, POINTER, counted, eventually, peer, slow_elections};
 use raft::{AppendError, ENTRY_BYTES_MAX, NodeConfig, Position, Role, TransferError};
 use seams::{Network, NetworkError, Peer, RefusalCode};
-use snapshot::tapped;
+use snapshot::recorder;
 use tokio::time::sleep;
 
 fn payload(number: usize) -> Bytes {
@@ -31,8 +31,8 @@ fn payload(number: usize) -> Bytes {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn many_append_at_once_and_all_apply_the_same() {
-    let cluster = Cluster::start(3, calm).await;
+async fn concurrent_appends_are_batched_and_applied_identically() {
+    let cluster = Cluster::start(3, slow_elections).await;
     let leader = cluster.node(cluster.leader().await).clone();
     let before = leader.log_statistics().wal_syncs;
     let mut writers = tokio::task::JoinSet::new();
@@ -51,7 +51,11 @@ async fn many_append_at_once_and_all_apply_the_same() {
     );
 
     cluster.applied(positions[499].index).await;
-    let all: Vec<_> = cluster.seen.values().map(|seen| seen.payloads()).collect();
+    let all: Vec<_> = cluster
+        .probes
+        .values()
+        .map(|probe| probe.payloads())
+        .collect();
     assert_eq!(all[0].len(), 500);
     assert!(all.iter().all(|payloads| payloads == &all[0]));
 }
@@ -60,7 +64,7 @@ async fn many_append_at_once_and_all_apply_the_same() {
 /// acknowledgement.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_acknowledgement_follows_a_sync_on_a_majority() {
-    let cluster = Cluster::start(3, calm).await;
+    let cluster = Cluster::start(3, slow_elections).await;
     let leader = cluster.node(cluster.leader().await).clone();
     let syncs = || {
         cluster
@@ -105,8 +109,8 @@ async fn a_leader_that_dies_is_replaced_and_nothing_acknowledged_is_lost() {
     let last = cluster.append(payload(21)).await;
     acknowledged.push(payload(21));
     cluster.applied(last.index).await;
-    for (id, seen) in &cluster.seen {
-        let mut payloads = seen.payloads();
+    for (id, probe) in &cluster.probes {
+        let mut payloads = probe.payloads();
         // A retried append can appear twice. The layer above deduplicates proposals.
         payloads.dedup();
         assert_eq!(payloads, acknowledged, "server {id}");
@@ -114,7 +118,7 @@ async fn a_leader_that_dies_is_replaced_and_nothing_acknowledged_is_lost() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_killed_at_once_come_back_with_all_that_was_acknowledged() {
+async fn acknowledged_entries_survive_a_crash_of_all_servers() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     for number in 0..30 {
         cluster.append(payload(number)).await;
@@ -134,8 +138,8 @@ async fn all_killed_at_once_come_back_with_all_that_was_acknowledged() {
             .unwrap();
     }
     let want: Vec<_> = (0..30).map(payload).collect();
-    for (id, seen) in &cluster.seen {
-        assert_eq!(seen.payloads(), want, "server {id}");
+    for (id, probe) in &cluster.probes {
+        assert_eq!(probe.payloads(), want, "server {id}");
     }
 }
 
@@ -160,8 +164,8 @@ async fn a_clean_stop_leaves_a_short_log() {
     assert_eq!(purged(killed), None);
     for id in [stopped, killed] {
         assert_eq!(
-            cluster.seen[&id].payloads(),
-            cluster.seen[&3].payloads(),
+            cluster.probes[&id].payloads(),
+            cluster.probes[&3].payloads(),
             "server {id}"
         );
     }
@@ -169,7 +173,7 @@ async fn a_clean_stop_leaves_a_short_log() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn leadership_moves_on_request_and_on_a_clean_stop() {
-    let mut cluster = Cluster::start(3, calm).await;
+    let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.leader().await;
     cluster.append(payload(0)).await;
     let second = (1..=3).find(|id| *id != first).unwrap();
@@ -179,17 +183,17 @@ async fn leadership_moves_on_request_and_on_a_clean_stop() {
     );
     assert_eq!(
         cluster.node(first).transfer_leadership(Some(9)).await,
-        Err(TransferError::NobodyElse)
+        Err(TransferError::NoOtherVoter)
     );
     let changes = || cluster.node(first).status().leader_changes;
     let before = changes();
-    assert!(before >= 1, "it came to lead itself");
+    assert!(before >= 1, "its own election counts as a change");
     let began = Instant::now();
     assert_eq!(
         cluster.node(first).transfer_leadership(Some(second)).await,
         Ok(second)
     );
-    println!("hand-over: {} ms", began.elapsed().as_millis());
+    println!("leadership transfer: {} ms", began.elapsed().as_millis());
     assert_eq!(cluster.leader().await, second);
     assert_eq!(changes(), before + 1);
 
@@ -204,7 +208,7 @@ async fn leadership_moves_on_request_and_on_a_clean_stop() {
 
 /// As for the last server when a whole cluster is stopped.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn nobody_is_waited_for_to_lead_where_no_majority_is_left() {
+async fn transfer_fails_and_stop_succeeds_without_followers() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let leads = cluster.leader().await;
     cluster.append(payload(0)).await;
@@ -227,7 +231,7 @@ async fn a_read_on_any_server_sees_what_was_acknowledged() {
             let index = eventually(async || node.read_index().await.ok()).await;
             assert!(index >= position.index, "server {id}");
             assert!(
-                cluster.seen[id].payloads().contains(&payload(number)),
+                cluster.probes[id].payloads().contains(&payload(number)),
                 "server {id}"
             );
         }
@@ -235,11 +239,16 @@ async fn a_read_on_any_server_sees_what_was_acknowledged() {
 }
 
 /// Delays the leader's confirmation rounds as much as the followers' requests, so that batching does not depend on the machine's load.
-struct Unhurried;
+struct DelayAppends;
 
 #[async_trait]
-impl Screen for Unhurried {
-    async fn pass(&self, _: &Peer, method: &'static str, _: usize) -> Result<(), NetworkError> {
+impl Interceptor for DelayAppends {
+    async fn intercept(
+        &self,
+        _: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
         if method == "raft.append" {
             sleep(Duration::from_millis(10)).await;
         }
@@ -252,9 +261,9 @@ async fn reads_that_wait_share_a_round() {
     const READS: usize = 1_000;
     /// Holds on any machine: a round takes at least two messages, and a thousand reads start within a few rounds.
     const ROUNDS_MAX: usize = 100;
-    let (sent, between) = tapped();
-    let between = move |network| screened(between(network), Unhurried);
-    let cluster = Cluster::start_between(3, |_| {}, between).await;
+    let (sent, wrap_network) = recorder();
+    let wrap_network = move |network| intercepted(wrap_network(network), DelayAppends);
+    let cluster = Cluster::start_with_network(3, |_| {}, wrap_network).await;
     let leader = cluster.leader().await;
     cluster.append(payload(0)).await;
     // A follower asks the leader, and the leader asks its followers, of which one is enough. The counts include ordinary heartbeats.
@@ -283,11 +292,16 @@ async fn reads_that_wait_share_a_round() {
 }
 
 /// Acts as an earlier release, whose read index requests carry no vote.
-struct Earlier;
+struct EarlierRelease;
 
 #[async_trait]
-impl Screen for Earlier {
-    async fn pass(&self, to: &Peer, method: &'static str, _: usize) -> Result<(), NetworkError> {
+impl Interceptor for EarlierRelease {
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
         if method == "raft.read-by" {
             return Err(NetworkError::Refused {
                 peer: to.to_string(),
@@ -300,12 +314,12 @@ impl Screen for Earlier {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn where_the_askers_vote_does_not_do_the_leader_asks_the_others() {
-    type Between = fn(Arc<dyn Network>) -> Arc<dyn Network>;
-    let earlier: Between = |network| screened(network, Earlier);
-    let rows: [(u64, Between); 2] = [(3, earlier), (5, |network| network)];
-    for (size, between) in rows {
-        let cluster = Cluster::start_between(size, |_| {}, between).await;
+async fn read_falls_back_to_a_quorum_round() {
+    type NetworkWrapper = fn(Arc<dyn Network>) -> Arc<dyn Network>;
+    let earlier: NetworkWrapper = |network| intercepted(network, EarlierRelease);
+    let rows: [(u64, NetworkWrapper); 2] = [(3, earlier), (5, |network| network)];
+    for (size, wrap_network) in rows {
+        let cluster = Cluster::start_with_network(size, |_| {}, wrap_network).await;
         let position = cluster.append(payload(0)).await;
         for (id, node) in &cluster.nodes {
             let index = eventually(async || node.read_index().await.ok()).await;
@@ -336,7 +350,7 @@ async fn a_read_outlasts_an_election() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_cut_off_neither_reads_nor_disturbs_when_it_returns() {
+async fn partitioned_follower_serves_no_reads_and_causes_no_election() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let term = cluster.node(leader).status().term;
@@ -354,8 +368,8 @@ async fn one_cut_off_neither_reads_nor_disturbs_when_it_returns() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn appends_that_can_not_be_are_refused() {
-    let cluster = Cluster::start(3, calm).await;
+async fn invalid_appends_are_refused() {
+    let cluster = Cluster::start(3, slow_elections).await;
     let leader = cluster.leader().await;
     let follower = cluster.node((1..=3).find(|id| *id != leader).unwrap());
     let node = cluster.node(leader);
@@ -386,7 +400,7 @@ async fn appends_that_can_not_be_are_refused() {
         .unwrap();
     cluster.applied(position.index).await;
     assert_eq!(
-        cluster.seen[&follower.id()].payloads(),
+        cluster.probes[&follower.id()].payloads(),
         [vec![7; ENTRY_BYTES_MAX]]
     );
 }
@@ -396,7 +410,7 @@ async fn a_machine_that_can_not_apply_stops_its_node() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
     let failing = (1..=3).find(|id| *id != leader).unwrap();
-    *cluster.seen[&failing].fail.lock().unwrap() = true;
+    *cluster.probes[&failing].fail.lock().unwrap() = true;
     cluster.append(payload(0)).await;
     let mut watch = cluster.node(failing).watch();
     let failed = watch.wait_for(|status| status.failed.is_some());
@@ -405,13 +419,13 @@ async fn a_machine_that_can_not_apply_stops_its_node() {
         .unwrap()
         .unwrap()
         .clone();
-    assert!(status.failed.unwrap().contains("as the test wants"));
+    assert!(status.failed.unwrap().contains("injected failure"));
     cluster.append(payload(1)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_clock_goes_on_under_the_next_leader() {
-    let cluster = Cluster::start(3, calm).await;
+async fn clock_is_monotonic_across_leaders() {
+    let cluster = Cluster::start(3, slow_elections).await;
     let mut before = 0;
     for _ in 0..3 {
         let leader = cluster.leader().await;

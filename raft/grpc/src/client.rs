@@ -29,7 +29,7 @@ use crate::warnings::Warnings;
 /// Larger bodies use the bulk connection.
 const BULK_BYTES: usize = 64 << 10;
 /// Larger bodies are not multiplexed, because they would fill the shared stream's flow control window.
-const STREAMED_BYTES_MAX: usize = 1 << 20;
+const MULTIPLEXED_BYTES_MAX: usize = 1 << 20;
 /// The most cached connections, at three per peer. Members are few, but their addresses can change.
 const CONNECTIONS_MAX: usize = 64;
 /// How long a connection may take to come up.
@@ -199,14 +199,14 @@ impl Network for TonicNetwork {
         body: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, NetworkError> {
-        fits(to, &body)?;
+        check_size(to, &body)?;
         let answer = async {
             let traffic = match body.len() > BULK_BYTES {
                 true => Traffic::Bulk,
                 false => Traffic::Small,
             };
             let connection = self.connection(to, traffic)?;
-            if body.len() <= STREAMED_BYTES_MAX
+            if body.len() <= MULTIPLEXED_BYTES_MAX
                 && let Some(answer) = connection
                     .multiplexer
                     .call(to, method, &body, connection.client(to))
@@ -226,7 +226,7 @@ impl Network for TonicNetwork {
                 .map(Response::into_inner)
                 .map_err(|status| failure(to, &status))
         };
-        let answer = within(to, deadline, answer).await;
+        let answer = with_deadline(to, deadline, answer).await;
         if let Err(error) = &answer {
             self.warnings.failed(to, error);
         }
@@ -249,7 +249,7 @@ impl Network for TonicNetwork {
         body: Bytes,
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
-        fits(to, &body)?;
+        check_size(to, &body)?;
         let opened = async {
             let mut client = self.connection(to, Traffic::Bulk)?.client(to).await?;
             let answer = client
@@ -264,7 +264,7 @@ impl Network for TonicNetwork {
             let chunks = chunks.map(move |chunk| chunk.map_err(|status| failure(&to, &status)));
             Ok(Box::pin(chunks) as ByteStream)
         };
-        within(to, deadline, opened).await
+        with_deadline(to, deadline, opened).await
     }
 
     async fn duplex(
@@ -278,7 +278,7 @@ impl Network for TonicNetwork {
             let connection = self.connection(to, Traffic::Duplex)?;
             duplex::open(connection.client(to).await?, to, method, outgoing).await
         };
-        within(to, deadline, opened).await
+        with_deadline(to, deadline, opened).await
     }
 
     fn serve(&self, handler: Arc<dyn Handler>) {
@@ -290,7 +290,7 @@ impl Network for TonicNetwork {
 }
 
 /// Rejects an oversized message, for which tonic would reset the stream without giving the reason.
-fn fits(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
+fn check_size(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
     if body.len() <= MESSAGE_BYTES_MAX {
         return Ok(());
     }
@@ -305,7 +305,7 @@ fn fits(to: &Peer, body: &Bytes) -> Result<(), NetworkError> {
     })
 }
 
-async fn within<T>(
+async fn with_deadline<T>(
     to: &Peer,
     deadline: Duration,
     answer: impl Future<Output = Result<T, NetworkError>>,

@@ -9,7 +9,7 @@ use tonic::transport::Channel;
 use tonic::{Request, Streaming};
 
 use crate::codec::RawCodec;
-use crate::handler::{Answer, Chunks, Incoming, respond};
+use crate::handler::{Chunks, Incoming, ResponseFuture, respond};
 use crate::paths::{DUPLEX_PATH, path};
 use crate::status::{cause, failure, refuse};
 
@@ -49,7 +49,7 @@ pub(crate) struct Service(pub Incoming);
 impl tonic::server::StreamingService<Bytes> for Service {
     type Response = Bytes;
     type ResponseStream = Chunks;
-    type Future = Answer<Chunks>;
+    type Future = ResponseFuture<Chunks>;
 
     fn call(&mut self, request: Request<Streaming<Bytes>>) -> Self::Future {
         let handler = self.0.handler.clone();

@@ -29,11 +29,12 @@ pub(crate) struct Incoming {
     pub(crate) method: String,
 }
 
-pub(crate) type Answer<T> = Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send>>;
+pub(crate) type ResponseFuture<T> =
+    Pin<Box<dyn Future<Output = Result<Response<T>, Status>> + Send>>;
 
 impl tonic::server::UnaryService<Bytes> for Incoming {
     type Response = Bytes;
-    type Future = Answer<Bytes>;
+    type Future = ResponseFuture<Bytes>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let (handler, from, method) =
@@ -55,7 +56,7 @@ pub(crate) type Chunks = Pin<Box<dyn futures::Stream<Item = Result<Bytes, Status
 impl tonic::server::ServerStreamingService<Bytes> for IncomingStream {
     type Response = Bytes;
     type ResponseStream = Chunks;
-    type Future = Answer<Chunks>;
+    type Future = ResponseFuture<Chunks>;
 
     fn call(&mut self, request: Request<Bytes>) -> Self::Future {
         let (handler, from, method) = (

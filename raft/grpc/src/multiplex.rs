@@ -38,7 +38,7 @@ const CALLS_MAX: usize = 1_024;
 /// The call number of a notification. A peer of an earlier release responds anyway, and that response is dropped.
 const NOTIFICATION: u64 = 0;
 /// How long to use unary calls with a peer whose release has no multiplexing. It is then probed again, because it may have been upgraded.
-const EARLIER_RELEASE: Duration = Duration::from_secs(10);
+const UNSUPPORTED_TTL: Duration = Duration::from_secs(10);
 
 /// The client side, for one connection.
 pub(crate) struct Multiplexer {
@@ -51,21 +51,21 @@ pub(crate) struct Multiplexer {
 #[derive(Default)]
 struct State {
     open: Option<Arc<OpenStream>>,
-    unknown_until: Option<Instant>,
+    unsupported_until: Option<Instant>,
 }
 
 /// An established stream and its pending calls.
 struct OpenStream {
     /// Bounded by `CALLS_MAX` requests, plus one cancellation for each.
-    questions: mpsc::UnboundedSender<Frame>,
+    requests: mpsc::UnboundedSender<Frame>,
     queued: Arc<AtomicUsize>,
     waiting: Arc<Mutex<PendingCalls>>,
 }
 
 #[derive(Default)]
 struct PendingCalls {
-    answers: BTreeMap<u64, oneshot::Sender<Result<Frame, NetworkError>>>,
-    asked: u64,
+    responses: BTreeMap<u64, oneshot::Sender<Result<Frame, NetworkError>>>,
+    last_number: u64,
     ended: bool,
 }
 
@@ -86,54 +86,54 @@ impl Multiplexer {
         body: &Bytes,
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
     ) -> Result<Option<Bytes>, NetworkError> {
-        let open = match self.usable() {
-            Usable::OpenStream(open) => open,
-            Usable::Never => return Ok(None),
-            Usable::Later => match self.open(to, connect).await? {
+        let open = match self.availability() {
+            Availability::OpenStream(open) => open,
+            Availability::Unsupported => return Ok(None),
+            Availability::Closed => match self.open(to, connect).await? {
                 Some(open) => open,
                 None => return Ok(None),
             },
         };
-        let Some(asked) = open.ask(method, body.clone()) else {
+        let Some(outgoing) = open.start_call(method, body.clone()) else {
             return Ok(None);
         };
-        let answer = asked.answer(to).await?;
-        if answer.head.is_empty() {
-            return Ok(Some(answer.body));
+        let response = outgoing.response(to).await?;
+        if response.head.is_empty() {
+            return Ok(Some(response.body));
         }
-        let code = std::str::from_utf8(&answer.head)
+        let code = std::str::from_utf8(&response.head)
             .ok()
             .and_then(code_from_wire);
         Err(NetworkError::Refused {
             peer: to.to_string(),
             code: code.unwrap_or(RefusalCode::Failed),
-            message: String::from_utf8_lossy(&answer.body).into_owned(),
+            message: String::from_utf8_lossy(&response.body).into_owned(),
         })
     }
 
     /// Queues a notification. Returns false if the stream is not open or its queue is full.
     pub(crate) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
-        let Usable::OpenStream(open) = self.usable() else {
+        let Availability::OpenStream(open) = self.availability() else {
             return false;
         };
-        let has_room = open.queued.load(Ordering::Relaxed) < CALLS_MAX;
-        if has_room {
+        let has_capacity = open.queued.load(Ordering::Relaxed) < CALLS_MAX;
+        if has_capacity {
             open.send(NOTIFICATION, method, body.clone());
         }
-        has_room
+        has_capacity
     }
 
-    fn usable(&self) -> Usable {
+    fn availability(&self) -> Availability {
         let mut state = lock(&self.state);
         if let Some(open) = &state.open {
             if !lock(&open.waiting).ended {
-                return Usable::OpenStream(open.clone());
+                return Availability::OpenStream(open.clone());
             }
             state.open = None;
         }
-        match state.unknown_until {
-            Some(until) if Instant::now() < until => Usable::Never,
-            _ => Usable::Later,
+        match state.unsupported_until {
+            Some(until) if Instant::now() < until => Availability::Unsupported,
+            _ => Availability::Closed,
         }
     }
 
@@ -142,42 +142,42 @@ impl Multiplexer {
         to: &Peer,
         connect: impl Future<Output = Result<tonic::client::Grpc<Channel>, NetworkError>>,
     ) -> Result<Option<Arc<OpenStream>>, NetworkError> {
-        let _one = self.opening.lock().await;
-        match self.usable() {
-            Usable::OpenStream(open) => return Ok(Some(open)),
-            Usable::Never => return Ok(None),
-            Usable::Later => {}
+        let _guard = self.opening.lock().await;
+        match self.availability() {
+            Availability::OpenStream(open) => return Ok(Some(open)),
+            Availability::Unsupported => return Ok(None),
+            Availability::Closed => {}
         }
         let mut client = connect.await?;
-        let (questions, frames) = mpsc::unbounded_channel();
+        let (requests, frames) = mpsc::unbounded_channel();
         let queued = Arc::<AtomicUsize>::default();
-        let asked = RequestStream {
+        let outgoing = RequestStream {
             frames,
             queued: queued.clone(),
         };
         let opened = client
             .streaming(
-                Request::new(asked),
+                Request::new(outgoing),
                 path(CALLS_PATH, "all"),
                 RawCodec::<Frame>::new(),
             )
             .await;
-        let answers = match opened.map_err(|status| failure(to, &status)) {
-            Ok(answers) => answers.into_inner(),
+        let responses = match opened.map_err(|status| failure(to, &status)) {
+            Ok(responses) => responses.into_inner(),
             Err(NetworkError::Refused {
                 code: RefusalCode::UnknownMethod,
                 ..
             }) => {
-                lock(&self.state).unknown_until = Some(Instant::now() + EARLIER_RELEASE);
+                lock(&self.state).unsupported_until = Some(Instant::now() + UNSUPPORTED_TTL);
                 return Ok(None);
             }
             Err(error) => return Err(error),
         };
         let waiting = Arc::<Mutex<PendingCalls>>::default();
         self.task_group
-            .spawn(dispatch_responses(answers, waiting.clone(), to.clone()));
+            .spawn(dispatch_responses(responses, waiting.clone(), to.clone()));
         let open = Arc::new(OpenStream {
-            questions,
+            requests,
             queued,
             waiting,
         });
@@ -186,26 +186,26 @@ impl Multiplexer {
     }
 }
 
-enum Usable {
+enum Availability {
     OpenStream(Arc<OpenStream>),
     /// No stream is open, but one can be opened.
-    Later,
+    Closed,
     /// The peer does not support multiplexing.
-    Never,
+    Unsupported,
 }
 
 /// Delivers responses to their callers. It does not hold the request sender, so the stream ends when its connection is dropped.
 async fn dispatch_responses(
-    mut answers: Streaming<Frame>,
+    mut responses: Streaming<Frame>,
     waiting: Arc<Mutex<PendingCalls>>,
     from: Peer,
 ) {
     let reason = loop {
-        match answers.message().await {
-            Ok(Some(answer)) => {
-                let caller = lock(&waiting).answers.remove(&answer.number);
+        match responses.message().await {
+            Ok(Some(response)) => {
+                let caller = lock(&waiting).responses.remove(&response.number);
                 // The caller may have been cancelled.
-                let _ = caller.map(|caller| caller.send(Ok(answer)));
+                let _ = caller.map(|caller| caller.send(Ok(response)));
             }
             Ok(None) => {
                 break NetworkError::Unreachable {
@@ -216,12 +216,12 @@ async fn dispatch_responses(
             Err(status) => break failure(&from, &status),
         }
     };
-    let answers = {
+    let responses = {
         let mut waiting = lock(&waiting);
         waiting.ended = true;
-        std::mem::take(&mut waiting.answers)
+        std::mem::take(&mut waiting.responses)
     };
-    for caller in answers.into_values() {
+    for caller in responses.into_values() {
         let _ = caller.send(Err(reason.clone()));
     }
 }
@@ -232,28 +232,28 @@ impl OpenStream {
         let head = Bytes::from_static(method.as_bytes());
         let frame = Frame { number, head, body };
         // This fails only if the stream has ended, which fails the pending calls too.
-        let _ = self.questions.send(frame);
+        let _ = self.requests.send(frame);
     }
 
-    fn ask(self: Arc<Self>, method: &'static str, body: Bytes) -> Option<PendingCall> {
-        let (sender, answer) = oneshot::channel();
+    fn start_call(self: Arc<Self>, method: &'static str, body: Bytes) -> Option<PendingCall> {
+        let (sender, response) = oneshot::channel();
         let mut waiting = lock(&self.waiting);
         let queued = self.queued.load(Ordering::Relaxed);
-        if waiting.answers.len().max(queued) >= CALLS_MAX {
+        if waiting.responses.len().max(queued) >= CALLS_MAX {
             return None;
         }
-        waiting.asked += 1;
-        let number = waiting.asked;
+        waiting.last_number += 1;
+        let number = waiting.last_number;
         // If the stream has ended, dropping `sender` fails the call.
         if !waiting.ended {
-            waiting.answers.insert(number, sender);
+            waiting.responses.insert(number, sender);
         }
         drop(waiting);
         self.send(number, method, body);
         Some(PendingCall {
             open: self,
             number,
-            answer,
+            response,
         })
     }
 }
@@ -262,13 +262,13 @@ impl OpenStream {
 struct PendingCall {
     open: Arc<OpenStream>,
     number: u64,
-    answer: oneshot::Receiver<Result<Frame, NetworkError>>,
+    response: oneshot::Receiver<Result<Frame, NetworkError>>,
 }
 
 impl PendingCall {
-    async fn answer(mut self, to: &Peer) -> Result<Frame, NetworkError> {
-        match (&mut self.answer).await {
-            Ok(answer) => answer,
+    async fn response(mut self, to: &Peer) -> Result<Frame, NetworkError> {
+        match (&mut self.response).await {
+            Ok(response) => response,
             Err(_) => Err(NetworkError::Unreachable {
                 peer: to.to_string(),
                 reason: "the connection was closed".to_owned(),
@@ -280,11 +280,11 @@ impl PendingCall {
 impl Drop for PendingCall {
     fn drop(&mut self) {
         if lock(&self.open.waiting)
-            .answers
+            .responses
             .remove(&self.number)
             .is_some()
         {
-            let _ = self.open.questions.send(Frame {
+            let _ = self.open.requests.send(Frame {
                 number: self.number,
                 head: Bytes::new(),
                 body: Bytes::new(),
@@ -317,7 +317,7 @@ impl Stream for RequestStream {
 pub(crate) struct ResponseStream {
     handlers: Handlers,
     from: PeerIdentity,
-    questions: Streaming<Frame>,
+    requests: Streaming<Frame>,
     running: FuturesUnordered<Abortable<Running>>,
     by_number: BTreeMap<u64, AbortHandle>,
 }
@@ -325,8 +325,8 @@ pub(crate) struct ResponseStream {
 type Running = Pin<Box<dyn Future<Output = Frame> + Send>>;
 
 impl ResponseStream {
-    fn begin(&mut self, question: Frame) {
-        let Frame { number, head, body } = question;
+    fn handle_frame(&mut self, request: Frame) {
+        let Frame { number, head, body } = request;
         if head.is_empty() {
             if let Some(running) = self.by_number.remove(&number) {
                 running.abort();
@@ -334,13 +334,13 @@ impl ResponseStream {
             return;
         }
         let (handlers, from) = (self.handlers.clone(), self.from.clone());
-        let answer = async move {
+        let response = async move {
             let method = std::str::from_utf8(&head).unwrap_or_default();
-            let answer = match handler(&handlers) {
+            let response = match handler(&handlers) {
                 Ok(handler) => handler.call(&from, method, body).await,
                 Err(refusal) => Err(refusal),
             };
-            match answer {
+            match response {
                 Ok(body) => Frame {
                     number,
                     head: Bytes::new(),
@@ -353,9 +353,9 @@ impl ResponseStream {
                 },
             }
         };
-        let (answer, abort) = futures::future::abortable(Box::pin(answer) as Running);
+        let (response, abort) = futures::future::abortable(Box::pin(response) as Running);
         self.by_number.insert(number, abort);
-        self.running.push(answer);
+        self.running.push(response);
     }
 }
 
@@ -365,18 +365,18 @@ impl Stream for ResponseStream {
     fn poll_next(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Self::Item>> {
         loop {
             while self.running.len() < CALLS_MAX {
-                match self.questions.poll_next_unpin(context) {
-                    Poll::Ready(Some(Ok(question))) => self.begin(question),
+                match self.requests.poll_next_unpin(context) {
+                    Poll::Ready(Some(Ok(request))) => self.handle_frame(request),
                     // The caller has disconnected.
                     Poll::Ready(Some(Err(_)) | None) => return Poll::Ready(None),
                     Poll::Pending => break,
                 }
             }
             match self.running.poll_next_unpin(context) {
-                Poll::Ready(Some(Ok(answer))) => {
-                    self.by_number.remove(&answer.number);
-                    if answer.number != NOTIFICATION {
-                        return Poll::Ready(Some(Ok(answer)));
+                Poll::Ready(Some(Ok(response))) => {
+                    self.by_number.remove(&response.number);
+                    if response.number != NOTIFICATION {
+                        return Poll::Ready(Some(Ok(response)));
                     }
                 }
                 Poll::Ready(Some(Err(futures::future::Aborted))) => {}
@@ -401,7 +401,7 @@ impl tonic::server::StreamingService<Frame> for MultiplexService {
         std::future::ready(Ok(Response::new(ResponseStream {
             handlers: self.handlers.clone(),
             from: self.from.clone(),
-            questions: request.into_inner(),
+            requests: request.into_inner(),
             running: FuturesUnordered::new(),
             by_number: BTreeMap::new(),
         })))

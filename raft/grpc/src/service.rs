@@ -14,7 +14,7 @@ use crate::multiplex::{Frame, MultiplexService};
 use crate::paths::{CALL_PATH, CALLS_PATH, DUPLEX_PATH, STREAM_PATH};
 use crate::status::refuse;
 
-/// The receiving side, a tower service to be mounted under [`PEER_PATH_PREFIX`].
+/// The receiving side, a tower service to be mounted under [`crate::PEER_PATH_PREFIX`].
 #[derive(Clone)]
 pub struct PeerService {
     pub(crate) handlers: Handlers,

@@ -61,9 +61,9 @@ pub(crate) fn refuse(refusal: Refusal) -> Status {
         RefusalCode::Invalid => Code::InvalidArgument,
         RefusalCode::Failed => Code::Internal,
     };
-    let word = MetadataValue::from_static(code_to_wire(refusal.code));
+    let name = MetadataValue::from_static(code_to_wire(refusal.code));
     let mut status = Status::new(code, refusal.message);
-    status.metadata_mut().insert(REFUSAL_HEADER, word);
+    status.metadata_mut().insert(REFUSAL_HEADER, name);
     status
 }
 
@@ -79,8 +79,8 @@ pub(crate) fn code_to_wire(code: RefusalCode) -> &'static str {
     }
 }
 
-pub(crate) fn code_from_wire(word: &str) -> Option<RefusalCode> {
-    Some(match word {
+pub(crate) fn code_from_wire(name: &str) -> Option<RefusalCode> {
+    Some(match name {
         "unavailable" => RefusalCode::Unavailable,
         "busy" => RefusalCode::Busy,
         "no-room" => RefusalCode::NoSpace,

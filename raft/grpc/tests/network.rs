@@ -27,7 +27,7 @@ use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
 
-const PATIENCE: Duration = Duration::from_secs(10);
+const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A CA that issues server certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -76,10 +76,10 @@ impl Drop for Held {
 }
 
 /// A handler whose behaviour is selected by the method name.
-struct Answers;
+struct TestHandler;
 
 #[async_trait]
-impl Handler for Answers {
+impl Handler for TestHandler {
     async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
         match method {
             "echo" => Ok(body),
@@ -89,13 +89,13 @@ impl Handler for Answers {
             // Runs until it is cancelled.
             "held" => {
                 let held = Held::new();
-                tokio::time::sleep(PATIENCE).await;
+                tokio::time::sleep(TIMEOUT).await;
                 drop(held);
                 Ok(body)
             }
             "held-now" => Ok(HELD.load(Ordering::Relaxed).to_string().into()),
             "slow" => {
-                tokio::time::sleep(PATIENCE).await;
+                tokio::time::sleep(TIMEOUT).await;
                 Ok(body)
             }
             _ => Err(Refusal::new(RefusalCode::UnknownMethod, method)),
@@ -232,7 +232,7 @@ fn network_with(tls: PeerTls) -> TonicNetwork {
 }
 
 #[tokio::test]
-async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
+async fn calls_and_streams_work_and_failures_are_typed() {
     let authority = Authority::new();
     let one = network_with(authority.sign("server-1"));
     let (tls, network) = (
@@ -241,14 +241,14 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     );
     let (address, _task) = listen(&network, &tls, any_port(), true).await;
     let two = peer("server-2", address);
-    let call = async |method, body: Bytes| one.call(&two, method, body, PATIENCE).await;
+    let call = async |method, body: Bytes| one.call(&two, method, body, TIMEOUT).await;
 
     // No handler is registered yet.
     assert_eq!(
         refusal(call("echo", Bytes::new()).await),
         RefusalCode::Unavailable
     );
-    network.serve(Arc::new(Answers));
+    network.serve(Arc::new(TestHandler));
 
     assert_eq!(
         call("echo", Bytes::from_static(b"as it is")).await.unwrap(),
@@ -266,7 +266,7 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     assert_eq!(
         call("echo", large.slice(..9)).await.unwrap(),
         large.slice(..9),
-        "and it goes on"
+        "the connection still works"
     );
 
     assert_eq!(refusal(call("busy", Bytes::new()).await), RefusalCode::Busy);
@@ -287,20 +287,20 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     );
 
     let chunks = one
-        .stream(&two, "thrice", Bytes::from_static(b"chunk"), PATIENCE)
+        .stream(&two, "thrice", Bytes::from_static(b"chunk"), TIMEOUT)
         .await
         .unwrap();
     let chunks: Vec<_> = chunks.collect().await;
     assert_eq!(chunks, vec![Ok(Bytes::from_static(b"chunk")); 3]);
     assert!(
-        one.stream(&two, "unknown", Bytes::new(), PATIENCE)
+        one.stream(&two, "unknown", Bytes::new(), TIMEOUT)
             .await
             .is_err()
     );
 
     // A duplex stream answers while it is written to, and goes on after the caller's direction has ended.
     let (sender, outgoing) = futures::channel::mpsc::unbounded();
-    let opening = one.duplex(&two, "echo-then-who", outgoing.boxed(), PATIENCE);
+    let opening = one.duplex(&two, "echo-then-who", outgoing.boxed(), TIMEOUT);
     let mut chunks = opening.await.unwrap();
     for chunk in [Bytes::from("first"), Bytes::from(vec![7; 3 << 20])] {
         sender.unbounded_send(chunk.clone()).unwrap();
@@ -310,7 +310,7 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
     let rest: Vec<_> = chunks.collect().await;
     assert_eq!(rest, [Ok(Bytes::from("server-1"))]);
     let silent = futures::stream::pending().boxed();
-    let unknown = one.duplex(&two, "unknown", silent, PATIENCE).await;
+    let unknown = one.duplex(&two, "unknown", silent, TIMEOUT).await;
     assert_eq!(
         refusal(unknown.map(|_| Bytes::new())),
         RefusalCode::UnknownMethod
@@ -319,24 +319,24 @@ async fn calls_and_streams_arrive_and_failures_say_what_they_are() {
 
 /// Runs against a peer with multiplexing, and one without.
 #[tokio::test]
-async fn many_calls_are_under_way_at_once() {
+async fn many_calls_run_concurrently() {
     for earlier in [false, true] {
         let authority = Authority::new();
         let one = network_with(authority.sign("server-1"));
         let tls = authority.sign("server-2");
         let network = network_with(tls.clone());
-        network.serve(Arc::new(Answers));
+        network.serve(Arc::new(TestHandler));
         let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
         let two = peer("server-2", address);
         let call =
             async |method, body: Bytes, deadline| one.call(&two, method, body, deadline).await;
 
         // More calls than one stream allows, with sizes for both connections, alongside some that time out.
-        let held = (0..5).map(|_| call("held", Bytes::new(), PATIENCE / 2));
+        let held = (0..5).map(|_| call("held", Bytes::new(), TIMEOUT / 2));
         let held = futures::future::join_all(held);
         let echoed = (0..2_000_usize).map(async |number| {
             let body = Bytes::from(vec![number as u8; number * number % 100_000]);
-            let answer = call("echo", body.clone(), PATIENCE).await;
+            let answer = call("echo", body.clone(), TIMEOUT).await;
             assert!(answer == Ok(body), "{number}");
         });
         let (late, ..) = futures::future::join3(
@@ -362,7 +362,7 @@ where
     C: AsyncFn(&'static str, Bytes, Duration) -> Result<Bytes, NetworkError>,
 {
     for _ in 0..400 {
-        if call("held-now", Bytes::new(), PATIENCE).await.unwrap() == wanted {
+        if call("held-now", Bytes::new(), TIMEOUT).await.unwrap() == wanted {
             return;
         }
         tokio::time::sleep(Duration::from_millis(5)).await;
@@ -376,16 +376,14 @@ async fn a_server_that_comes_back_is_reached_again() {
     let one = network_with(authority.sign("server-1"));
     let tls = authority.sign("server-2");
     let network = network_with(tls.clone());
-    network.serve(Arc::new(Answers));
+    network.serve(Arc::new(TestHandler));
     let (address, task) = listen(&network, &tls, any_port(), true).await;
     let two = peer("server-2", address);
-    one.call(&two, "echo", Bytes::new(), PATIENCE)
-        .await
-        .unwrap();
+    one.call(&two, "echo", Bytes::new(), TIMEOUT).await.unwrap();
 
     task.abort();
     assert!(task.await.unwrap_err().is_cancelled());
-    let gone = one.call(&two, "echo", Bytes::new(), PATIENCE).await;
+    let gone = one.call(&two, "echo", Bytes::new(), TIMEOUT).await;
     assert!(
         matches!(gone, Err(NetworkError::Unreachable { .. })),
         "{gone:?}"
@@ -393,7 +391,7 @@ async fn a_server_that_comes_back_is_reached_again() {
 
     let (_, _again) = listen(&network, &tls, address, true).await;
     assert_eq!(
-        one.call(&two, "echo", Bytes::from_static(b"again"), PATIENCE)
+        one.call(&two, "echo", Bytes::from_static(b"again"), TIMEOUT)
             .await
             .unwrap(),
         "again"
@@ -405,7 +403,7 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
     let authority = Authority::new();
     let tls = authority.sign("server-2");
     let network = network_with(tls.clone());
-    network.serve(Arc::new(Answers));
+    network.serve(Arc::new(TestHandler));
     let (address, _known) = listen(&network, &tls, any_port(), true).await;
     let (unknown_address, _unknown) = listen(&network, &tls, any_port(), false).await;
 
@@ -414,12 +412,12 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
         ca: authority.0.pem(),
         ..Authority::new().sign("server-1")
     });
-    let misled = network_with(PeerTls {
+    let wrong_ca = network_with(PeerTls {
         ca: Authority::new().0.pem(),
         ..authority.sign("server-1")
     });
     let check = async |network: &TonicNetwork, to: Peer, reached: bool| {
-        let answer = network.call(&to, "echo", Bytes::new(), PATIENCE).await;
+        let answer = network.call(&to, "echo", Bytes::new(), TIMEOUT).await;
         match (reached, &answer) {
             (true, Ok(_)) | (false, Err(NetworkError::Unreachable { .. })) => {}
             _ => panic!("{to}: {answer:?}"),
@@ -430,24 +428,24 @@ async fn only_servers_of_the_cluster_talk_to_each_other() {
     check(&one, peer("server-3", address), false).await;
     // The server does not trust the client's CA, and then the reverse.
     check(&stranger, peer("server-2", address), false).await;
-    check(&misled, peer("server-2", address), false).await;
+    check(&wrong_ca, peer("server-2", address), false).await;
     // The listener did not identify the caller as a server.
     let refused = one
         .call(
             &peer("server-2", unknown_address),
             "echo",
             Bytes::new(),
-            PATIENCE,
+            TIMEOUT,
         )
         .await;
     assert_eq!(refusal(refused), RefusalCode::Forbidden);
 }
 
 /// Sends each body to the test, and echoes it.
-struct Hears(tokio::sync::mpsc::UnboundedSender<Bytes>);
+struct Recorder(tokio::sync::mpsc::UnboundedSender<Bytes>);
 
 #[async_trait]
-impl Handler for Hears {
+impl Handler for Recorder {
     async fn call(&self, _: &PeerIdentity, _: &str, body: Bytes) -> Result<Bytes, Refusal> {
         self.0.send(body.clone()).unwrap();
         Ok(body)
@@ -470,20 +468,24 @@ async fn notifications_arrive_once_and_calls_get_their_own_answers() {
         let authority = Authority::new();
         let one = network_with(authority.sign("server-1"));
         let network = network_with(authority.sign("server-2"));
-        let (hears, mut heard) = tokio::sync::mpsc::unbounded_channel();
-        network.serve(Arc::new(Hears(hears)));
+        let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+        network.serve(Arc::new(Recorder(sender)));
         let tls = authority.sign("server-2");
         let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
         let two = peer("server-2", address);
         let body = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
         for number in 0..count {
-            one.notify(&two, "hear", body(number), PATIENCE).await;
+            one.notify(&two, "hear", body(number), TIMEOUT).await;
         }
-        let answer = one.call(&two, "hear", body(count), PATIENCE).await;
+        let answer = one.call(&two, "hear", body(count), TIMEOUT).await;
         assert_eq!(answer.unwrap(), body(count));
         let mut all = Vec::new();
         for _ in 0..=count {
-            all.extend(tokio::time::timeout(PATIENCE, heard.recv()).await.unwrap());
+            all.extend(
+                tokio::time::timeout(TIMEOUT, received.recv())
+                    .await
+                    .unwrap(),
+            );
         }
         all.sort();
         assert!(all.into_iter().eq((0..=count).map(body)), "{earlier}");

@@ -22,8 +22,8 @@ pub fn disk(directory: &dyn Directory) {
         reads_what_was_written(&*disk);
         later_operations_win(&*disk);
         scans_both_ways(&*disk);
-        a_view_stands_still(&*disk);
-        what_is_forgotten_takes_nothing_else(&*disk);
+        view_ignores_later_writes(&*disk);
+        lazy_deletion_keeps_other_keys(&*disk);
         let all = content(&*disk);
         disk.flush().unwrap();
         drop(disk);
@@ -58,7 +58,7 @@ pub fn directory(directory: &dyn Directory) {
     directory.append_at("copy", "a", 5, b"56789").unwrap();
     assert!(
         directory.append_at("copy", "a", 3, b"x").is_err(),
-        "not at its end"
+        "the offset is not the file's end"
     );
     directory.sync("copy").unwrap();
     assert_eq!(directory.read_at("copy", "a", 3, 4).unwrap(), "3456");
@@ -198,7 +198,7 @@ fn scans_both_ways(disk: &dyn Disk) {
     assert_eq!(Vec::from_iter(found), Vec::from_iter(expected));
 }
 
-fn a_view_stands_still(disk: &dyn Disk) {
+fn view_ignores_later_writes(disk: &dyn Disk) {
     let view = disk.view().unwrap();
     let before = content(disk);
     disk.write(put(&[("b", "later"), ("zz", "later")]), Synced::No)
@@ -212,7 +212,7 @@ fn a_view_stands_still(disk: &dyn Disk) {
     assert_eq!(disk.get(b"b").unwrap().as_deref(), Some(&b"later"[..]));
 }
 
-fn what_is_forgotten_takes_nothing_else(disk: &dyn Disk) {
+fn lazy_deletion_keeps_other_keys(disk: &dyn Disk) {
     let before = content(disk);
     let mut batch = put(&[("ra/1", "x"), ("ra/2", "x"), ("ra/3", "x")]);
     batch.forget("ra/", "ra/3");
@@ -231,7 +231,10 @@ fn checkpoints_are_copies(directory: &dyn Directory, options: &DiskOptions) {
     disk.write(put(&[("a", "1"), ("b", "2")]), Synced::No)
         .unwrap();
     disk.checkpoint("second").unwrap();
-    assert!(disk.checkpoint("second").is_err(), "it is there already");
+    assert!(
+        disk.checkpoint("second").is_err(),
+        "the checkpoint already exists"
+    );
     disk.write(put(&[("a", "later")]), Synced::No).unwrap();
 
     // Copies the checkpoint file by file, as a snapshot transfer does.
@@ -265,7 +268,7 @@ fn checkpoints_are_copies(directory: &dyn Directory, options: &DiskOptions) {
     assert_eq!(
         disk.get(b"a").unwrap().as_deref(),
         Some(&b"later"[..]),
-        "the copies are on their own"
+        "checkpoints are independent of the database"
     );
     drop(disk);
     directory.remove("first").unwrap();

@@ -49,7 +49,7 @@ impl Damages {
         self.first.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn see<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
+    fn observe<T>(&self, result: Result<T, DiskError>) -> Result<T, DiskError> {
         if let Err(error) = &result
             && error.is_corrupt()
         {
@@ -61,71 +61,74 @@ impl Damages {
 
 /// Wraps a database, so that every corruption error from it or its views is recorded.
 pub fn noting(disk: Arc<dyn Disk>, damages: Arc<Damages>) -> Arc<dyn Disk> {
-    Arc::new(Noting { of: disk, damages })
+    Arc::new(Tracked {
+        inner: disk,
+        damages,
+    })
 }
 
-struct Noting<D> {
-    of: D,
+struct Tracked<D> {
+    inner: D,
     damages: Arc<Damages>,
 }
 
-impl<D: std::ops::Deref<Target: Reader> + Send + Sync> Reader for Noting<D> {
+impl<D: std::ops::Deref<Target: Reader> + Send + Sync> Reader for Tracked<D> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        self.damages.see(self.of.get(key))
+        self.damages.observe(self.inner.get(key))
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        self.damages.see(self.of.multi_get(keys))
+        self.damages.observe(self.inner.multi_get(keys))
     }
 
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        let pairs = self.damages.see(self.of.iterate(range, order))?;
-        Ok(Box::new(pairs.map(|pair| self.damages.see(pair))))
+        let pairs = self.damages.observe(self.inner.iterate(range, order))?;
+        Ok(Box::new(pairs.map(|pair| self.damages.observe(pair))))
     }
 
     fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<crate::Pair>>, DiskError> {
-        self.damages.see(self.of.last_of_each(ranges))
+        self.damages.observe(self.inner.last_of_each(ranges))
     }
 }
 
-impl Disk for Noting<Arc<dyn Disk>> {
+impl Disk for Tracked<Arc<dyn Disk>> {
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
-        Ok(Box::new(Noting {
-            of: self.of.view()?,
+        Ok(Box::new(Tracked {
+            inner: self.inner.view()?,
             damages: self.damages.clone(),
         }))
     }
 
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
-        self.damages.see(self.of.write(batch, synced))
+        self.damages.observe(self.inner.write(batch, synced))
     }
 
     fn takes_at_once(&self) -> bool {
-        self.of.takes_at_once()
+        self.inner.takes_at_once()
     }
 
     fn flush(&self) -> Result<(), DiskError> {
-        self.damages.see(self.of.flush())
+        self.damages.observe(self.inner.flush())
     }
 
     fn checkpoint(&self, into: &str) -> Result<(), DiskError> {
-        self.damages.see(self.of.checkpoint(into))
+        self.damages.observe(self.inner.checkpoint(into))
     }
 
     fn reclaim(&self) -> Result<(), DiskError> {
-        self.damages.see(self.of.reclaim())
+        self.damages.observe(self.inner.reclaim())
     }
 
     fn prefetch(&self, newest_bytes: u64) {
-        self.of.prefetch(newest_bytes);
+        self.inner.prefetch(newest_bytes);
     }
 
     fn statistics(&self) -> Statistics {
-        self.of.statistics()
+        self.inner.statistics()
     }
 
     fn size(&self) -> Result<u64, DiskError> {
-        self.of.size()
+        self.inner.size()
     }
 }
 
@@ -134,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_first_is_kept_and_explained_once() {
+    fn only_the_first_error_is_kept_and_given_context() {
         let damages = Damages::default();
         damages.explain("event 7: reading a.sst: corrupt: bad");
         assert_eq!((damages.found(), damages.first()), (0, None));

@@ -438,7 +438,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_prefix_ends_before_the_first_key_behind_it() {
+    fn prefix_range_ends_at_the_next_prefix() {
         let check = |prefix: &[u8], to: Option<&[u8]>| {
             assert_eq!(
                 Range::prefix(prefix),

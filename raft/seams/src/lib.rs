@@ -32,7 +32,7 @@ pub use network::{
 pub use runtime::{
     Job, Runtime, ThreadRuntime, WORKER_JOBS_MAX, Worker, WorkerError, blocking, run,
 };
-pub use task_group::{Joined, TaskError, TaskGroup, spawn};
+pub use task_group::{TaskError, TaskGroup, TaskHandle, spawn};
 
 use std::sync::Arc;
 

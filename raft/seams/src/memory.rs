@@ -21,11 +21,11 @@ use crate::network::{ByteStream, Handler, Network, NetworkError, Peer, PeerIdent
 /// Connects the servers of one test.
 #[derive(Clone, Default)]
 pub struct MemoryHub {
-    state: Arc<Mutex<Wiring>>,
+    state: Arc<Mutex<HubState>>,
 }
 
 #[derive(Default)]
-struct Wiring {
+struct HubState {
     handlers: BTreeMap<String, Arc<dyn Handler>>,
     cut: BTreeSet<String>,
     delay: Duration,
@@ -42,11 +42,11 @@ impl MemoryHub {
 
     /// Partitions a server from all others, or reconnects it.
     pub fn cut(&self, name: &str, cut: bool) {
-        let mut wiring = self.state.lock().expect("held for a look-up only");
+        let mut state = self.state.lock().expect("no holder of this lock panics");
         if cut {
-            wiring.cut.insert(name.to_owned());
+            state.cut.insert(name.to_owned());
         } else {
-            wiring.cut.remove(name);
+            state.cut.remove(name);
         }
     }
 
@@ -54,14 +54,17 @@ impl MemoryHub {
     pub fn unplug(&self, name: &str) {
         self.state
             .lock()
-            .expect("held for a look-up only")
+            .expect("no holder of this lock panics")
             .handlers
             .remove(name);
     }
 
     /// Sets the one-way latency of calls.
     pub fn delay(&self, delay: Duration) {
-        self.state.lock().expect("held for a look-up only").delay = delay;
+        self.state
+            .lock()
+            .expect("no holder of this lock panics")
+            .delay = delay;
     }
 }
 
@@ -73,20 +76,24 @@ pub struct MemoryNetwork {
 
 impl MemoryNetwork {
     fn find(&self, to: &Peer) -> Result<(Arc<dyn Handler>, Duration), NetworkError> {
-        let wiring = self.hub.state.lock().expect("held for a look-up only");
-        let gone = |reason: &str| NetworkError::Unreachable {
+        let state = self
+            .hub
+            .state
+            .lock()
+            .expect("no holder of this lock panics");
+        let unreachable = |reason: &str| NetworkError::Unreachable {
             peer: to.to_string(),
             reason: reason.to_owned(),
         };
-        if wiring.cut.contains(&self.name) || wiring.cut.contains(&to.name) {
-            return Err(gone("cut"));
+        if state.cut.contains(&self.name) || state.cut.contains(&to.name) {
+            return Err(unreachable("cut"));
         }
-        let handler = wiring
+        let handler = state
             .handlers
             .get(&to.name)
             .cloned()
-            .ok_or_else(|| gone("not listening"))?;
-        Ok((handler, wiring.delay))
+            .ok_or_else(|| unreachable("not listening"))?;
+        Ok((handler, state.delay))
     }
 
     fn identity(&self) -> PeerIdentity {
@@ -167,7 +174,7 @@ impl Network for MemoryNetwork {
         self.hub
             .state
             .lock()
-            .expect("held for a look-up only")
+            .expect("no holder of this lock panics")
             .handlers
             .insert(self.name.clone(), handler);
     }

@@ -88,8 +88,10 @@ pub trait Network: Send + Sync + 'static {
 /// Handles the calls of other servers.
 #[async_trait]
 pub trait Handler: Send + Sync + 'static {
+    /// The other end of [`Network::call`] and [`Network::notify`].
     async fn call(&self, from: &PeerIdentity, method: &str, body: Bytes) -> Result<Bytes, Refusal>;
 
+    /// The other end of [`Network::stream`].
     async fn stream(
         &self,
         from: &PeerIdentity,
@@ -167,6 +169,7 @@ pub enum NetworkError {
     /// The deadline passed. The call may have been carried out.
     #[error("{peer} did not answer within {} ms", .after.as_millis())]
     TimedOut { peer: String, after: Duration },
+    /// The peer responded with a [`Refusal`], or the message is too large to send.
     #[error("{peer} refused: {code}: {message}")]
     Refused {
         peer: String,

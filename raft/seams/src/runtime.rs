@@ -161,7 +161,7 @@ mod tests {
 
     /// With one worker thread, this would deadlock unless the other task were moved.
     #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-    async fn others_go_on_while_one_blocks() {
+    async fn other_tasks_run_while_one_blocks() {
         let (other_ran, wait) = mpsc::channel();
         let blocked = tokio::spawn(async move {
             tokio::spawn(async move { other_ran.send(7) });
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn on_a_single_thread_work_runs_where_it_is() {
+    async fn blocking_runs_inline_on_a_single_thread() {
         assert_eq!(blocking(thread::current).id(), thread::current().id());
     }
 
@@ -225,7 +225,7 @@ mod tests {
         worker
             .submit(Box::new(move || wait.recv().unwrap()))
             .unwrap();
-        assert!(!worker.is_idle(), "one is waiting, or under way");
+        assert!(!worker.is_idle(), "a job is queued or running");
         open.send(()).unwrap();
         run(&*worker, || ()).await.unwrap();
         while !worker.is_idle() {
@@ -234,10 +234,10 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_job_that_panics_ends_the_thread_and_says_so() {
+    async fn panicking_job_ends_the_worker_with_an_error() {
         let worker = ThreadRuntime.worker("test").unwrap();
         assert_eq!(
-            run(&*worker, || -> u8 { panic!("as the test wants") }).await,
+            run(&*worker, || -> u8 { panic!("injected panic") }).await,
             Err(WorkerError::Ended)
         );
         assert_eq!(run(&*worker, || 7).await, Err(WorkerError::Ended));

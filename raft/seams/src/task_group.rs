@@ -37,24 +37,24 @@ impl TaskGroup {
     /// Creates a group on the current tokio runtime.
     #[expect(
         clippy::new_without_default,
-        reason = "it takes a runtime, which a default may not ask for"
+        reason = "needs a tokio runtime, which `Default` should not"
     )]
     pub fn new() -> Self {
-        let (sender, begun) = mpsc::unbounded_channel();
+        let (sender, spawned) = mpsc::unbounded_channel();
         // Otherwise the members would share one cooperative budget, and all stall when it is spent. `FuturesUnordered` still yields to
         // other tasks after polling each member.
-        let running = coop::unconstrained(run(begun));
+        let running = coop::unconstrained(run(spawned));
         tokio::spawn(CURRENT.scope(sender.downgrade(), running));
         Self(sender)
     }
 
     /// Spawns a task in this group. Dropping the handle detaches it.
-    pub fn spawn<F>(&self, future: F) -> Joined<F::Output>
+    pub fn spawn<F>(&self, future: F) -> TaskHandle<F::Output>
     where
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        let (task, joined) = joined(future);
+        let (task, joined) = with_handle(future);
         // This fails only while the runtime shuts down, which drops all tasks anyway.
         let _ = self.0.send(Box::pin(task));
         joined
@@ -67,7 +67,7 @@ impl TaskGroup {
 }
 
 /// Spawns a task in the caller's group, or as a plain tokio task if there is none.
-pub fn spawn<F>(future: F) -> Joined<F::Output>
+pub fn spawn<F>(future: F) -> TaskHandle<F::Output>
 where
     F: Future + Send + 'static,
     F::Output: Send + 'static,
@@ -76,20 +76,20 @@ where
     match current.ok().flatten() {
         Some(sender) => TaskGroup(sender).spawn(future),
         None => {
-            let (task, joined) = joined(future);
+            let (task, joined) = with_handle(future);
             tokio::spawn(task);
             joined
         }
     }
 }
 
-async fn run(mut begun: mpsc::UnboundedReceiver<Task>) {
+async fn run(mut spawned: mpsc::UnboundedReceiver<Task>) {
     let mut running = FuturesUnordered::new();
     let mut closed = false;
     poll_fn(|context| {
         loop {
             while !closed {
-                match begun.poll_recv(context) {
+                match spawned.poll_recv(context) {
                     Poll::Ready(Some(task)) => running.push(task),
                     Poll::Ready(None) => closed = true,
                     Poll::Pending => break,
@@ -106,7 +106,7 @@ async fn run(mut begun: mpsc::UnboundedReceiver<Task>) {
 }
 
 /// A future for a spawned task's result.
-pub struct Joined<T>(oneshot::Receiver<Result<T, TaskError>>);
+pub struct TaskHandle<T>(oneshot::Receiver<Result<T, TaskError>>);
 
 /// Why a task has no result.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -118,7 +118,7 @@ pub enum TaskError {
     Dropped,
 }
 
-impl<T> Future for Joined<T> {
+impl<T> Future for TaskHandle<T> {
     type Output = Result<T, TaskError>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
@@ -127,7 +127,7 @@ impl<T> Future for Joined<T> {
     }
 }
 
-fn joined<F: Future>(future: F) -> (impl Future<Output = ()>, Joined<F::Output>) {
+fn with_handle<F: Future>(future: F) -> (impl Future<Output = ()>, TaskHandle<F::Output>) {
     let (sender, receiver) = oneshot::channel();
     // As in tokio, a panic ends only its own task.
     let task = AssertUnwindSafe(future).catch_unwind().map(|result| {
@@ -135,7 +135,7 @@ fn joined<F: Future>(future: F) -> (impl Future<Output = ()>, Joined<F::Output>)
         // The handle may have been dropped.
         let _ = sender.send(result);
     });
-    (task, Joined(receiver))
+    (task, TaskHandle(receiver))
 }
 
 fn message(panic: &(dyn Any + Send)) -> String {
@@ -155,7 +155,7 @@ mod tests {
     use tokio::time::timeout;
 
     /// Two tasks that pass a number back and forth `times` times.
-    fn to_and_fro(
+    fn ping_pong(
         times: u32,
     ) -> (
         impl Future<Output = ()> + Send,
@@ -209,9 +209,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_strand_that_never_rests_lets_others_run() {
+    async fn busy_group_yields_to_other_tasks() {
         let task_group = TaskGroup::new();
-        let (one, other) = to_and_fro(u32::MAX);
+        let (one, other) = ping_pong(u32::MAX);
         task_group.spawn(one);
         task_group.spawn(other);
         for _ in 0..100 {
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-    async fn what_its_tasks_begin_is_of_it_and_no_two_run_at_once() {
+    async fn nested_tasks_join_the_group_and_never_run_in_parallel() {
         let task_group = TaskGroup::new();
         let (busy, overlaps) = (Arc::<AtomicBool>::default(), Arc::<AtomicUsize>::default());
         let piece = {
@@ -234,7 +234,7 @@ mod tests {
                 busy.store(false, Ordering::SeqCst);
             }
         };
-        let begun = task_group.enter(async {
+        let spawned = task_group.enter(async {
             let mut tasks = Vec::new();
             for _ in 0..4 {
                 let piece = piece.clone();
@@ -252,28 +252,25 @@ mod tests {
             }
             tasks
         });
-        for task in begun.await {
+        for task in spawned.await {
             task.await.unwrap();
         }
         assert_eq!(overlaps.load(Ordering::SeqCst), 0);
     }
 
     #[tokio::test]
-    async fn a_panic_ends_one_task_and_is_told() {
+    async fn panic_ends_only_its_task_and_is_reported() {
         let task_group = TaskGroup::new();
-        let panics = task_group.spawn(async { panic!("as the test wants") });
+        let panics = task_group.spawn(async { panic!("injected panic") });
         let number = 7;
         let other = task_group.spawn(async move { number });
         let error: Result<(), _> = panics.await;
-        assert_eq!(
-            error,
-            Err(TaskError::Panicked("as the test wants".to_owned()))
-        );
+        assert_eq!(error, Err(TaskError::Panicked("injected panic".to_owned())));
         assert_eq!(other.await, Ok(7));
     }
 
     #[tokio::test]
-    async fn it_goes_on_until_its_tasks_are_done_and_ends_then() {
+    async fn dropped_group_runs_until_its_tasks_finish() {
         let task_group = TaskGroup::new();
         let weak = task_group.0.downgrade();
         let (sender, receiver) = oneshot::channel();
@@ -299,6 +296,6 @@ mod tests {
         assert_eq!(*seen.lock().unwrap(), Some(false));
         yield_now().await;
         let tasks = Handle::current().metrics().num_alive_tasks();
-        assert_eq!(tasks, 0, "it has ended too");
+        assert_eq!(tasks, 0, "the group's own task has ended");
     }
 }

@@ -31,7 +31,7 @@ impl Timekeeper {
         }
     }
 
-    pub(crate) fn follow(&self, metrics: Metrics) {
+    pub(crate) fn set_metrics(&self, metrics: Metrics) {
         // Set once, when the node starts.
         let _ = self.metrics.set(metrics);
     }
@@ -40,12 +40,12 @@ impl Timekeeper {
         self.wall.wall_ms()
     }
 
-    pub(crate) fn heard(&self, clock_ms: u64) {
-        self.with(|clock, at| clock.heard(clock_ms, at));
+    pub(crate) fn record_leader_clock(&self, clock_ms: u64) {
+        self.with(|clock, at| clock.record_leader_clock(clock_ms, at));
     }
 
-    pub(crate) fn answered(&self, member: NodeId, wall_ms: u64) {
-        self.with(|clock, at| clock.answered(member, wall_ms, at));
+    pub(crate) fn record_wall_clock(&self, member: NodeId, wall_ms: u64) {
+        self.with(|clock, at| clock.record_wall_clock(member, wall_ms, at));
     }
 
     /// The leader's clock. `None` on other servers, and until the leader has applied an entry of its term.
@@ -61,11 +61,11 @@ impl Timekeeper {
                 return None;
             }
             let membership = metrics.membership_config.clone();
-            self.with(|clock, _| clock.members(|id| membership.get_node(&id).is_some()));
+            self.with(|clock, _| clock.retain_members(|id| membership.get_node(&id).is_some()));
             metrics.current_term
         };
         let (wall_ms, last_entry_ms) = (self.wall.wall_ms(), self.machine.clock_ms());
-        Some(self.with(|clock, at| clock.lead(term, at, wall_ms, last_entry_ms)))
+        Some(self.with(|clock, at| clock.advance_as_leader(term, at, wall_ms, last_entry_ms)))
     }
 
     pub(crate) fn estimate_ms(&self) -> u64 {
@@ -74,9 +74,9 @@ impl Timekeeper {
     }
 
     /// How far this server's wall clock is ahead of the log's clock, if that is known.
-    pub(crate) fn off_ms(&self) -> Option<i64> {
+    pub(crate) fn offset_ms(&self) -> Option<i64> {
         let wall_ms = self.wall.wall_ms();
-        self.with(|clock, at| clock.off_ms(at, wall_ms))
+        self.with(|clock, at| clock.offset_ms(at, wall_ms))
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut LogClock, Monotonic) -> T) -> T {

@@ -15,20 +15,20 @@ const LEADER_WAIT: Duration = Duration::from_secs(5);
 #[derive(Default)]
 pub(crate) struct ClusterIdMismatch {
     /// There has been a leader since this server was started.
-    led: AtomicBool,
+    leader_seen: AtomicBool,
     /// When a server of another cluster first refused this one.
-    refused: OnceLock<Instant>,
+    first_refusal: OnceLock<Instant>,
 }
 
 impl ClusterIdMismatch {
     /// Records that a leader of this cluster has called, or that this server is the leader.
-    pub(crate) fn heard_leader(&self) {
-        self.led.store(true, Ordering::Relaxed);
+    pub(crate) fn record_leader_contact(&self) {
+        self.leader_seen.store(true, Ordering::Relaxed);
     }
 
     /// Records a refusal by another cluster. Returns true if this server must stop, because its own cluster has shown no leader.
-    pub(crate) fn refused(&self, why: &str) -> bool {
-        let first = self.refused.get_or_init(|| {
+    pub(crate) fn record_refusal(&self, why: &str) -> bool {
+        let first = self.first_refusal.get_or_init(|| {
             tracing::warn!(why, "a former member has a different cluster id");
             Instant::now()
         });
@@ -37,7 +37,7 @@ impl ClusterIdMismatch {
 
     /// Whether votes granted to this server must be ignored.
     pub(crate) fn blocks_election(&self) -> bool {
-        self.refused.get().is_some() && !self.led.load(Ordering::Relaxed)
+        self.first_refusal.get().is_some() && !self.leader_seen.load(Ordering::Relaxed)
     }
 }
 
@@ -48,8 +48,8 @@ mod tests {
     /// Columns, timed from the first refusal: when a leader appears, when the check runs, whether votes count, and whether another refusal
     /// stops the server.
     #[tokio::test(start_paused = true)]
-    async fn a_leader_ends_it_and_time_confirms_it() {
-        for (leader_after_ms, at_ms, counts, ends) in [
+    async fn refusal_stops_the_server_only_if_no_leader_appears() {
+        for (leader_after_ms, at_ms, counts, stops) in [
             (None, 0, false, false),
             (None, 4_999, false, false),
             (None, 5_000, false, true),
@@ -58,16 +58,20 @@ mod tests {
         ] {
             let id_mismatch = ClusterIdMismatch::default();
             assert!(!id_mismatch.blocks_election());
-            assert!(!id_mismatch.refused("this is another"));
+            assert!(!id_mismatch.record_refusal("cluster id mismatch"));
             let mut waited = 0;
             if let Some(after_ms) = leader_after_ms {
                 tokio::time::advance(Duration::from_millis(after_ms)).await;
                 waited = after_ms;
-                id_mismatch.heard_leader();
+                id_mismatch.record_leader_contact();
             }
             tokio::time::advance(Duration::from_millis(at_ms - waited)).await;
             let row = (leader_after_ms, at_ms);
-            assert_eq!(id_mismatch.refused("this is another"), ends, "{row:?}");
+            assert_eq!(
+                id_mismatch.record_refusal("cluster id mismatch"),
+                stops,
+                "{row:?}"
+            );
             assert_eq!(!id_mismatch.blocks_election(), counts, "{row:?}");
         }
     }

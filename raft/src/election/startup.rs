@@ -13,33 +13,33 @@ use crate::types::NodeId;
 
 /// The stagger between two servers' campaigns. An election takes two round trips and a sync on the peer, which is slower during the heavy
 /// I/O of start-up.
-const TURN: Duration = Duration::from_millis(50);
+const STAGGER: Duration = Duration::from_millis(50);
 
 /// Campaigns in this server's time slots until openraft's own election timeout takes over.
 pub(crate) async fn campaign_at_start(
     id: NodeId,
     raft: Raft,
     may_campaign: impl Fn() -> bool,
-    for_so_long: Duration,
+    duration: Duration,
 ) {
     let started = Instant::now();
-    let (place, round) = {
+    let (offset, round) = {
         let metrics = raft.metrics();
         let metrics = metrics.borrow_watched();
         let voters: Vec<_> = metrics.membership_config.voter_ids().collect();
         let before = voters.iter().filter(|voter| **voter < id).count();
-        (TURN * before as u32, TURN * voters.len() as u32)
+        (STAGGER * before as u32, STAGGER * voters.len() as u32)
     };
     if round.is_zero() {
         return;
     }
-    let mut turn = place;
-    while turn < for_so_long {
-        sleep_until(started + turn).await;
-        let under_way = raft.metrics().borrow_watched().state == openraft::ServerState::Candidate;
-        if may_campaign() && !under_way && raft.trigger().elect(true).await.is_err() {
+    let mut slot = offset;
+    while slot < duration {
+        sleep_until(started + slot).await;
+        let campaigning = raft.metrics().borrow_watched().state == openraft::ServerState::Candidate;
+        if may_campaign() && !campaigning && raft.trigger().elect(true).await.is_err() {
             return;
         }
-        turn += round;
+        slot += round;
     }
 }

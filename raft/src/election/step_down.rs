@@ -10,20 +10,20 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// If any other server can win, an election ends well within this time.
-const STANDS_AFTER: Duration = Duration::from_secs(3);
+const CAMPAIGN_AFTER: Duration = Duration::from_secs(3);
 
 #[derive(Default)]
 pub(crate) struct StepDown {
     is_active: AtomicBool,
     /// When this server first refused its vote to a candidate with a shorter log. Cleared when it hears from a leader.
-    refused: Mutex<Option<Instant>>,
+    first_refusal: Mutex<Option<Instant>>,
 }
 
 impl StepDown {
     pub(crate) fn new(is_active: bool) -> Self {
         Self {
             is_active: is_active.into(),
-            refused: Mutex::default(),
+            first_refusal: Mutex::default(),
         }
     }
 
@@ -35,19 +35,25 @@ impl StepDown {
         self.is_active.load(Ordering::Acquire)
     }
 
-    pub(crate) fn heard_leader(&self) {
+    pub(crate) fn record_leader_contact(&self) {
         if self.is_active() {
-            *self.refused.lock().unwrap_or_else(PoisonError::into_inner) = None;
+            *self
+                .first_refusal
+                .lock()
+                .unwrap_or_else(PoisonError::into_inner) = None;
         }
     }
 
     /// Records a vote refused to a candidate with a shorter log. Returns true if this server must campaign, because no other can win.
-    pub(crate) fn refused_shorter(&self) -> bool {
+    pub(crate) fn record_shorter_candidate(&self) -> bool {
         if !self.is_active() {
             return false;
         }
-        let mut refused = self.refused.lock().unwrap_or_else(PoisonError::into_inner);
-        refused.get_or_insert_with(Instant::now).elapsed() >= STANDS_AFTER
+        let mut first_refusal = self
+            .first_refusal
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner);
+        first_refusal.get_or_insert_with(Instant::now).elapsed() >= CAMPAIGN_AFTER
     }
 }
 
@@ -57,18 +63,24 @@ mod tests {
     use tokio::time::advance;
 
     #[tokio::test(start_paused = true)]
-    async fn it_stands_only_where_nobody_has_led_for_a_while() {
+    async fn campaigns_only_after_a_period_without_a_leader() {
         let step_down = StepDown::default();
-        assert!(!step_down.refused_shorter());
-        advance(STANDS_AFTER).await;
-        assert!(!step_down.refused_shorter(), "it is one like the others");
+        assert!(!step_down.record_shorter_candidate());
+        advance(CAMPAIGN_AFTER).await;
+        assert!(
+            !step_down.record_shorter_candidate(),
+            "the server has not stepped down"
+        );
         step_down.activate();
-        assert!(!step_down.refused_shorter());
-        advance(STANDS_AFTER / 2).await;
-        step_down.heard_leader();
-        advance(STANDS_AFTER / 2).await;
-        assert!(!step_down.refused_shorter(), "there was a leader meanwhile");
-        advance(STANDS_AFTER).await;
-        assert!(step_down.refused_shorter());
+        assert!(!step_down.record_shorter_candidate());
+        advance(CAMPAIGN_AFTER / 2).await;
+        step_down.record_leader_contact();
+        advance(CAMPAIGN_AFTER / 2).await;
+        assert!(
+            !step_down.record_shorter_candidate(),
+            "there was a leader meanwhile"
+        );
+        advance(CAMPAIGN_AFTER).await;
+        assert!(step_down.record_shorter_candidate());
     }
 }

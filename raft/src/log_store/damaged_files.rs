@@ -51,7 +51,7 @@ fn content(folder: &Path) -> Vec<u8> {
 }
 
 /// Writes a log with one sync per entry. Returns its folder and each entry's end offset.
-async fn written() -> (TempDir, Vec<usize>) {
+async fn write_log() -> (TempDir, Vec<usize>) {
     let folder = tempfile::tempdir().unwrap();
     let mut log = open(folder.path()).unwrap();
     let mut ends = Vec::new();
@@ -67,7 +67,7 @@ async fn written() -> (TempDir, Vec<usize>) {
 }
 
 /// Copies the log, replacing its segment's content.
-fn with(folder: &Path, content: &[u8]) -> TempDir {
+fn copy_with_segment(folder: &Path, content: &[u8]) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     fs::create_dir(copy.path().join("log")).unwrap();
     let name = segment(folder).file_name().unwrap().to_owned();
@@ -85,28 +85,28 @@ async fn entries(log: &mut LogStore) -> Vec<Entry> {
 /// A torn entry is discarded entirely, and every complete entry before it is kept.
 #[tokio::test]
 async fn a_torn_write_leaves_whole_entries() {
-    let (folder, ends) = written().await;
+    let (folder, ends) = write_log().await;
     let content = content(folder.path());
     for len in (0..=content.len()).step_by(5).chain([content.len()]) {
-        let torn = with(folder.path(), &content[..len]);
+        let torn = copy_with_segment(folder.path(), &content[..len]);
         let mut log = open(torn.path()).unwrap();
         let whole = ends.iter().filter(|end| **end <= len).count() as u64;
         let want: Vec<_> = (0..whole).map(entry).collect();
-        assert_eq!(entries(&mut log).await, want, "torn off at {len}");
+        assert_eq!(entries(&mut log).await, want, "truncated at {len}");
     }
 }
 
 /// Corruption must not be mistaken for a torn write, because the entries after it were acknowledged.
 #[tokio::test]
-async fn a_flipped_bit_is_never_read() {
-    let (folder, ends) = written().await;
+async fn flipped_bit_fails_the_open() {
+    let (folder, ends) = write_log().await;
     let content = content(folder.path());
     for at in 0..content.len() {
         let mut bad = content.clone();
         bad[at] ^= 1 << (at * 5 % 8);
-        let damaged = with(folder.path(), &bad);
+        let damaged = copy_with_segment(folder.path(), &bad);
         let Err(error) = open(damaged.path()) else {
-            panic!("flipped at {at}, of records that end at {ends:?}: not seen");
+            panic!("flipped at {at}, of records that end at {ends:?}: corruption not detected");
         };
         let error = error.to_string();
         let named = error.contains("corrupt") && error.contains("/log/1.segment");
@@ -116,8 +116,8 @@ async fn a_flipped_bit_is_never_read() {
 
 /// An entry is corrupted while the log is open. Both the read error and the server's status name the entry.
 #[tokio::test]
-async fn an_entry_that_is_lost_later_is_never_read() {
-    const LOST: u64 = 3;
+async fn corruption_after_open_fails_the_read() {
+    const CORRUPTED: u64 = 3;
     // Too long to be stored inline in the write-ahead log's index.
     let long = |index: u64| Entry {
         payload: EntryPayload::Normal(Payload(Bytes::from(vec![index as u8 + 1; 5_000]))),
@@ -133,8 +133,8 @@ async fn an_entry_that_is_lost_later_is_never_read() {
     log.shared.inner.lock().cache.clear();
 
     let mut content = fs::read(segment(folder.path())).unwrap();
-    let is_lost = |window: &[u8]| window.iter().all(|byte| *byte == LOST as u8 + 1);
-    let at = content.windows(100).position(is_lost).unwrap();
+    let is_target = |window: &[u8]| window.iter().all(|byte| *byte == CORRUPTED as u8 + 1);
+    let at = content.windows(100).position(is_target).unwrap();
     content[at] ^= 1;
     fs::write(segment(folder.path()), content).unwrap();
     for times in 1..=2 {
@@ -146,6 +146,6 @@ async fn an_entry_that_is_lost_later_is_never_read() {
         let damages = log.damages();
         assert_eq!((damages.found(), damages.first()), (times, Some(error)));
     }
-    let sound: Vec<_> = (0..LOST).map(long).collect();
-    assert_eq!(log.try_get_log_entries(..LOST).await.unwrap(), sound);
+    let intact: Vec<_> = (0..CORRUPTED).map(long).collect();
+    assert_eq!(log.try_get_log_entries(..CORRUPTED).await.unwrap(), intact);
 }

@@ -22,11 +22,11 @@ impl LogStore {
     ) -> io::Result<Vec<Entry>> {
         let (from, to) = (lower(&range), upper(&range));
         loop {
-            let cuts = self.shared.inner.lock().cuts;
+            let trim_count = self.shared.inner.lock().trim_count;
             match self.read_once(from, to, bytes_max).await {
                 Err(error) if DiskError::makes_corrupt(&error) => {
                     // Entries that were truncated or purged during the read are not corruption: retry without them.
-                    if self.shared.inner.lock().cuts == cuts {
+                    if self.shared.inner.lock().trim_count == trim_count {
                         self.shared.inner.damages.note(&error);
                         return Err(error);
                     }
@@ -68,15 +68,15 @@ impl LogStore {
             }
         }
         entries.append(&mut cached);
-        cut(&mut entries, bytes_max);
-        consecutive(&entries)?;
+        truncate_to_bytes(&mut entries, bytes_max);
+        check_consecutive(&entries)?;
         // With a byte limit only the first entry is required. The next read detects a later gap.
-        let whole = if bytes_max == usize::MAX {
+        let required_end = if bytes_max == usize::MAX {
             to
         } else {
             from + 1
         };
-        match first_missing(&entries, from..whole) {
+        match first_missing(&entries, from..required_end) {
             None => Ok(entries),
             Some(missing) => Err(corrupt(
                 &entry_key(missing),
@@ -87,7 +87,7 @@ impl LogStore {
 }
 
 /// Keeps the entries that fit into `bytes_max`, and at least one.
-fn cut(entries: &mut Vec<Entry>, bytes_max: usize) {
+fn truncate_to_bytes(entries: &mut Vec<Entry>, bytes_max: usize) {
     let mut bytes = 0_usize;
     let fit = entries.iter().take_while(|entry| {
         bytes = bytes.saturating_add(entry_bytes(entry));
@@ -97,7 +97,7 @@ fn cut(entries: &mut Vec<Entry>, bytes_max: usize) {
     entries.truncate(fit);
 }
 
-fn consecutive(entries: &[Entry]) -> io::Result<()> {
+fn check_consecutive(entries: &[Entry]) -> io::Result<()> {
     match entries
         .windows(2)
         .find(|pair| pair[0].log_id.index + 1 != pair[1].log_id.index)
@@ -115,7 +115,7 @@ fn first_missing(entries: &[Entry], needed: Range<u64>) -> Option<u64> {
     let begins = entries
         .first()
         .is_some_and(|first| first.log_id.index == needed.start);
-    let there = if begins { entries.len() as u64 } else { 0 };
-    let missing = needed.start + there;
+    let present = if begins { entries.len() as u64 } else { 0 };
+    let missing = needed.start + present;
     needed.contains(&missing).then_some(missing)
 }

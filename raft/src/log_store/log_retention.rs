@@ -7,54 +7,55 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use super::Keep;
+use super::LogSize;
 use crate::types::NodeId;
 
 /// The log retained for a snapshot's receiver is a tenth of the snapshot's size, because a larger transfer takes longer. It is clamped,
 /// because each entry takes memory and a start after a crash reads the whole log.
-const SENT_PART: u64 = 10;
-const SENT_BYTES_MIN: u64 = 1 << 30;
-const SENT_BYTES_MAX: u64 = 4 << 30;
+const SNAPSHOT_SIZE_DIVISOR: u64 = 10;
+const SNAPSHOT_RETENTION_MIN: u64 = 1 << 30;
+const SNAPSHOT_RETENTION_MAX: u64 = 4 << 30;
 
 pub(crate) struct LogRetention {
     /// The most bytes of log retained for a follower that lags or is down.
-    away_bytes: u64,
-    needs: Mutex<BTreeMap<NodeId, Need>>,
+    lagging_bytes: u64,
+    holds: Mutex<BTreeMap<NodeId, Hold>>,
 }
 
 /// The part of the log that one follower still needs.
-struct Need {
+struct Hold {
     /// The follower has the log up to this index, or will have it from a snapshot. It needs all later entries.
-    has: u64,
+    index: u64,
     /// If the later entries exceed this many bytes, none are retained for the follower.
     bytes_max: u64,
 }
 
 impl LogRetention {
-    pub(crate) fn new(away_bytes: u64) -> Self {
+    pub(crate) fn new(lagging_bytes: u64) -> Self {
         Self {
-            away_bytes,
-            needs: Mutex::default(),
+            lagging_bytes,
+            holds: Mutex::default(),
         }
     }
 
     /// Records that `receiver` is being sent a snapshot up to index `snapshot`. After a failed transfer, only the entries after the latest
     /// snapshot are needed.
-    pub(crate) fn send(&self, receiver: NodeId, snapshot: u64) {
-        let mut needs = self.lock();
+    pub(crate) fn start_snapshot(&self, receiver: NodeId, snapshot: u64) {
+        let mut holds = self.lock();
         // Until its size is known, assume that it is as large as the previous snapshot.
-        let before = needs.get(&receiver).map_or(0, |need| need.bytes_max);
-        let need = Need {
-            has: snapshot,
-            bytes_max: before.max(SENT_BYTES_MIN),
+        let before = holds.get(&receiver).map_or(0, |hold| hold.bytes_max);
+        let hold = Hold {
+            index: snapshot,
+            bytes_max: before.max(SNAPSHOT_RETENTION_MIN),
         };
-        needs.insert(receiver, need);
+        holds.insert(receiver, hold);
     }
 
     /// Records the size of the snapshot that `receiver` is being sent.
-    pub(crate) fn sized(&self, receiver: NodeId, snapshot_bytes: u64) {
-        if let Some(need) = self.lock().get_mut(&receiver) {
-            need.bytes_max = (snapshot_bytes / SENT_PART).clamp(SENT_BYTES_MIN, SENT_BYTES_MAX);
+    pub(crate) fn set_snapshot_size(&self, receiver: NodeId, snapshot_bytes: u64) {
+        if let Some(hold) = self.lock().get_mut(&receiver) {
+            hold.bytes_max = (snapshot_bytes / SNAPSHOT_SIZE_DIVISOR)
+                .clamp(SNAPSHOT_RETENTION_MIN, SNAPSHOT_RETENTION_MAX);
         }
     }
 
@@ -65,51 +66,51 @@ impl LogRetention {
     /// A snapshot's receiver returns to the ordinary limit once it has nearly caught up.
     pub(crate) fn purge_limit(
         &self,
-        what: Range<u64>,
-        keep: Keep,
+        wanted: Range<u64>,
+        keep: LogSize,
         free: impl Fn() -> u64,
         followers: &BTreeMap<NodeId, Option<u64>>,
-        after: impl Fn(u64) -> Keep,
+        after: impl Fn(u64) -> LogSize,
     ) -> Option<u64> {
-        let mut needs = self.lock();
-        needs.retain(|follower, _| followers.contains_key(follower));
+        let mut holds = self.lock();
+        holds.retain(|follower, _| followers.contains_key(follower));
         for (follower, matched) in followers {
             // Assume that a follower that has not responded to this leader yet has everything up to the last purge.
-            let need = needs.entry(*follower).or_insert(Need {
-                has: matched.unwrap_or(what.start),
-                bytes_max: self.away_bytes,
+            let hold = holds.entry(*follower).or_insert(Hold {
+                index: matched.unwrap_or(wanted.start),
+                bytes_max: self.lagging_bytes,
             });
-            need.has = need.has.max(matched.unwrap_or(0));
-            let behind = after(need.has);
-            let is_level = behind.entries <= keep.entries && behind.bytes <= keep.bytes;
-            if is_level && *matched == Some(need.has) {
-                need.bytes_max = self.away_bytes;
+            hold.index = hold.index.max(matched.unwrap_or(0));
+            let lag = after(hold.index);
+            let caught_up = lag.entries <= keep.entries && lag.bytes <= keep.bytes;
+            if caught_up && *matched == Some(hold.index) {
+                hold.bytes_max = self.lagging_bytes;
             }
         }
-        let is_kept = |need: &&Need| {
-            let bytes = after(need.has).bytes;
-            what.contains(&need.has) && bytes <= need.bytes_max && bytes <= free()
+        let is_kept = |hold: &&Hold| {
+            let bytes = after(hold.index).bytes;
+            wanted.contains(&hold.index) && bytes <= hold.bytes_max && bytes <= free()
         };
-        let needed = needs.values().filter(is_kept).map(|need| need.has).min();
-        let upto = needed.unwrap_or(what.end);
+        let needed = holds.values().filter(is_kept).map(|hold| hold.index).min();
+        let upto = needed.unwrap_or(wanted.end);
         // A follower that always lags must not pin the whole log. Purge behind it in batches, not after each entry that it receives.
-        let goes = after(what.start).bytes.saturating_sub(after(upto).bytes);
-        if needed.is_some() && goes <= keep.bytes {
+        let freed = after(wanted.start).bytes.saturating_sub(after(upto).bytes);
+        if needed.is_some() && freed <= keep.bytes {
             return None;
         }
-        let is_cut_off = |need: &Need| (what.start..upto).contains(&need.has);
-        for (follower, need) in needs.iter().filter(|(_, need)| is_cut_off(need)) {
+        let loses_entries = |hold: &Hold| (wanted.start..upto).contains(&hold.index);
+        for (follower, hold) in holds.iter().filter(|(_, hold)| loses_entries(hold)) {
             tracing::warn!(
                 follower,
-                bytes = after(need.has).bytes,
+                bytes = after(hold.index).bytes,
                 "purging log entries that a lagging follower still needs; it may need a snapshot"
             );
         }
         Some(upto)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Need>> {
-        self.needs.lock().unwrap_or_else(PoisonError::into_inner)
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Hold>> {
+        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -119,7 +120,7 @@ mod tests {
 
     const MIB: u64 = 1 << 20;
     const FOLLOWER: NodeId = 2;
-    const KEEP: Keep = Keep {
+    const KEEP: LogSize = LogSize {
         entries: 10,
         bytes: 100 * MIB,
     };
@@ -128,39 +129,39 @@ mod tests {
     struct Log {
         retention: LogRetention,
         /// The last purged index.
-        gone: u64,
+        purged: u64,
         free: u64,
     }
 
     impl Log {
-        fn new(away_bytes: u64) -> Self {
+        fn new(lagging_bytes: u64) -> Self {
             Self {
-                retention: LogRetention::new(away_bytes),
-                gone: 0,
+                retention: LogRetention::new(lagging_bytes),
+                purged: 0,
                 free: u64::MAX,
             }
         }
 
         /// Arguments: the follower's match index, the desired purge point, the last index, and the expected purge point.
-        fn check(&mut self, matched: Option<u64>, upto: u64, last: u64, cut: Option<u64>) {
-            let (gone, free) = (self.gone, self.free);
-            let after = |index: u64| Keep {
+        fn check(&mut self, matched: Option<u64>, upto: u64, last: u64, limit: Option<u64>) {
+            let (purged, free) = (self.purged, self.free);
+            let after = |index: u64| LogSize {
                 entries: last - index,
-                bytes: MIB * (last - index.max(gone)),
+                bytes: MIB * (last - index.max(purged)),
             };
             let followers = BTreeMap::from([(FOLLOWER, matched)]);
             let retention = &self.retention;
-            let found = retention.purge_limit(gone..upto, KEEP, || free, &followers, after);
-            assert_eq!(found, cut, "{matched:?} {upto} {last}");
-            self.gone = found.unwrap_or(gone);
+            let found = retention.purge_limit(purged..upto, KEEP, || free, &followers, after);
+            assert_eq!(found, limit, "{matched:?} {upto} {last}");
+            self.purged = found.unwrap_or(purged);
         }
     }
 
     #[test]
-    fn the_log_stays_until_the_receiver_of_a_snapshot_has_it() {
+    fn log_is_retained_until_the_snapshot_receiver_catches_up() {
         let mut log = Log::new(0);
         log.check(Some(0), 100, 110, Some(100));
-        log.retention.send(FOLLOWER, 110);
+        log.retention.start_snapshot(FOLLOWER, 110);
         // The snapshot is in transit.
         log.check(Some(3), 150, 160, None);
         log.check(Some(3), 500, 510, None);
@@ -176,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn how_much_stays_goes_by_the_size_of_the_snapshot_and_by_what_is_free() {
+    fn retention_depends_on_snapshot_size_and_free_space() {
         // The snapshot's size in GiB, if known, and the most log retained after it in MiB.
         let rows = [
             (None, 1_024),
@@ -184,33 +185,33 @@ mod tests {
             (Some(20), 2_048),
             (Some(100), 4_096),
         ];
-        for (gib, most) in rows {
+        for (gib, max_mib) in rows {
             let mut log = Log::new(0);
-            log.retention.send(FOLLOWER, 0);
+            log.retention.start_snapshot(FOLLOWER, 0);
             if let Some(gib) = gib {
-                log.retention.sized(FOLLOWER, gib << 30);
+                log.retention.set_snapshot_size(FOLLOWER, gib << 30);
             }
-            log.check(None, most - 10, most, None);
+            log.check(None, max_mib - 10, max_mib, None);
             // The same snapshot is resent after a failed transfer.
-            log.retention.send(FOLLOWER, 0);
-            log.check(None, most - 10, most, None);
-            log.check(None, most, most + 1, Some(most));
+            log.retention.start_snapshot(FOLLOWER, 0);
+            log.check(None, max_mib - 10, max_mib, None);
+            log.check(None, max_mib, max_mib + 1, Some(max_mib));
         }
         let mut log = Log::new(0);
         log.free = 500 * MIB;
-        log.retention.send(FOLLOWER, 0);
+        log.retention.start_snapshot(FOLLOWER, 0);
         log.check(None, 490, 500, None);
         log.check(None, 490, 501, Some(490));
     }
 
     #[test]
-    fn who_is_away_finds_the_log_up_to_a_bound_and_then_needs_a_snapshot() {
+    fn retention_for_a_down_follower_is_bounded() {
         let mut log = Log::new(512 * MIB);
         log.check(Some(50), 500, 562, None);
         log.check(Some(50), 500, 563, Some(500));
         // The log is short again, but the follower can no longer catch up from it.
         log.check(Some(50), 600, 610, Some(600));
-        log.retention.send(FOLLOWER, 610);
+        log.retention.start_snapshot(FOLLOWER, 610);
         log.check(Some(50), 650, 660, None);
         log.check(Some(655), 650, 660, Some(650));
         // The follower lags again, but makes progress.
@@ -220,18 +221,18 @@ mod tests {
     }
 
     #[test]
-    fn who_has_not_answered_a_new_leader_may_need_all_that_is_left() {
+    fn unknown_match_index_retains_the_remaining_log() {
         let mut log = Log::new(512 * MIB);
-        log.gone = 100;
+        log.purged = 100;
         log.check(None, 600, 612, None);
         log.check(None, 600, 613, Some(600));
         log.check(None, 700, 710, Some(700));
         log.check(Some(720), 750, 760, None);
         // Another server is the leader.
-        let nobody = BTreeMap::new();
-        let cut = log
+        let no_followers = BTreeMap::new();
+        let limit = log
             .retention
-            .purge_limit(700..750, KEEP, || 0, &nobody, |_| KEEP);
-        assert_eq!(cut, Some(750));
+            .purge_limit(700..750, KEEP, || 0, &no_followers, |_| KEEP);
+        assert_eq!(limit, Some(750));
     }
 }

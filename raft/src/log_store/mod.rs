@@ -15,12 +15,12 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
-use crate::codec::{self, FlatVote, entry_bytes};
+use crate::codec::{self, WireVote, entry_bytes};
 use crate::durations::Durations;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
-    AFTER_ENTRIES, COMMITTED_KEY, KNOWN_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
-    entry_key, gone_key, io_error, read_gone,
+    AFTER_ENTRIES, COMMITTED_KEY, KNOWN_DISK_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
+    entry_key, io_error, read_removed, removed_key,
 };
 
 #[cfg(test)]
@@ -32,7 +32,7 @@ pub(crate) mod stored;
 #[cfg(test)]
 mod tests;
 mod vote_grace;
-mod writing;
+mod write_queue;
 
 pub(crate) use log_retention::LogRetention;
 pub(crate) use vote_grace::VoteGrace;
@@ -43,10 +43,10 @@ pub(crate) const LOG: &str = "log";
 const CACHE_BYTES_MAX: usize = 8 << 20;
 /// The commit index gets a write of its own if no other write has carried it for this long. Such a write costs a sync, which delays new
 /// entries.
-const COMMITTED_ALONE_AFTER: Duration = Duration::from_millis(200);
+const COMMIT_WRITE_DELAY: Duration = Duration::from_millis(200);
 /// An amount of log, such as the most that is kept before a snapshot's index. As a limit, both bounds apply.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Keep {
+pub(crate) struct LogSize {
     pub(crate) entries: u64,
     pub(crate) bytes: u64,
 }
@@ -84,15 +84,15 @@ pub(crate) struct Log {
     pub(crate) purged: Option<LogId>,
     pub(crate) committed: Option<LogId>,
     /// When the commit index last changed, if that change is not on disk yet.
-    committed_moved: Option<Instant>,
+    commit_changed_at: Option<Instant>,
     /// The last entry, or the purge point if the log is empty.
     pub(crate) last: Option<LogId>,
     /// The index of the oldest entry, if there is one.
     first: u64,
     /// The number of truncations and purges.
-    cuts: u64,
+    trim_count: u64,
     /// Members that were removed.
-    gone: BTreeSet<NodeId>,
+    removed: BTreeSet<NodeId>,
     /// A suffix of the log, in memory.
     cache: BTreeMap<u64, Entry>,
     cache_bytes: usize,
@@ -110,13 +110,13 @@ struct Write {
     batch: Batch,
     synced: Synced,
     first_index: Option<u64>,
-    done: Done,
+    done: Completion,
 }
 
-enum Done {
+enum Completion {
     Append(IOFlushed<Types>),
     Wait(oneshot::Sender<io::Result<()>>),
-    Nobody,
+    Ignore,
 }
 
 impl LogStore {
@@ -125,7 +125,7 @@ impl LogStore {
         let thread = |name| runtime.worker(name).map_err(io::Error::other);
         let log = load(&*disk)?;
         let (writer, reader) = (thread("log-write")?, thread("log-read")?);
-        let kept = LogInner {
+        let inner = LogInner {
             disk,
             log: Mutex::new(log),
             syncs: Durations::default(),
@@ -133,7 +133,7 @@ impl LogStore {
             damages: Arc::default(),
         };
         let shared = Shared {
-            inner: Arc::new(kept),
+            inner: Arc::new(inner),
             writer,
             reader,
             vote_grace: Arc::default(),
@@ -205,12 +205,12 @@ impl LogStore {
     }
 
     /// The last entry that can be purged, given a snapshot up to index `snapshot`. `None` if the log is within `keep`.
-    pub(crate) fn purgeable(&self, snapshot: u64, keep: Keep) -> Option<u64> {
+    pub(crate) fn purgeable(&self, snapshot: u64, keep: LogSize) -> Option<u64> {
         self.shared.inner.lock().purgeable(snapshot, keep)
     }
 
     /// Purges as much as a snapshot up to index `snapshot` allows.
-    pub(crate) async fn shorten(&self, snapshot: u64, keep: Keep) -> io::Result<()> {
+    pub(crate) async fn purge_to_snapshot(&self, snapshot: u64, keep: LogSize) -> io::Result<()> {
         let Some(upto) = self.purgeable(snapshot, keep) else {
             return Ok(());
         };
@@ -223,41 +223,41 @@ impl LogStore {
 
     /// The disk id with which each server was first seen.
     pub(crate) fn known_disks(&self) -> io::Result<BTreeMap<NodeId, u64>> {
-        stored::read_known(&*self.shared.inner.disk)
+        stored::read_known_disks(&*self.shared.inner.disk)
     }
 
     /// Whether this server id was removed, or was dropped by a recovery.
     pub(crate) fn is_gone(&self, id: NodeId) -> bool {
-        self.shared.inner.lock().gone.contains(&id)
+        self.shared.inner.lock().removed.contains(&id)
     }
 
     /// Durably records a member's removal.
-    pub(crate) fn remember_gone(&self, id: NodeId) {
-        if !self.shared.inner.lock().gone.insert(id) {
+    pub(crate) fn record_removed(&self, id: NodeId) {
+        if !self.shared.inner.lock().removed.insert(id) {
             return;
         }
         let mut batch = Batch::new();
-        batch.put(gone_key(id), Vec::new());
+        batch.put(removed_key(id), Vec::new());
         self.shared.enqueue(Write {
             batch,
             synced: Synced::Yes,
             first_index: None,
-            done: Done::Nobody,
+            done: Completion::Ignore,
         });
     }
 
     /// Records a server's disk id. It is durable before any write that is queued later.
-    pub(crate) fn remember_disk(&self, id: NodeId, disk: u64) {
+    pub(crate) fn record_disk(&self, id: NodeId, disk: u64) {
         let mut batch = Batch::new();
         batch.put(
-            [KNOWN_PREFIX, &codec::encode(&id)].concat(),
+            [KNOWN_DISK_PREFIX, &codec::encode(&id)].concat(),
             codec::encode(&disk),
         );
         self.shared.enqueue(Write {
             batch,
             synced: Synced::Yes,
             first_index: None,
-            done: Done::Nobody,
+            done: Completion::Ignore,
         });
     }
 
@@ -265,9 +265,9 @@ impl LogStore {
     pub(crate) fn write_committed(&self) -> Option<Instant> {
         {
             let log = self.shared.inner.lock();
-            let (moved, now) = (log.committed_moved?, Instant::now());
-            let since = if log.writing { now } else { moved };
-            let due = since + COMMITTED_ALONE_AFTER;
+            let (changed_at, now) = (log.commit_changed_at?, Instant::now());
+            let since = if log.writing { now } else { changed_at };
+            let due = since + COMMIT_WRITE_DELAY;
             if now < due {
                 return Some(due);
             }
@@ -276,14 +276,14 @@ impl LogStore {
             batch: Batch::new(),
             synced: Synced::No,
             first_index: None,
-            done: Done::Nobody,
+            done: Completion::Ignore,
         });
         None
     }
 
     /// Waits until all queued writes are durable.
     pub(crate) async fn flush(&self) -> io::Result<()> {
-        self.shared.written(Batch::new(), Synced::Yes).await
+        self.shared.write_and_wait(Batch::new(), Synced::Yes).await
     }
 }
 
@@ -330,7 +330,7 @@ impl Log {
     }
 
     fn truncate(&mut self, last: Option<LogId>) {
-        self.cuts += 1;
+        self.trim_count += 1;
         let keep_to = last.map_or(0, |id| id.index + 1);
         for (_, entry) in self.cache.split_off(&keep_to) {
             self.cache_bytes -= entry_bytes(&entry);
@@ -343,7 +343,7 @@ impl Log {
         }
     }
 
-    fn purgeable(&self, snapshot: u64, keep: Keep) -> Option<u64> {
+    fn purgeable(&self, snapshot: u64, keep: LogSize) -> Option<u64> {
         let covered = (snapshot + 1).checked_sub(self.first)?;
         let covered = self.bytes_up_to.len().min(usize::try_from(covered).ok()?);
         let total = *self.bytes_up_to.get(covered.checked_sub(1)?)?;
@@ -354,12 +354,12 @@ impl Log {
             let too_far = |upto: &u64| total - upto.min(&total) > keep.bytes;
             self.bytes_up_to.partition_point(too_far) + 1
         };
-        let gone = by_count.max(by_bytes) as u64;
-        Some(self.first + gone.checked_sub(1)?)
+        let count = by_count.max(by_bytes) as u64;
+        Some(self.first + count.checked_sub(1)?)
     }
 
     fn purge(&mut self, upto: LogId) {
-        self.cuts += 1;
+        self.trim_count += 1;
         let kept = self.cache.split_off(&(upto.index + 1));
         for entry in std::mem::replace(&mut self.cache, kept).values() {
             self.cache_bytes -= entry_bytes(entry);
@@ -379,19 +379,20 @@ impl Log {
 
 /// Reads the log's metadata and verifies every entry.
 pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
-    let mark = |key| disk.get(key).map_err(io_error);
+    let metadata = |key| disk.get(key).map_err(io_error);
     let mut log = Log {
-        gone: read_gone(disk)?,
+        removed: read_removed(disk)?,
         ..Log::default()
     };
-    if let Some(bytes) = mark(VOTE_KEY)? {
-        log.vote = Some(read_mark::<FlatVote>(VOTE_KEY, &bytes)?.into());
+    if let Some(bytes) = metadata(VOTE_KEY)? {
+        log.vote = Some(decode_metadata::<WireVote>(VOTE_KEY, &bytes)?.into());
     }
-    if let Some(bytes) = mark(PURGED_KEY)? {
-        log.purged = Some(read_mark::<Position>(PURGED_KEY, &bytes)?.into());
+    if let Some(bytes) = metadata(PURGED_KEY)? {
+        log.purged = Some(decode_metadata::<Position>(PURGED_KEY, &bytes)?.into());
     }
-    if let Some(bytes) = mark(COMMITTED_KEY)? {
-        log.committed = read_mark::<Option<Position>>(COMMITTED_KEY, &bytes)?.map(LogId::from);
+    if let Some(bytes) = metadata(COMMITTED_KEY)? {
+        log.committed =
+            decode_metadata::<Option<Position>>(COMMITTED_KEY, &bytes)?.map(LogId::from);
     }
     log.last = log.purged;
     log.first = log.purged.map_or(0, |id| id.index + 1);
@@ -409,6 +410,6 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
     Ok(log)
 }
 
-fn read_mark<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> io::Result<T> {
+fn decode_metadata<T: DeserializeOwned>(key: &[u8], bytes: &[u8]) -> io::Result<T> {
     codec::decode(bytes).map_err(|error| corrupt(key, &error.to_string()))
 }

@@ -11,8 +11,8 @@ use seams::{Batch, Synced};
 use tokio::time::Instant;
 
 use super::stored::{AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value};
-use super::{Done, LogStore, Write};
-use crate::codec::{self, FlatVote};
+use super::{Completion, LogStore, Write};
+use crate::codec::{self, WireVote};
 use crate::types::{Entry, LogId, Position, Types, Vote};
 
 /// The most bytes of entries in one AppendEntries request. A larger entry, of up to 9 MiB, is sent alone. Both stay below
@@ -46,17 +46,17 @@ impl RaftLogReader<Types> for LogStore {
         RB: RangeBounds<u64> + Clone + Debug + OptionalSend,
     {
         let state = (self.clone(), lower(&range), upper(&range));
-        let pieces = futures::stream::unfold(state, async |(store, from, to)| {
+        let batches = futures::stream::unfold(state, async |(store, from, to)| {
             if from >= to {
                 return None;
             }
-            let piece = store
+            let batch = store
                 .read(
                     from..to.min(from.saturating_add(APPLY_ENTRIES_MAX)),
                     REPLICATION_BYTES_MAX,
                 )
                 .await;
-            let (items, next): (Vec<io::Result<Entry>>, u64) = match piece {
+            let (items, next): (Vec<io::Result<Entry>>, u64) = match batch {
                 Ok(entries) => {
                     let next = entries.last().map_or(to, |entry| entry.log_id.index + 1);
                     (entries.into_iter().map(Ok).collect(), next)
@@ -65,7 +65,7 @@ impl RaftLogReader<Types> for LogStore {
             };
             Some((futures::stream::iter(items), (store, next, to)))
         });
-        Box::pin(futures::StreamExt::flatten(pieces))
+        Box::pin(futures::StreamExt::flatten(batches))
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -90,10 +90,10 @@ impl RaftLogStorage<Types> for LogStore {
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
         let mut batch = Batch::new();
-        batch.put(VOTE_KEY, codec::encode(&FlatVote::from(vote)));
-        let cast = Instant::now();
-        self.shared.written(batch, Synced::Yes).await?;
-        self.shared.vote_grace.synced(cast.elapsed());
+        batch.put(VOTE_KEY, codec::encode(&WireVote::from(vote)));
+        let started = Instant::now();
+        self.shared.write_and_wait(batch, Synced::Yes).await?;
+        self.shared.vote_grace.synced(started.elapsed());
         self.shared.inner.lock().vote = Some(*vote);
         Ok(())
     }
@@ -103,7 +103,7 @@ impl RaftLogStorage<Types> for LogStore {
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), io::Error> {
         let mut log = self.shared.inner.lock();
         log.committed = committed;
-        log.committed_moved = Some(Instant::now());
+        log.commit_changed_at = Some(Instant::now());
         Ok(())
     }
 
@@ -128,7 +128,7 @@ impl RaftLogStorage<Types> for LogStore {
                 batch,
                 synced: Synced::Yes,
                 first_index,
-                done: Done::Append(callback),
+                done: Completion::Append(callback),
             }
         });
         Ok(())
@@ -141,7 +141,7 @@ impl RaftLogStorage<Types> for LogStore {
             entry_key(last_log_id.map_or(0, |id| id.index + 1)),
             AFTER_ENTRIES,
         );
-        self.shared.written(batch, Synced::Yes).await
+        self.shared.write_and_wait(batch, Synced::Yes).await
     }
 
     /// Does not wait for the write: if a crash loses it, the entries merely remain.
@@ -154,7 +154,7 @@ impl RaftLogStorage<Types> for LogStore {
             batch,
             synced: Synced::No,
             first_index: None,
-            done: Done::Nobody,
+            done: Completion::Ignore,
         });
         Ok(())
     }

@@ -16,50 +16,52 @@ pub(crate) const AFTER_ENTRIES: &[u8] = b"f";
 pub(crate) const VOTE_KEY: &[u8] = b"m/vote";
 pub(crate) const PURGED_KEY: &[u8] = b"m/purged";
 pub(crate) const COMMITTED_KEY: &[u8] = b"m/committed";
-pub(crate) const KNOWN_PREFIX: &[u8] = b"m/known/";
-const GONE_PREFIX: &[u8] = b"m/gone/";
+pub(crate) const KNOWN_DISK_PREFIX: &[u8] = b"m/known/";
+const REMOVED_PREFIX: &[u8] = b"m/gone/";
 /// The prefix of all keys that are not entries.
-const MARKS_PREFIX: &[u8] = b"m/";
+const METADATA_PREFIX: &[u8] = b"m/";
 /// The first key written to a new log.
-const BEGUN_KEY: &[u8] = b"m/begun";
+const INITIALIZED_KEY: &[u8] = b"m/begun";
 const CHECKSUM_BYTES: usize = 4;
 
 /// Marks a new log as initialised. This precedes the identity file, so a directory with an identity never has an empty log.
-pub(crate) fn begin(disk: &dyn Disk) -> io::Result<()> {
+pub(crate) fn initialize(disk: &dyn Disk) -> io::Result<()> {
     let mut batch = Batch::new();
-    batch.put(BEGUN_KEY, Vec::new());
+    batch.put(INITIALIZED_KEY, Vec::new());
     disk.write(batch, Synced::Yes).map_err(io_error)
 }
 
 /// Whether the log is initialised. Any metadata key counts, because logs that predate the marker began with their server's disk id.
-pub(crate) fn has_begun(disk: &dyn Disk) -> io::Result<bool> {
-    let marks = Range::prefix(MARKS_PREFIX);
-    let mut marks = disk.iterate(&marks, Order::Ascending).map_err(io_error)?;
-    let first = marks.next().transpose().map_err(io_error)?;
+pub(crate) fn is_initialized(disk: &dyn Disk) -> io::Result<bool> {
+    let metadata = Range::prefix(METADATA_PREFIX);
+    let mut metadata = disk
+        .iterate(&metadata, Order::Ascending)
+        .map_err(io_error)?;
+    let first = metadata.next().transpose().map_err(io_error)?;
     Ok(first.is_some())
 }
 
 /// The key that marks a member as removed.
-pub(crate) fn gone_key(id: NodeId) -> Vec<u8> {
-    [GONE_PREFIX, &encode(&id)].concat()
+pub(crate) fn removed_key(id: NodeId) -> Vec<u8> {
+    [REMOVED_PREFIX, &encode(&id)].concat()
 }
 
 /// Reads the ids of the removed members.
-pub(crate) fn read_gone(disk: &dyn Disk) -> io::Result<BTreeSet<NodeId>> {
-    let range = Range::prefix(GONE_PREFIX);
+pub(crate) fn read_removed(disk: &dyn Disk) -> io::Result<BTreeSet<NodeId>> {
+    let range = Range::prefix(REMOVED_PREFIX);
     let pairs = disk.iterate(&range, Order::Ascending).map_err(io_error)?;
     pairs
-        .map(|pair| decode(&pair.map_err(io_error)?.0[GONE_PREFIX.len()..]))
+        .map(|pair| decode(&pair.map_err(io_error)?.0[REMOVED_PREFIX.len()..]))
         .collect()
 }
 
 /// Reads the disk id with which each server was first seen.
-pub(crate) fn read_known(disk: &dyn Disk) -> io::Result<BTreeMap<NodeId, u64>> {
-    let range = Range::prefix(KNOWN_PREFIX);
+pub(crate) fn read_known_disks(disk: &dyn Disk) -> io::Result<BTreeMap<NodeId, u64>> {
+    let range = Range::prefix(KNOWN_DISK_PREFIX);
     let mut known = BTreeMap::new();
     for pair in disk.iterate(&range, Order::Ascending).map_err(io_error)? {
         let (key, value) = pair.map_err(io_error)?;
-        let id = decode(&key[KNOWN_PREFIX.len()..])?;
+        let id = decode(&key[KNOWN_DISK_PREFIX.len()..])?;
         known.insert(id, decode(&value)?);
     }
     Ok(known)
@@ -77,7 +79,7 @@ pub(crate) fn read_disk(
     let mut bytes = 0_usize;
     for pair in disk.iterate(&range, Order::Ascending).map_err(io_error)? {
         let next = from + entries.len() as u64;
-        let (key, value) = pair.map_err(|error| unread(next, error))?;
+        let (key, value) = pair.map_err(|error| read_error(next, error))?;
         bytes = bytes.saturating_add(value.len() - CHECKSUM_BYTES.min(value.len()));
         if !entries.is_empty() && bytes > bytes_max {
             break;
@@ -135,7 +137,7 @@ pub(crate) fn corrupt(key: &[u8], detail: &str) -> io::Error {
 }
 
 /// Adds the entry's index to a corruption error, because the disk knows only its key.
-fn unread(index: u64, error: DiskError) -> io::Error {
+fn read_error(index: u64, error: DiskError) -> io::Error {
     if error.is_corrupt() {
         corrupt(&entry_key(index), &error.to_string())
     } else {

@@ -20,17 +20,18 @@ use crate::types::{EntryPayload, Payload, Seeded};
 
 #[path = "../../tests/cluster/machine.rs"]
 #[allow(dead_code, reason = "the tests of whole nodes use more of it")]
-mod keeper;
+mod test_machine;
 
-struct OnRocks;
+struct DiskStoreBuilder;
 
-impl StoreBuilder<Types, LogStore, Applier, TempDir> for OnRocks {
+impl StoreBuilder<Types, LogStore, Applier, TempDir> for DiskStoreBuilder {
     async fn build(&self) -> Result<(TempDir, LogStore, Applier), StorageError<Types>> {
         let folder = tempfile::tempdir().unwrap();
         let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(folder.path()).unwrap());
         let disk = directory.open("log", &DiskOptions::with_wal()).unwrap();
         let log = LogStore::open(disk, &ThreadRuntime).unwrap();
-        let machine = keeper::Keeper::open(directory.clone(), keeper::Seen::default());
+        let machine =
+            test_machine::TestMachine::open(directory.clone(), test_machine::Probe::default());
         let applier =
             Applier::new(Box::new(machine), directory, &ThreadRuntime, log.clone()).unwrap();
         Ok((folder, log, applier))
@@ -39,7 +40,9 @@ impl StoreBuilder<Types, LogStore, Applier, TempDir> for OnRocks {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_suite_passes() {
-    Seeded::scope(1, Suite::test_all(OnRocks)).await.unwrap();
+    Seeded::scope(1, Suite::test_all(DiskStoreBuilder))
+        .await
+        .unwrap();
 }
 
 fn entry(index: u64) -> Entry {
@@ -50,7 +53,7 @@ fn entry(index: u64) -> Entry {
     }
 }
 
-fn rocks(folder: &TempDir) -> Arc<dyn Disk> {
+fn open_disk(folder: &TempDir) -> Arc<dyn Disk> {
     FileDirectory::open(folder.path())
         .unwrap()
         .open("log", &DiskOptions::with_wal())
@@ -70,10 +73,10 @@ async fn append(log: &mut LogStore, entries: impl IntoIterator<Item = Entry> + S
 type Flushed = openraft::type_config::alias::OneshotReceiverOf<Types, Result<(), io::Error>>;
 
 #[tokio::test]
-async fn damage_is_named_when_the_log_is_opened() {
+async fn open_names_the_corrupt_entry() {
     let check = async |damage: fn(&mut Batch), want: &str| {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
+        let mut log = LogStore::open(open_disk(&folder), &ThreadRuntime).unwrap();
         append(&mut log, (0..5).map(entry))
             .await
             .await
@@ -107,9 +110,9 @@ async fn damage_is_named_when_the_log_is_opened() {
 }
 
 #[tokio::test]
-async fn it_comes_back_as_it_was() {
+async fn log_state_survives_reopening() {
     let folder = tempfile::tempdir().unwrap();
-    let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
+    let mut log = LogStore::open(open_disk(&folder), &ThreadRuntime).unwrap();
     append(&mut log, (0..10).map(entry))
         .await
         .await
@@ -119,7 +122,7 @@ async fn it_comes_back_as_it_was() {
     log.save_committed(Some(entry(7).log_id)).await.unwrap();
     log.purge(entry(3).log_id).await.unwrap();
     log.truncate_after(Some(entry(8).log_id)).await.unwrap();
-    log.remember_disk(2, 77);
+    log.record_disk(2, 77);
     log.flush().await.unwrap();
     let bytes = log.bytes_after(Some(5));
     assert_eq!(
@@ -150,7 +153,7 @@ async fn it_comes_back_as_it_was() {
 }
 
 #[test]
-fn what_stays_behind_a_snapshot_is_bounded_by_count_and_by_bytes() {
+fn entries_kept_before_a_snapshot_are_bounded_by_count_and_bytes() {
     // First index, entry sizes, snapshot index, entries and bytes to keep, and the expected purge point.
     type Row = (u64, &'static [u64], u64, u64, u64, Option<u64>);
     let rows: [Row; 13] = [
@@ -169,7 +172,7 @@ fn what_stays_behind_a_snapshot_is_bounded_by_count_and_by_bytes() {
         (100, &[10, 20, 30, 40], 102, 9, 50, Some(100)),
         (100, &[10, 20, 30, 40], 99, 0, 0, None),
     ];
-    for (first, sizes, snapshot, entries, bytes, goes) in rows {
+    for (first, sizes, snapshot, entries, bytes, expected) in rows {
         // Some entries were purged earlier.
         let mut log = Log {
             first,
@@ -181,30 +184,30 @@ fn what_stays_behind_a_snapshot_is_bounded_by_count_and_by_bytes() {
             total += size;
             log.bytes_up_to.push_back(total);
         }
-        let purgeable = log.purgeable(snapshot, Keep { entries, bytes });
+        let purgeable = log.purgeable(snapshot, LogSize { entries, bytes });
         assert_eq!(
-            purgeable, goes,
+            purgeable, expected,
             "from {first}, {sizes:?}, snapshot {snapshot}, keep {entries} and {bytes}"
         );
     }
 }
 
 #[tokio::test]
-async fn what_is_no_longer_in_memory_is_read_from_the_disk() {
+async fn evicted_entries_are_read_from_disk() {
     let folder = tempfile::tempdir().unwrap();
-    let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
+    let mut log = LogStore::open(open_disk(&folder), &ThreadRuntime).unwrap();
     append(&mut log, (0..100).map(entry))
         .await
         .await
         .unwrap()
         .unwrap();
-    let forget_below = |log: &LogStore, index: u64| {
+    let evict_below = |log: &LogStore, index: u64| {
         let mut inner = log.shared.inner.lock();
         inner.cache = inner.cache.split_off(&index);
     };
     let all: Vec<Entry> = (0..100).map(entry).collect();
     for below in [0, 1, 50, 99, 100] {
-        forget_below(&log, below);
+        evict_below(&log, below);
         assert_eq!(log.try_get_log_entries(..).await.unwrap(), all, "{below}");
         assert_eq!(
             log.try_get_log_entries(40..60).await.unwrap(),
@@ -220,9 +223,9 @@ async fn what_is_no_longer_in_memory_is_read_from_the_disk() {
 
 /// openraft would take a short read for the end of the entries to apply, and skip the rest.
 #[tokio::test]
-async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
+async fn missing_entry_is_an_error_not_a_short_read() {
     // Of ten entries: those deleted, those requested, and the first one reported missing.
-    for (lost, asked, missed) in [
+    for (lost, requested, missed) in [
         (9..10, 0..10, 9),
         (4..10, 0..10, 4),
         (4..5, 4..5, 4),
@@ -230,7 +233,7 @@ async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
         (0..10, 3..100, 3),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
+        let mut log = LogStore::open(open_disk(&folder), &ThreadRuntime).unwrap();
         append(&mut log, (0..10).map(entry))
             .await
             .await
@@ -240,36 +243,36 @@ async fn an_entry_that_is_nowhere_is_an_error_and_not_the_end() {
         batch.delete_range(entry_key(lost.start), entry_key(lost.end));
         log.shared.inner.disk.write(batch, Synced::Yes).unwrap();
         log.shared.inner.lock().cache.clear();
-        let read = log.try_get_log_entries(asked.clone()).await;
-        let stream = log.entries_stream(asked.clone()).await;
+        let read = log.try_get_log_entries(requested.clone()).await;
+        let stream = log.entries_stream(requested.clone()).await;
         let mut streamed: Vec<io::Result<Entry>> = stream.collect().await;
         let last = streamed.pop().unwrap();
-        assert!(streamed.iter().all(Result::is_ok), "{lost:?} {asked:?}");
+        assert!(streamed.iter().all(Result::is_ok), "{lost:?} {requested:?}");
         for error in [read.unwrap_err(), last.unwrap_err()] {
             let error = error.to_string();
             let named = error.contains(&format!("entry {missed} of the Raft log"));
-            assert!(named, "{lost:?} {asked:?}: {error}");
+            assert!(named, "{lost:?} {requested:?}: {error}");
         }
-        assert_eq!(log.damages().found(), 2, "{lost:?} {asked:?}");
+        assert_eq!(log.damages().found(), 2, "{lost:?} {requested:?}");
     }
 }
 
 /// The writer thread can evict an entry whenever it counts as synced. A second thread keeps checking that every such entry is on disk.
 #[tokio::test]
-async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
+async fn cached_entry_counts_as_unsynced_until_written() {
     let folder = tempfile::tempdir().unwrap();
-    let mut log = LogStore::open(rocks(&folder), &ThreadRuntime).unwrap();
+    let mut log = LogStore::open(open_disk(&folder), &ThreadRuntime).unwrap();
     let done = Arc::new(AtomicBool::new(false));
-    let (kept, all_written) = (log.shared.inner.clone(), done.clone());
-    let forgotten = move || -> Option<u64> {
-        let log = kept.lock();
+    let (inner, all_written) = (log.shared.inner.clone(), done.clone());
+    let evictable_but_unwritten = move || -> Option<u64> {
+        let log = inner.lock();
         let last = log.last?.index;
-        let is_written = || kept.disk.get(&entry_key(last)).unwrap().is_some();
+        let is_written = || inner.disk.get(&entry_key(last)).unwrap().is_some();
         (log.unsynced_from().is_none() && !is_written()).then_some(last)
     };
-    let looking = std::thread::spawn(move || {
+    let checker = std::thread::spawn(move || {
         while !all_written.load(Ordering::Relaxed) {
-            if let Some(index) = forgotten() {
+            if let Some(index) = evictable_but_unwritten() {
                 return Some(index);
             }
             // Lets other threads take the lock.
@@ -285,12 +288,12 @@ async fn an_entry_waits_for_the_disk_as_soon_as_it_is_in_memory() {
             .unwrap();
     }
     done.store(true, Ordering::Relaxed);
-    assert_eq!(looking.join().unwrap(), None);
+    assert_eq!(checker.join().unwrap(), None);
 }
 
 /// A disk whose writes block until the test releases them, and fail on demand.
-struct LogRetention {
-    rocks: Arc<dyn Disk>,
+struct GatedDisk {
+    inner: Arc<dyn Disk>,
     control: StdMutex<Control>,
     changed: Condvar,
 }
@@ -304,28 +307,28 @@ struct Control {
     thread: Option<String>,
 }
 
-impl LogRetention {
+impl GatedDisk {
     fn set(&self, change: impl FnOnce(&mut Control)) {
         change(&mut self.control.lock().unwrap());
         self.changed.notify_all();
     }
 }
 
-impl Reader for LogRetention {
+impl Reader for GatedDisk {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        self.rocks.get(key)
+        self.inner.get(key)
     }
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        self.rocks.multi_get(keys)
+        self.inner.multi_get(keys)
     }
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        self.rocks.iterate(range, order)
+        self.inner.iterate(range, order)
     }
 }
 
-impl Disk for LogRetention {
+impl Disk for GatedDisk {
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
-        self.rocks.view()
+        self.inner.view()
     }
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
         let mut control = self.control.lock().unwrap();
@@ -342,28 +345,28 @@ impl Disk for LogRetention {
             });
         }
         drop(control);
-        self.rocks.write(batch, synced)
+        self.inner.write(batch, synced)
     }
     fn takes_at_once(&self) -> bool {
         false
     }
     fn flush(&self) -> Result<(), DiskError> {
-        self.rocks.flush()
+        self.inner.flush()
     }
     fn checkpoint(&self, into: &str) -> Result<(), DiskError> {
-        self.rocks.checkpoint(into)
+        self.inner.checkpoint(into)
     }
     fn statistics(&self) -> Statistics {
-        self.rocks.statistics()
+        self.inner.statistics()
     }
     fn size(&self) -> Result<u64, DiskError> {
-        self.rocks.size()
+        self.inner.size()
     }
 }
 
-fn held(folder: &TempDir) -> Arc<LogRetention> {
-    Arc::new(LogRetention {
-        rocks: rocks(folder),
+fn gated_disk(folder: &TempDir) -> Arc<GatedDisk> {
+    Arc::new(GatedDisk {
+        inner: open_disk(folder),
         control: StdMutex::default(),
         changed: Condvar::new(),
     })
@@ -372,7 +375,7 @@ fn held(folder: &TempDir) -> Arc<LogRetention> {
 #[tokio::test]
 async fn appends_that_come_during_a_sync_share_the_next() {
     let folder = tempfile::tempdir().unwrap();
-    let disk = held(&folder);
+    let disk = gated_disk(&folder);
     let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
     let mut flushed = vec![append(&mut log, [entry(0)]).await];
     drop(
@@ -403,13 +406,13 @@ async fn appends_that_come_during_a_sync_share_the_next() {
 async fn a_stalled_write_is_visible_and_does_not_block_reads() {
     for fails in [false, true] {
         let folder = tempfile::tempdir().unwrap();
-        let disk = held(&folder);
+        let disk = gated_disk(&folder);
         let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
         let mut first = append(&mut log, [entry(0)]).await;
-        let begun = disk.control.lock().unwrap();
+        let guard = disk.control.lock().unwrap();
         drop(
             disk.changed
-                .wait_while(begun, |control| control.writes == 0),
+                .wait_while(guard, |control| control.writes == 0),
         );
         let second = append(&mut log, [entry(1)]).await;
         assert_eq!(log.try_get_log_entries(..).await.unwrap().len(), 2);
@@ -425,39 +428,39 @@ async fn a_stalled_write_is_visible_and_does_not_block_reads() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn how_far_it_is_committed_goes_with_the_next_write() {
+async fn commit_index_is_stored_with_the_next_write() {
     let folder = tempfile::tempdir().unwrap();
-    let disk = held(&folder);
+    let disk = gated_disk(&folder);
     disk.set(|control| control.open = true);
     let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
     let writes = || disk.control.lock().unwrap().writes;
-    let mark = || disk.get(COMMITTED_KEY).unwrap();
+    let stored_commit = || disk.get(COMMITTED_KEY).unwrap();
     append(&mut log, [entry(0)]).await.await.unwrap().unwrap();
     log.save_committed(Some(entry(0).log_id)).await.unwrap();
-    assert_eq!((writes(), mark()), (1, None), "not by itself");
+    assert_eq!((writes(), stored_commit()), (1, None), "no separate write");
     append(&mut log, [entry(1)]).await.await.unwrap().unwrap();
-    let first = mark();
+    let first = stored_commit();
     assert!(writes() == 2 && first.is_some());
     log.save_committed(Some(entry(1).log_id)).await.unwrap();
     // While writes keep coming, the commit index waits for one of them, which saves a sync.
     let due = log.write_committed().unwrap();
-    assert_eq!(due, Instant::now() + COMMITTED_ALONE_AFTER);
-    assert_eq!((writes(), mark()), (2, first.clone()));
+    assert_eq!(due, Instant::now() + COMMIT_WRITE_DELAY);
+    assert_eq!((writes(), stored_commit()), (2, first.clone()));
     while log.write_committed().is_some() {
-        tokio::time::advance(COMMITTED_ALONE_AFTER).await;
+        tokio::time::advance(COMMIT_WRITE_DELAY).await;
     }
     log.flush().await.unwrap();
-    assert_ne!(mark(), first);
+    assert_ne!(stored_commit(), first);
     let before = writes();
     assert_eq!(log.write_committed(), None);
     log.flush().await.unwrap();
-    assert_eq!(writes(), before + 1, "the flush alone: it is written");
+    assert_eq!(writes(), before + 1, "only the flush writes");
 }
 
 #[tokio::test]
-async fn a_write_that_nobody_waits_for_is_told_when_it_fails() {
+async fn failure_of_a_background_write_is_published() {
     let folder = tempfile::tempdir().unwrap();
-    let disk = held(&folder);
+    let disk = gated_disk(&folder);
     disk.set(|control| control.open = true);
     let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
     append(&mut log, (0..3).map(entry))
@@ -469,16 +472,16 @@ async fn a_write_that_nobody_waits_for_is_told_when_it_fails() {
     assert_eq!(*failed.borrow(), None);
     disk.set(|control| control.fail = true);
     log.purge(entry(1).log_id).await.unwrap();
-    let told = failed.wait_for(Option::is_some);
-    let told = tokio::time::timeout(Duration::from_secs(10), told).await;
-    let told = told.unwrap().unwrap().clone().unwrap();
-    assert!(told.contains("no space left"), "{told}");
+    let failure = failed.wait_for(Option::is_some);
+    let failure = tokio::time::timeout(Duration::from_secs(10), failure).await;
+    let failure = failure.unwrap().unwrap().clone().unwrap();
+    assert!(failure.contains("no space left"), "{failure}");
 }
 
 #[tokio::test]
 async fn after_a_failed_write_nothing_is_written_any_more() {
     let folder = tempfile::tempdir().unwrap();
-    let disk = held(&folder);
+    let disk = gated_disk(&folder);
     disk.set(|control| (control.open, control.fail) = (true, true));
     let mut log = LogStore::open(disk.clone(), &ThreadRuntime).unwrap();
     let failed = append(&mut log, [entry(0)])
@@ -496,7 +499,7 @@ async fn after_a_failed_write_nothing_is_written_any_more() {
     log.save_vote(&Vote::new(2, 1)).await.unwrap_err();
     assert_eq!(disk.control.lock().unwrap().writes, 1);
     assert_eq!(
-        disk.rocks.scan(&Range::all(), Order::Ascending, 9).unwrap(),
+        disk.inner.scan(&Range::all(), Order::Ascending, 9).unwrap(),
         []
     );
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 /// The longest grace period. It is enough to count a vote, however long its sync took.
-const COUNTING_MAX: Duration = Duration::from_millis(500);
+const GRACE_MAX: Duration = Duration::from_millis(500);
 
 /// openraft's election timeout keeps running while a vote is synced. On a slow disk it expires before the vote is sent, and each election
 /// would be superseded by the next. So after a sync, no pre-vote is sent or answered for as long as the sync took.
@@ -17,12 +17,12 @@ pub(crate) struct VoteGrace {
 
 impl VoteGrace {
     pub(crate) fn synced(&self, took: Duration) {
-        let until = Instant::now() + took.min(COUNTING_MAX);
+        let until = Instant::now() + took.min(GRACE_MAX);
         *self.until.lock().unwrap_or_else(PoisonError::into_inner) = Some(until);
     }
 
     /// Fails during the grace period, when no other election may begin.
-    pub(crate) fn is_over(&self) -> Result<(), &'static str> {
+    pub(crate) fn check_elapsed(&self) -> Result<(), &'static str> {
         match *self.until.lock().unwrap_or_else(PoisonError::into_inner) {
             Some(until) if Instant::now() < until => Err("an election is in progress"),
             _ => Ok(()),

@@ -49,7 +49,7 @@ impl CallerAuthorizer {
         lock(&self.open_methods).insert(method.to_owned());
     }
 
-    pub(crate) fn heard_leader(&self, leader: &PeerIdentity) {
+    pub(crate) fn record_leader_contact(&self, leader: &PeerIdentity) {
         let mut last = lock(&self.last_leader);
         if last.0.as_ref() != Some(&leader.name) {
             last.0 = Some(leader.name.clone());

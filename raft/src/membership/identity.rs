@@ -35,7 +35,7 @@ impl Identity {
     }
 
     /// Creates and stores the identity of an unused directory.
-    pub(crate) fn settle(
+    pub(crate) fn create(
         directory: &dyn Directory,
         entropy: &dyn Entropy,
         cluster: &str,
@@ -57,15 +57,15 @@ impl Identity {
     }
 
     /// Checks that the directory belongs to this cluster and server. A recovery suffix on the stored cluster id is accepted.
-    pub(crate) fn must_be(&self, cluster: &str, id: NodeId) -> io::Result<()> {
-        if !is_of(&self.cluster, cluster) {
-            return Err(refused(&format!(
+    pub(crate) fn check_matches(&self, cluster: &str, id: NodeId) -> io::Result<()> {
+        if !has_base_id(&self.cluster, cluster) {
+            return Err(invalid_data(&format!(
                 "this directory belongs to cluster {}, not {cluster}",
                 self.cluster
             )));
         }
         if self.id != id {
-            return Err(refused(&format!(
+            return Err(invalid_data(&format!(
                 "this directory belongs to server {}, not {id}",
                 self.id
             )));
@@ -74,20 +74,20 @@ impl Identity {
     }
 }
 
-pub(crate) fn refused(why: &str) -> io::Error {
+pub(crate) fn invalid_data(why: &str) -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, why.to_owned())
 }
 
 /// A cluster that was recovered from one disk gets a new id: the original id, this separator, and a random suffix.
-pub(crate) const RECOVERED: &str = "/recovered-";
+pub(crate) const RECOVERED_SEPARATOR: &str = "/recovered-";
 
 /// Whether `name` is `cluster`, with or without a recovery suffix.
-pub(super) fn is_of(name: &str, cluster: &str) -> bool {
+pub(super) fn has_base_id(name: &str, cluster: &str) -> bool {
     name.strip_prefix(cluster)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
 /// The cluster id without any recovery suffix.
-pub(crate) fn base(cluster: &str) -> &str {
+pub(crate) fn base_id(cluster: &str) -> &str {
     cluster.split_once('/').map_or(cluster, |(base, _)| base)
 }

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::io;
 use std::sync::{Mutex, PoisonError};
 
-use super::identity::{Identity, RECOVERED, base, is_of};
-use super::refusals::{ANOTHER_CLUSTER, another_disk};
+use super::identity::{Identity, RECOVERED_SEPARATOR, base_id, has_base_id};
+use super::refusals::{ANOTHER_CLUSTER, disk_mismatch_message};
 use crate::log_store::LogStore;
 use crate::types::NodeId;
 
@@ -27,7 +27,7 @@ impl KnownPeers {
     pub(crate) fn new(me: Identity, log: LogStore) -> io::Result<Self> {
         let known = Mutex::new(log.known_disks()?);
         let all = Self { me, log, known };
-        all.learn(all.me.id, all.me.disk);
+        all.record(all.me.id, all.me.disk);
         Ok(all)
     }
 
@@ -38,8 +38,8 @@ impl KnownPeers {
     /// Checks a peer's cluster id and disk id. A new disk id is durable before any vote or entry that is accepted afterwards.
     pub(crate) fn check(&self, other: &Identity) -> Result<(), String> {
         if other.cluster != self.me.cluster {
-            let recovered = self.me.cluster.contains(RECOVERED);
-            let way_out = if recovered && is_of(&self.me.cluster, base(&other.cluster)) {
+            let recovered = self.me.cluster.contains(RECOVERED_SEPARATOR);
+            let advice = if recovered && has_base_id(&self.me.cluster, base_id(&other.cluster)) {
                 ": it was recovered from one server's disk, so its former members cannot rejoin; add each again with 'reckon member add \
                  NAME HOST:PORT' and an empty directory. If the recovery was a mistake, stop the recovered server and restart the former \
                  members"
@@ -47,14 +47,14 @@ impl KnownPeers {
                 ""
             };
             return Err(format!(
-                "{ANOTHER_CLUSTER}{}, not {}{way_out}",
+                "{ANOTHER_CLUSTER}{}, not {}{advice}",
                 self.me.cluster, other.cluster
             ));
         }
-        if self.learn(other.id, other.disk) == other.disk {
+        if self.record(other.id, other.disk) == other.disk {
             Ok(())
         } else {
-            Err(another_disk(other.id))
+            Err(disk_mismatch_message(other.id))
         }
     }
 
@@ -80,28 +80,28 @@ impl KnownPeers {
     }
 
     /// Records the leader's known disks. Fails if the leader knows this server by another disk id.
-    pub(crate) fn learn_all(&self, known: &[(NodeId, u64)]) -> Result<(), String> {
+    pub(crate) fn record_all(&self, known: &[(NodeId, u64)]) -> Result<(), String> {
         if known
             .iter()
             .any(|(id, disk)| *id == self.me.id && *disk != self.me.disk)
         {
-            return Err(another_disk(self.me.id));
+            return Err(disk_mismatch_message(self.me.id));
         }
         for (id, disk) in known {
-            self.learn(*id, *disk);
+            self.record(*id, *disk);
         }
         Ok(())
     }
 
     /// Returns the disk id known for `id`, recording `disk` if there is none.
-    fn learn(&self, id: NodeId, disk: u64) -> u64 {
+    fn record(&self, id: NodeId, disk: u64) -> u64 {
         let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(first) = known.get(&id) {
             return *first;
         }
         if known.len() < KNOWN_MAX {
             known.insert(id, disk);
-            self.log.remember_disk(id, disk);
+            self.log.record_disk(id, disk);
         }
         disk
     }

@@ -28,7 +28,7 @@ pub(crate) fn removed(id: NodeId) -> String {
     )
 }
 
-pub(super) fn another_disk(id: NodeId) -> String {
+pub(super) fn disk_mismatch_message(id: NodeId) -> String {
     format!(
         "server {id} came back with another disk and has lost its votes and log: {}; if a majority has lost its disks, first run \
          'reckon server --recover-from-disk' on a server that still has its disk",
@@ -54,6 +54,6 @@ mod tests {
         assert!(is_removal("server 2 was removed from the cluster"));
         assert!(is_of_another_cluster("this is cluster a, not b"));
         assert_eq!(ANOTHER_CLUSTER, "this is cluster ");
-        assert!(!is_removal(&another_disk(2)));
+        assert!(!is_removal(&disk_mismatch_message(2)));
     }
 }

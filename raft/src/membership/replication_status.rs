@@ -19,6 +19,7 @@ pub struct ReplicationStatus {
     pub members: Vec<MemberProgress>,
 }
 
+/// The leader's view of one member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberProgress {
     pub id: NodeId,
@@ -170,21 +171,21 @@ mod tests {
     }
 
     #[test]
-    fn who_has_nothing_yet_waits_for_its_vote_however_short_the_log_is() {
+    fn learner_without_entries_is_not_promoted_even_with_a_short_log() {
         for (matched, refused) in [(None, true), (Some(0), false), (Some(9), false)] {
             let mut short = replication_status("1L 2l");
             short.last_log = 9;
             short.members[0].matched = Some(9);
             short.members[1].matched = matched;
-            let said = short.may_promote(2).err().unwrap_or_default();
-            let right = said.contains("server-2 lags by 10 entries (it has 0 of 10)");
-            assert_eq!(right, refused, "{matched:?}: {said:?}");
-            assert_eq!(said.is_empty(), !refused, "{matched:?}: {said:?}");
+            let error = short.may_promote(2).err().unwrap_or_default();
+            let as_expected = error.contains("server-2 lags by 10 entries (it has 0 of 10)");
+            assert_eq!(as_expected, refused, "{matched:?}: {error:?}");
+            assert_eq!(error.is_empty(), !refused, "{matched:?}: {error:?}");
         }
     }
 
     #[test]
-    fn a_majority_is_of_those_who_vote() {
+    fn majority_counts_only_voters() {
         for (members, expected) in [
             ("1L", true),
             ("1L 2v 3v-", true),
@@ -202,13 +203,13 @@ mod tests {
     }
 
     #[test]
-    fn what_would_leave_no_majority_is_refused() {
-        type May = fn(&ReplicationStatus, NodeId) -> Result<(), String>;
-        let promote: May = ReplicationStatus::may_promote;
-        let (remove, lead): (May, May) =
+    fn unsafe_changes_are_refused() {
+        type Check = fn(&ReplicationStatus, NodeId) -> Result<(), String>;
+        let promote: Check = ReplicationStatus::may_promote;
+        let (remove, lead): (Check, Check) =
             (ReplicationStatus::may_remove, ReplicationStatus::may_lead);
         // The check, the members, the target, and a part of the expected error ("" for success).
-        let rows: [(May, &str, NodeId, &str); 20] = [
+        let rows: [(Check, &str, NodeId, &str); 20] = [
             (promote, "1L 2l", 2, ""),
             (promote, "1L 2l+1000", 2, ""),
             (
@@ -245,12 +246,12 @@ mod tests {
             (lead, "1L 2v-", 2, "does not answer"),
             (lead, "1L 2l", 2, "is a learner"),
         ];
-        for (may, members, id, expected) in rows {
-            let said = may(&replication_status(members), id)
+        for (check, members, id, expected) in rows {
+            let error = check(&replication_status(members), id)
                 .err()
                 .unwrap_or_default();
-            let right = said.is_empty() == expected.is_empty() && said.contains(expected);
-            assert!(right, "{members}, server {id}: {said:?}");
+            let as_expected = error.is_empty() == expected.is_empty() && error.contains(expected);
+            assert!(as_expected, "{members}, server {id}: {error:?}");
         }
     }
 }

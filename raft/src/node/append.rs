@@ -17,6 +17,7 @@ use crate::types::{Payload, Position, Types};
 pub const ENTRY_BYTES_MAX: usize = 9 << 20;
 /// The most appends in flight.
 pub const APPENDS_MAX: usize = 8_192;
+/// The most payload bytes in flight.
 pub const APPENDS_BYTES_MAX: usize = 128 << 20;
 
 /// A leader accepts entries only while a majority has recently acknowledged it. That lease lapses briefly after an election or on a busy
@@ -47,15 +48,15 @@ pub enum AppendError {
 }
 
 /// Why one attempt to append failed.
-enum Refused {
+enum AttemptError {
     /// Nothing was appended: this leader waits to be confirmed by a majority.
     Unconfirmed,
-    For(AppendError),
+    Final(AppendError),
 }
 
-impl From<AppendError> for Refused {
+impl From<AppendError> for AttemptError {
     fn from(error: AppendError) -> Self {
-        Self::For(error)
+        Self::Final(error)
     }
 }
 
@@ -86,7 +87,7 @@ impl Node {
             return Err(AppendError::TooLarge { bytes });
         }
         let limits = &self.inner().appends;
-        let _one = limits.count.try_acquire().map_err(|_| AppendError::Full)?;
+        let _count = limits.count.try_acquire().map_err(|_| AppendError::Full)?;
         let _bytes = limits
             .bytes
             .try_acquire_many(bytes as u32)
@@ -95,17 +96,23 @@ impl Node {
         let until = Instant::now() + CONFIRMED_DEADLINE;
         loop {
             match self.try_append(payload.clone(), term).await {
-                Err(Refused::Unconfirmed) if Instant::now() < until => {
+                Err(AttemptError::Unconfirmed) if Instant::now() < until => {
                     tokio::time::sleep(CONFIRMED_RETRY).await
                 }
-                Err(Refused::Unconfirmed) => return Err(AppendError::NotLeader { leader: None }),
-                Err(Refused::For(error)) => return Err(error),
+                Err(AttemptError::Unconfirmed) => {
+                    return Err(AppendError::NotLeader { leader: None });
+                }
+                Err(AttemptError::Final(error)) => return Err(error),
                 Ok(position) => return Ok(position),
             }
         }
     }
 
-    async fn try_append(&self, payload: Bytes, term: Option<u64>) -> Result<Position, Refused> {
+    async fn try_append(
+        &self,
+        payload: Bytes,
+        term: Option<u64>,
+    ) -> Result<Position, AttemptError> {
         let (responder, done) = ProgressResponder::<Types, _>::complete_only();
         let mut write = self.raft().write(Payload(payload)).responder(responder);
         if let Some(term) = term {
@@ -115,16 +122,20 @@ impl Node {
         match done.await {
             Ok(Ok(written)) => Ok(written.log_id.into()),
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => {
-                Err(self.not_here(forward, term))
+                Err(self.not_leader_error(forward, term))
             }
             // Another leader discarded the entry, or this node failed.
             Ok(Err(_)) | Err(_) => Err(AppendError::Unknown.into()),
         }
     }
 
-    fn not_here(&self, forward: ForwardToLeader<Types>, asked: Option<u64>) -> Refused {
+    fn not_leader_error(
+        &self,
+        forward: ForwardToLeader<Types>,
+        asked: Option<u64>,
+    ) -> AttemptError {
         if forward.reason == ForwardReason::LeaseExpired {
-            return Refused::Unconfirmed;
+            return AttemptError::Unconfirmed;
         }
         let term = self.raft().metrics().borrow_watched().current_term;
         let error = match asked {

@@ -13,24 +13,28 @@ use crate::membership::ReplicationStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// Consecutive checks that must find only a minority. A restarting server is back sooner.
-const LOOKS_MAX: u32 = 3;
+const FAILED_CHECKS_MAX: u32 = 3;
 
 pub(crate) async fn watch(node: Weak<Inner>) {
-    let mut looks = 0;
+    let mut failed_checks = 0;
     loop {
         sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };
-        let in_the_way = node
+        let blocks_election = node
             .replication_status()
             .as_ref()
             .is_some_and(leads_a_minority);
-        looks = if in_the_way { looks + 1 } else { 0 };
-        if looks < LOOKS_MAX {
+        failed_checks = if blocks_election {
+            failed_checks + 1
+        } else {
+            0
+        };
+        if failed_checks < FAILED_CHECKS_MAX {
             continue;
         }
-        looks = 0;
+        failed_checks = 0;
         match node.transfer_leadership(None).await {
             Ok(leader) => {
                 tracing::warn!(

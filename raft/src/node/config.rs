@@ -22,6 +22,7 @@ pub struct NodeConfig {
     pub snapshot_log_bytes: u64,
     /// The most entries kept before a snapshot's index, for followers that lag slightly.
     pub keep_entries: u64,
+    /// The most bytes that those entries may take.
     pub keep_bytes: u64,
     /// The most bytes of log that the leader also retains for a follower that lags further or is down. Beyond that, the follower needs a
     /// snapshot. A start after a crash reads all retained entries.
@@ -34,6 +35,7 @@ pub struct NodeConfig {
 }
 
 impl NodeConfig {
+    /// The default limits and timings, without bootstrapping.
     pub fn new(id: NodeId, cluster: impl Into<String>) -> Self {
         Self {
             id,
@@ -77,11 +79,11 @@ impl Timings {
 
     /// Scales all default timings to this election timeout. Round trips may take up to a third of it.
     pub fn with_election_timeout(timeout_ms: u64) -> Self {
-        let usual = Self::default();
-        let stretched = |ms| ms * timeout_ms / usual.election_timeout_ms();
-        let election_min_ms = stretched(usual.election_min_ms);
+        let defaults = Self::default();
+        let scaled = |ms| ms * timeout_ms / defaults.election_timeout_ms();
+        let election_min_ms = scaled(defaults.election_min_ms);
         Self {
-            heartbeat_ms: stretched(usual.heartbeat_ms),
+            heartbeat_ms: scaled(defaults.heartbeat_ms),
             election_min_ms,
             election_max_ms: timeout_ms - election_min_ms,
         }

@@ -14,9 +14,9 @@ use crate::membership::{MemberProgress, ReplicationStatus};
 use crate::types::{Address, LogId, NodeId, Position, Types};
 
 /// A member counts as unresponsive after this long without an acknowledgement.
-const ANSWERS_WITHIN: Duration = Duration::from_secs(2);
+const RESPONSIVE_WINDOW: Duration = Duration::from_secs(2);
 /// The time after its election within which a leader hears from all live members.
-const HEARD_ALL_WITHIN: Duration = Duration::from_secs(1);
+const SETTLE_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Why a membership change failed. An interrupted change may still take effect.
@@ -56,7 +56,7 @@ impl Node {
                 } else {
                     matched.map(|id| id.index)
                 },
-                answers: *id == me || heard.is_some_and(|at| at.elapsed() < ANSWERS_WITHIN),
+                answers: *id == me || heard.is_some_and(|at| at.elapsed() < RESPONSIVE_WINDOW),
             }
         });
         Some(ReplicationStatus {
@@ -69,7 +69,7 @@ impl Node {
     /// Like [`Self::replication_status`], but waits for the members' first responses, until a second after the election. Use it for display
     /// and validation, because a new leader would report every member as unresponsive.
     pub async fn settled_replication_status(&self) -> Option<ReplicationStatus> {
-        let unheard = || {
+        let is_probing = || {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
             // Until a member has an entry of this term, the leader is still searching for where its log ends.
@@ -81,11 +81,11 @@ impl Node {
             let elected = self
                 .raft()
                 .with_raft_state(|state| state.vote_last_modified());
-            matches!(elected.await, Ok(Some(at)) if at.elapsed() < HEARD_ALL_WITHIN)
+            matches!(elected.await, Ok(Some(at)) if at.elapsed() < SETTLE_TIMEOUT)
         };
         // openraft answers nothing while it waits for a disk.
-        let _ = timeout(HEARD_ALL_WITHIN, async {
-            while unheard() && is_new().await {
+        let _ = timeout(SETTLE_TIMEOUT, async {
+            while is_probing() && is_new().await {
                 sleep(POLL_INTERVAL).await;
             }
         })
@@ -118,12 +118,12 @@ impl Node {
             .raft()
             .add_learner(peer.id, Address::from(peer), false)
             .await;
-        learner.map(drop).map_err(refused)
+        learner.map(drop).map_err(change_error)
     }
 
     /// Promotes a learner to voter, if [`ReplicationStatus::may_promote`] allows it. Leader only.
     pub async fn promote_member(&self, id: NodeId) -> Result<(), ChangeError> {
-        self.leading()?
+        self.leader_status()?
             .may_promote(id)
             .map_err(ChangeError::Refused)?;
         self.change(ChangeMembers::AddVoterIds(BTreeSet::from([id])))
@@ -133,7 +133,7 @@ impl Node {
     /// Removes a member, if the rest keep a quorum. Its id can never be reused. Leader only; to remove the leader, transfer leadership
     /// first.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), ChangeError> {
-        let replication_status = self.leading()?;
+        let replication_status = self.leader_status()?;
         replication_status
             .may_remove(id)
             .map_err(ChangeError::Refused)?;
@@ -156,20 +156,20 @@ impl Node {
 
     /// Leaves a joint configuration that an earlier leader did not finish. Until then, commits need both majorities.
     pub async fn finish_change(&self) -> Result<(), ChangeError> {
-        let half = {
+        let is_joint = {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
             let membership = metrics.membership_config.membership();
             membership.get_joint_config().len() > 1
         };
-        if !half {
+        if !is_joint {
             return Ok(());
         }
         self.change(ChangeMembers::AddVoterIds(BTreeSet::new()))
             .await
     }
 
-    fn leading(&self) -> Result<ReplicationStatus, ChangeError> {
+    fn leader_status(&self) -> Result<ReplicationStatus, ChangeError> {
         self.replication_status()
             .ok_or_else(|| ChangeError::NotLeader {
                 leader: self.status().leader,
@@ -178,11 +178,11 @@ impl Node {
 
     async fn change(&self, change: ChangeMembers<NodeId, Address>) -> Result<(), ChangeError> {
         let changed = self.raft().change_membership(change, false).await;
-        changed.map(drop).map_err(refused)
+        changed.map(drop).map_err(change_error)
     }
 }
 
-fn refused(error: RaftError<Types, ClientWriteError<Types>>) -> ChangeError {
+fn change_error(error: RaftError<Types, ClientWriteError<Types>>) -> ChangeError {
     match error {
         RaftError::APIError(ClientWriteError::ForwardToLeader(forward)) => ChangeError::NotLeader {
             leader: forward

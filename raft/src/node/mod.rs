@@ -23,7 +23,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 use crate::durations::Counted;
-use crate::log_store::{Keep, LogStore};
+use crate::log_store::{LogSize, LogStore};
 use crate::membership::CallerAuthorizer;
 use crate::read_index::{ReadError, ReadIndex};
 use crate::state_machine::{MachineHandle, Raft};
@@ -65,7 +65,7 @@ pub(crate) struct Inner {
     pub(crate) raft: Raft,
     pub(crate) log: LogStore,
     machine: Arc<MachineHandle>,
-    keep_stopped: Keep,
+    keep_on_stop: LogSize,
     pub(crate) transport: Arc<TransportShared>,
     reads: ReadIndex,
     handlers: Handlers,
@@ -122,9 +122,9 @@ impl Node {
 
     /// Waits until this server sees a later term, or stops. New entries do not wake it, so it is cheap enough for every proposal.
     pub async fn term_ended(&self, term: u64) {
-        let mut place = self.inner.raft.server_metrics();
-        while place.borrow_and_update().vote.leader_id().term <= term {
-            if place.changed().await.is_err() {
+        let mut server_metrics = self.inner.raft.server_metrics();
+        while server_metrics.borrow_and_update().vote.leader_id().term <= term {
+            if server_metrics.changed().await.is_err() {
                 return;
             }
         }
@@ -190,32 +190,32 @@ impl Node {
         self.step_down();
         if self.status().leads()
             && let Err(error) = self.transfer_leadership(None).await
-            && error != TransferError::NobodyElse
+            && error != TransferError::NoOtherVoter
         {
             tracing::warn!(%error, "failed to transfer leadership; stopping anyway");
         }
-        self.end();
+        self.stop_tasks();
         self.inner.raft.shutdown().await.map_err(io::Error::other)?;
         self.inner.machine.with(|machine| machine.flush()).await?;
-        if let Err(error) = self.shorten_log().await {
+        if let Err(error) = self.purge_before_stop().await {
             tracing::warn!(%error, "failed to purge the Raft log; the next start will be slower");
         }
         self.inner.log.flush().await
     }
 
     /// A long log serves only lagging followers, and after its restart this server will be the one that lags.
-    async fn shorten_log(&self) -> io::Result<()> {
+    async fn purge_before_stop(&self) -> io::Result<()> {
         let Inner {
             log,
             machine,
-            keep_stopped,
+            keep_on_stop,
             ..
         } = &*self.inner;
-        if log.bytes_after(None) <= keep_stopped.bytes {
+        if log.bytes_after(None) <= keep_on_stop.bytes {
             return Ok(());
         }
         match machine.take_snapshot().await?.meta.last_log_id {
-            Some(last) => log.shorten(last.index, *keep_stopped).await,
+            Some(last) => log.purge_to_snapshot(last.index, *keep_on_stop).await,
             None => Ok(()),
         }
     }
@@ -223,7 +223,7 @@ impl Node {
     /// Stops like a crash, even if other handles exist: no leadership transfer, no flush, and pending operations fail. Must be called
     /// within a tokio runtime.
     pub fn kill(&self) {
-        self.end();
+        self.stop_tasks();
         let raft = self.inner.raft.clone();
         tokio::spawn(async move {
             // This fails only if openraft panicked, and then it has stopped anyway.
@@ -238,7 +238,7 @@ impl Node {
             self.inner
                 .transport
                 .commit_waiters_on(server)?
-                .by_proposer(),
+                .register_proposer(),
         )
     }
 
@@ -280,7 +280,7 @@ impl Node {
         self.inner.network.stream(to, method, body, deadline).await
     }
 
-    /// Takes a snapshot now.
+    /// Triggers a snapshot, without waiting for it.
     pub async fn snapshot(&self) -> Result<(), ReadError> {
         self.inner
             .raft
@@ -293,10 +293,10 @@ impl Node {
     /// The bytes on disk that only the newest snapshot references, and that a new snapshot would free. Zero if there is no space to take
     /// one.
     pub fn kept_by_snapshot(&self) -> io::Result<u64> {
-        if !self.inner.transport.min_free_space.takes_snapshot() {
+        if !self.inner.transport.min_free_space.can_take_snapshot() {
             return Ok(0);
         }
-        self.inner.machine.snapshots().kept()
+        self.inner.machine.snapshots().exclusive_bytes()
     }
 
     /// The node's current metrics.
@@ -313,7 +313,7 @@ impl Node {
             applies: machine.applies().counted(),
             snapshots_taken: machine.snapshots_taken(),
             log_bytes: log.bytes_after(snapshot.map(|position| position.index)),
-            clock_off_ms: transport.time.off_ms(),
+            clock_off_ms: transport.time.offset_ms(),
         }
     }
 
@@ -356,8 +356,8 @@ impl Node {
         &self.inner.raft
     }
 
-    fn end(&self) {
-        self.inner.end();
+    fn stop_tasks(&self) {
+        self.inner.stop_tasks();
     }
 }
 
@@ -368,7 +368,7 @@ impl From<Arc<Inner>> for Node {
 }
 
 impl Inner {
-    fn end(&self) {
+    fn stop_tasks(&self) {
         self.handler_slot.close();
         self.tasks().drain(..).for_each(|task| task.abort());
     }
@@ -380,6 +380,6 @@ impl Inner {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        self.end();
+        self.stop_tasks();
     }
 }

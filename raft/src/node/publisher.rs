@@ -9,7 +9,7 @@ use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
-use crate::log_store::{Keep, LogStore};
+use crate::log_store::{LogSize, LogStore};
 use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::transport::TransportShared;
@@ -18,9 +18,9 @@ use crate::types::{Metrics, NodeId, Position, StoredMembership};
 /// A requested snapshot that has not appeared is requested again after this long.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(60);
 
-/// The log is purged in steps of this size. The next step starts when the previous one is done, or after `PIECE_WAIT`.
-const PIECE_BYTES: u64 = 16 << 20;
-const PIECE_WAIT: Duration = Duration::from_secs(1);
+/// The log is purged in steps of this size. The next step starts when the previous one is done, or after `PURGE_STEP_TIMEOUT`.
+const PURGE_STEP_BYTES: u64 = 16 << 20;
+const PURGE_STEP_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The shortest interval between updates of the fields that change with every entry. Few watchers need them, but each update wakes all.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -31,17 +31,17 @@ pub(crate) struct Publisher {
     pub(crate) metrics: Metrics,
     /// The errors that stop the node. The log's is watched directly, because openraft would notice it only at its next append.
     pub(crate) failed: watch::Receiver<Option<String>>,
-    pub(crate) unwritten: watch::Receiver<Option<String>>,
+    pub(crate) log_failed: watch::Receiver<Option<String>>,
     pub(crate) refused: watch::Receiver<Option<String>>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<TransportShared>,
     pub(crate) publish: watch::Sender<Status>,
     pub(crate) snapshot_log_bytes: u64,
     /// The newest snapshot at the time of the last request for another, and that time.
-    pub(crate) asked: Option<(Option<Position>, Instant)>,
-    pub(crate) keep: Keep,
+    pub(crate) snapshot_request: Option<(Option<Position>, Instant)>,
+    pub(crate) keep: LogSize,
     /// The index and time of the last purge request. openraft postpones a purge while those entries are being replicated.
-    pub(crate) cut: Option<(u64, Instant)>,
+    pub(crate) purge_request: Option<(u64, Instant)>,
     /// The source of the published members. It avoids rebuilding them from the metrics of every heartbeat.
     pub(crate) membership: Option<Arc<StoredMembership>>,
 }
@@ -49,7 +49,7 @@ pub(crate) struct Publisher {
 impl Publisher {
     pub(crate) async fn run(mut self) {
         // Changes of the leader or the membership are published at once.
-        let mut place = self.raft.server_metrics();
+        let mut server_metrics = self.raft.server_metrics();
         loop {
             self.update();
             if self.wants_snapshot() && self.raft.trigger().snapshot().await.is_err() {
@@ -62,17 +62,17 @@ impl Publisher {
             }
             let committed_due = self.log.write_committed();
             let next = Instant::now() + POLL_INTERVAL;
-            let moved = async {
+            let progress = async {
                 sleep_until(next).await;
                 self.metrics.changed().await
             };
             tokio::select! {
                 biased;
-                changed = place.changed() => if changed.is_err() { break },
+                changed = server_metrics.changed() => if changed.is_err() { break },
                 changed = self.failed.changed() => if changed.is_err() { break },
-                changed = self.unwritten.changed() => if changed.is_err() { break },
+                changed = self.log_failed.changed() => if changed.is_err() { break },
                 changed = self.refused.changed() => if changed.is_err() { break },
-                changed = moved => if changed.is_err() { break },
+                changed = progress => if changed.is_err() { break },
                 () = sleep_until(committed_due.unwrap_or(next)), if committed_due.is_some() => {}
             }
         }
@@ -82,19 +82,19 @@ impl Publisher {
     fn update(&mut self) {
         let metrics = self.metrics.borrow_and_update();
         let failed = self.failed.borrow_and_update().clone();
-        let unwritten = self.unwritten.borrow_and_update().clone();
+        let log_failed = self.log_failed.borrow_and_update().clone();
         let refused = self.refused.borrow_and_update().clone();
         let membership = &metrics.membership_config;
-        let moved = self
+        let membership_changed = self
             .membership
             .as_ref()
             .is_none_or(|before| !Arc::ptr_eq(before, membership));
         self.publish.send_if_modified(|status| {
             let mut changed = status.update(&metrics);
-            if moved {
-                changed |= status.take_members(membership);
+            if membership_changed {
+                changed |= status.update_members(membership);
             }
-            if let Some(reason) = failed.or(unwritten).or(refused)
+            if let Some(reason) = failed.or(log_failed).or(refused)
                 && status.failed.as_ref() != Some(&reason)
             {
                 status.failed = Some(reason);
@@ -102,7 +102,7 @@ impl Publisher {
             }
             changed
         });
-        if moved {
+        if membership_changed {
             self.membership = Some(membership.clone());
         }
     }
@@ -119,16 +119,16 @@ impl Publisher {
         if self.log.bytes_after(index) < self.snapshot_log_bytes {
             return false;
         }
-        if let Some((before, at)) = self.asked
+        if let Some((before, at)) = self.snapshot_request
             && before == snapshot
             && at.elapsed() < SNAPSHOT_RETRY
         {
             return false;
         }
-        if !self.transport.min_free_space.takes_snapshot() {
+        if !self.transport.min_free_space.can_take_snapshot() {
             return false;
         }
-        self.asked = Some((snapshot, Instant::now()));
+        self.snapshot_request = Some((snapshot, Instant::now()));
         true
     }
 
@@ -140,39 +140,40 @@ impl Publisher {
         };
         let upto = self.log.purgeable(snapshot.index, self.keep)?;
         let purged = self.log.purged().map(|purged| purged.index);
-        let asked = self.cut.map(|(upto, _)| upto);
-        let is_under_way =
-            |(upto, since): (u64, Instant)| purged < Some(upto) && since.elapsed() < PIECE_WAIT;
-        if Some(upto) <= asked || self.cut.is_some_and(is_under_way) {
+        let requested = self.purge_request.map(|(upto, _)| upto);
+        let in_progress = |(upto, since): (u64, Instant)| {
+            purged < Some(upto) && since.elapsed() < PURGE_STEP_TIMEOUT
+        };
+        if Some(upto) <= requested || self.purge_request.is_some_and(in_progress) {
             return None;
         }
-        let from = purged.max(asked).unwrap_or(0);
-        let upto = self.let_go(self.piece(from, upto), last.unwrap_or(upto))?;
-        self.cut = Some((upto, Instant::now()));
+        let from = purged.max(requested).unwrap_or(0);
+        let upto = self.purge_limit(self.purge_step(from, upto), last.unwrap_or(upto))?;
+        self.purge_request = Some((upto, Instant::now()));
         Some(upto)
     }
 
     /// Limits a purge to one step. The log's next write waits until the purged segments are deleted, and a retained log can have hundreds.
-    fn piece(&self, from: u64, upto: u64) -> Range<u64> {
+    fn purge_step(&self, from: u64, upto: u64) -> Range<u64> {
         let after = |index| self.log.bytes_after(Some(index));
         let bytes = after(from).saturating_sub(after(upto)).max(1);
         let entries = upto.saturating_sub(from);
-        let fit = (u128::from(entries) * u128::from(PIECE_BYTES) / u128::from(bytes)) as u64;
+        let fit = (u128::from(entries) * u128::from(PURGE_STEP_BYTES) / u128::from(bytes)) as u64;
         from..upto.min(from + fit.max(1))
     }
 
-    fn let_go(&self, what: Range<u64>, last: u64) -> Option<u64> {
+    fn purge_limit(&self, wanted: Range<u64>, last: u64) -> Option<u64> {
         let TransportShared {
             retention,
             min_free_space,
             ..
         } = &*self.transport;
-        let after = |index| Keep {
+        let after = |index| LogSize {
             entries: last.saturating_sub(index),
             bytes: self.log.bytes_after(Some(index)),
         };
         retention.purge_limit(
-            what,
+            wanted,
             self.keep,
             || min_free_space.spare(),
             &self.matched(),
@@ -207,9 +208,9 @@ mod tests {
     use tokio::task::consume_budget;
 
     /// A state machine that discards all entries.
-    struct Forgetful;
+    struct NullMachine;
 
-    impl Machine for Forgetful {
+    impl Machine for NullMachine {
         fn applied(&self) -> Result<Applied, MachineError> {
             Ok(Applied::default())
         }
@@ -243,16 +244,16 @@ mod tests {
         }
 
         fn checkpoint(&mut self, _: &str) -> Result<(), MachineError> {
-            Err(MachineError("it has nothing".to_owned()))
+            Err(MachineError("checkpoints are not supported".to_owned()))
         }
 
         fn install(&mut self, _: &str) -> Result<(), MachineError> {
-            Err(MachineError("it takes nothing".to_owned()))
+            Err(MachineError("snapshots are not supported".to_owned()))
         }
     }
 
     /// Starts a single-node cluster and waits until it has a leader.
-    async fn alone(folder: &tempfile::TempDir) -> Node {
+    async fn single_node(folder: &tempfile::TempDir) -> Node {
         let peer = Peer {
             id: 1,
             name: "server-1".to_owned(),
@@ -268,7 +269,7 @@ mod tests {
         };
         let mut config = NodeConfig::new(peer.id, "test");
         config.bootstrap = Some(vec![peer]);
-        let node = Node::start(config, seams, Box::new(Forgetful))
+        let node = Node::start(config, seams, Box::new(NullMachine))
             .await
             .unwrap();
         let applied = |status: &Status| status.leads() && status.applied.is_some();
@@ -277,38 +278,41 @@ mod tests {
     }
 
     /// Raft stops while the publisher is sending it a request, so the status published before does not show the failure.
-    async fn check_end_is_told(asks_for: &str, snapshot: fn(Option<LogId>) -> Option<LogId>) {
+    async fn check_failure_is_published(
+        request: &str,
+        snapshot: fn(Option<LogId>) -> Option<LogId>,
+    ) {
         let folder = tempfile::tempdir().unwrap();
-        let node = alone(&folder).await;
+        let node = single_node(&folder).await;
         let inner = node.inner();
         let mut metrics = inner.raft.metrics().borrow_watched().clone();
         metrics.snapshot = snapshot(metrics.last_applied);
-        let (tell, told) = Types::watch_channel(metrics.clone());
-        let (_nothing, never) = watch::channel(None);
-        let (publish, status) = watch::channel(Status::of(1));
+        let (sender, receiver) = Types::watch_channel(metrics.clone());
+        let (_never_sent, never) = watch::channel(None);
+        let (publish, status) = watch::channel(Status::new(1));
         let publisher = Publisher {
             raft: inner.raft.clone(),
-            metrics: told,
+            metrics: receiver,
             failed: never.clone(),
-            unwritten: never.clone(),
+            log_failed: never.clone(),
             refused: never,
             log: inner.log.clone(),
             transport: inner.transport.clone(),
             publish,
             snapshot_log_bytes: 0,
-            asked: None,
-            keep: Keep {
+            snapshot_request: None,
+            keep: LogSize {
                 entries: 0,
                 bytes: 0,
             },
-            cut: None,
+            purge_request: None,
             membership: None,
         };
         let mut running = pin!(publisher.run());
         poll_fn(|context| {
             // Exhausts tokio's cooperative budget, so that the publisher yields in the middle of its request.
             while pin!(consume_budget()).poll(context).is_ready() {}
-            assert!(running.as_mut().poll(context).is_pending(), "{asks_for}");
+            assert!(running.as_mut().poll(context).is_pending(), "{request}");
             Poll::Ready(())
         })
         .await;
@@ -316,19 +320,19 @@ mod tests {
         inner.raft.shutdown().await.unwrap();
         metrics.state = openraft::ServerState::Shutdown;
         metrics.running_state = Err(Fatal::Panicked);
-        tell.send(metrics).unwrap();
+        sender.send(metrics).unwrap();
         running.await;
         let failed = status.borrow().failed.clone();
         assert_eq!(
             failed,
             Some(Fatal::<Types>::Panicked.to_string()),
-            "{asks_for}"
+            "{request}"
         );
     }
 
     #[tokio::test]
-    async fn that_raft_has_ended_is_told_where_it_is_found_in_asking_for_something() {
-        check_end_is_told("a snapshot", |_| None).await;
-        check_end_is_told("the log to be cut off", |applied| applied).await;
+    async fn raft_failure_during_a_request_is_published() {
+        check_failure_is_published("a snapshot", |_| None).await;
+        check_failure_is_published("a purge", |applied| applied).await;
     }
 }

@@ -17,43 +17,47 @@ use crate::codec;
 use crate::membership::is_removal;
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
-use crate::transport::messages::{AskVote, Message, PRE_VOTE};
+use crate::transport::messages::{Message, PRE_VOTE, RequestVote};
 use crate::types::{NodeId, Vote};
 
-const ASK_EVERY: Duration = Duration::from_secs(5);
-const ASK_DEADLINE: Duration = Duration::from_secs(1);
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+const PROBE_DEADLINE: Duration = Duration::from_secs(1);
 /// The delay before stopping, so that a client that requested the removal through this server gets its response.
-const PARTING: Duration = Duration::from_secs(1);
+const STOP_DELAY: Duration = Duration::from_secs(1);
 
 /// Polls until this server has been removed, and then reports the failure.
-pub(super) async fn notice(id: NodeId, raft: Raft, transport: Arc<TransportShared>) {
+pub(super) async fn watch(id: NodeId, raft: Raft, transport: Arc<TransportShared>) {
     let why = loop {
-        sleep(ASK_EVERY).await;
-        if let Some(why) = ask(id, &raft, &transport).await {
+        sleep(POLL_INTERVAL).await;
+        if let Some(why) = probe(id, &raft, &transport).await {
             break why;
         }
     };
-    sleep(PARTING).await;
-    transport.is_refused(why);
+    sleep(STOP_DELAY).await;
+    transport.report_refusal(why);
 }
 
 /// Asks all other members, because only the leader reports a removal, and the leader may have changed unnoticed.
-async fn ask(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<String> {
-    let (body, others) = question(id, raft, transport)?;
+async fn probe(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<String> {
+    let (body, others) = probe_request(id, raft, transport)?;
     let from = transport.known_peers.me().clone();
     let message = codec::encode(&Message { from, body });
-    let asked = others.iter().map(|other| {
+    let calls = others.iter().map(|other| {
         let message = message.clone();
         transport
             .network
-            .call(other, PRE_VOTE, message, ASK_DEADLINE)
+            .call(other, PRE_VOTE, message, PROBE_DEADLINE)
     });
-    join_all(asked).await.into_iter().find_map(removal)
+    join_all(calls).await.into_iter().find_map(removal)
 }
 
 /// The pre-vote and its recipients. `None` for a voter, and for a server that was never a committed member. That server may still be
 /// joining: its addition was lost with a leader, and the next leader will add it again.
-fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(AskVote, Vec<Peer>)> {
+fn probe_request(
+    id: NodeId,
+    raft: &Raft,
+    transport: &TransportShared,
+) -> Option<(RequestVote, Vec<Peer>)> {
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = &metrics.committed_membership_config;
@@ -66,13 +70,13 @@ fn question(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<(Ask
     let others = others.map(|(other, node)| node.peer(*other)).collect();
     // The next term, like a candidate's, so that a leader of an older term, whose membership may be stale, reports no removal.
     let vote = Vote::new(metrics.current_term + 1, id);
-    let ask = AskVote {
+    let request = RequestVote {
         vote: (&vote).into(),
         // Claims an empty log, so that no vote is granted.
         last: None,
         transfer: false,
     };
-    Some((ask, others))
+    Some((request, others))
 }
 
 fn removal(answer: Result<Bytes, NetworkError>) -> Option<String> {

@@ -16,16 +16,16 @@ use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode, Worker};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::codec::{self, FlatVote};
+use crate::codec::{self, WireVote};
 use crate::membership::{CallerAuthorizer, removed};
 use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
 use crate::transport::messages::{
-    APPEND, Append, AppendOutcome, Appended, AskVote, MAY_LEAD, Message, PRE_VOTE, READ, READ_BY,
-    SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer,
-    Transferred, VOTE, Voted,
+    APPEND, Append, AppendOutcome, AppendReply, MAY_LEAD, Message, PRE_VOTE, READ, READ_WITH_VOTE,
+    RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd,
+    TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
 };
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 
@@ -49,54 +49,58 @@ impl Handler for RpcHandler {
             APPEND => {
                 let (message, entries) =
                     codec::decode_with_entries::<Message<Append>>(&body).map_err(invalid)?;
-                if let Some(answer) = self.depose(from, &message) {
-                    return Ok(answer);
+                if let Some(response) = self.depose(from, &message) {
+                    return Ok(response);
                 }
-                let append = self.checked(from, message)?.1;
+                let append = self.check_sender(from, message)?.1;
                 self.append(from, append, entries, body.len()).await
             }
             VOTE | PRE_VOTE => {
-                let message: Message<AskVote> = codec::decode(&body).map_err(invalid)?;
+                let message: Message<RequestVote> = codec::decode(&body).map_err(invalid)?;
                 if self.is_own_cluster(&message) {
-                    self.not_removed(message.from.id, &message.body)?;
+                    self.check_not_removed(message.from.id, &message.body)?;
                 }
-                let (candidate, ask) = self.checked(from, message)?;
-                self.vote(candidate, ask, method == PRE_VOTE).await
+                let (candidate, ballot) = self.check_sender(from, message)?;
+                self.vote(candidate, ballot, method == PRE_VOTE).await
             }
             TRANSFER => {
-                let transfer = self.open(from, &body)?;
+                let transfer = self.decode(from, &body)?;
                 self.transfer(transfer).await
             }
             MAY_LEAD => {
-                let (): () = self.open(from, &body)?;
-                Ok(self.seal(!self.transport.step_down.is_active()))
+                let (): () = self.decode(from, &body)?;
+                Ok(self.reply(!self.transport.step_down.is_active()))
             }
             READ => {
-                let (): () = self.open(from, &body)?;
+                let (): () = self.decode(from, &body)?;
                 let index = self.reads.as_leader().await.map_err(unavailable)?;
-                self.read_by(from);
-                Ok(self.seal(index))
+                self.notify_read(from);
+                Ok(self.reply(index))
             }
-            READ_BY => {
-                let (member, vote) = self.open_from::<FlatVote>(from, &body)?;
-                let index = self.reads.asked_by(member, vote.into()).await;
+            READ_WITH_VOTE => {
+                let (member, vote) = self.decode_with_sender::<WireVote>(from, &body)?;
+                let index = self.reads.for_member(member, vote.into()).await;
                 let index = index.map_err(unavailable)?;
-                self.read_by(from);
-                Ok(self.seal(index))
+                self.notify_read(from);
+                Ok(self.reply(index))
             }
             SNAPSHOT_BEGIN => {
-                let begin = self.open(from, &body)?;
+                let begin = self.decode(from, &body)?;
                 self.snapshot_begin(begin).await
             }
             SNAPSHOT_CHUNK => {
-                let chunk = self.open(from, &body)?;
+                let chunk = self.decode(from, &body)?;
                 self.snapshot_chunk(chunk).await
             }
             SNAPSHOT_END => {
-                let end = self.open(from, &body)?;
+                let end = self.decode(from, &body)?;
                 self.snapshot_end(end).await
             }
-            _ => self.upper(from, method)?.call(from, method, body).await,
+            _ => {
+                self.registered_handler(from, method)?
+                    .call(from, method, body)
+                    .await
+            }
         }
     }
 
@@ -106,7 +110,9 @@ impl Handler for RpcHandler {
         method: &str,
         body: Bytes,
     ) -> Result<ByteStream, Refusal> {
-        self.upper(from, method)?.stream(from, method, body).await
+        self.registered_handler(from, method)?
+            .stream(from, method, body)
+            .await
     }
 
     async fn duplex(
@@ -115,7 +121,7 @@ impl Handler for RpcHandler {
         method: &str,
         incoming: ByteStream,
     ) -> Result<ByteStream, Refusal> {
-        self.upper(from, method)?
+        self.registered_handler(from, method)?
             .duplex(from, method, incoming)
             .await
     }
@@ -123,17 +129,18 @@ impl Handler for RpcHandler {
 
 impl RpcHandler {
     /// Decodes a message and checks its sender.
-    fn open<T: DeserializeOwned>(&self, from: &PeerIdentity, body: &[u8]) -> Result<T, Refusal> {
-        self.open_from(from, body).map(|(_, message)| message)
+    fn decode<T: DeserializeOwned>(&self, from: &PeerIdentity, body: &[u8]) -> Result<T, Refusal> {
+        self.decode_with_sender(from, body)
+            .map(|(_, message)| message)
     }
 
     /// Decodes a message, checks its sender, and also returns the sender's id.
-    fn open_from<T: DeserializeOwned>(
+    fn decode_with_sender<T: DeserializeOwned>(
         &self,
         from: &PeerIdentity,
         body: &[u8],
     ) -> Result<(NodeId, T), Refusal> {
-        self.checked(from, codec::decode(body).map_err(invalid)?)
+        self.check_sender(from, codec::decode(body).map_err(invalid)?)
     }
 
     fn is_own_cluster<T>(&self, message: &Message<T>) -> bool {
@@ -147,7 +154,7 @@ impl RpcHandler {
         self.callers.check_raft(from).err()?;
         let mine = self.raft.metrics().borrow_watched().vote;
         (self.is_own_cluster(message) && mine > Vote::from(message.body.vote)).then(|| {
-            self.seal(Appended {
+            self.reply(AppendReply {
                 wall_ms: self.transport.time.wall_ms(),
                 outcome: AppendOutcome::HigherVote((&mine).into()),
             })
@@ -155,7 +162,11 @@ impl RpcHandler {
     }
 
     /// Authorizes and identifies the sender. Every Raft message passes through here.
-    fn checked<T>(&self, from: &PeerIdentity, message: Message<T>) -> Result<(NodeId, T), Refusal> {
+    fn check_sender<T>(
+        &self,
+        from: &PeerIdentity,
+        message: Message<T>,
+    ) -> Result<(NodeId, T), Refusal> {
         // A server of another cluster is refused below, with a reason that it acts on.
         if self.is_own_cluster(&message) {
             self.callers.check_raft(from)?;
@@ -169,7 +180,7 @@ impl RpcHandler {
 
     /// Refuses a candidate that was removed without learning of it. Only a leader that has applied an entry of its term knows every member
     /// of that term. A candidate from a later term is not refused, because a newer leader may have added it.
-    fn not_removed(&self, from: NodeId, ask: &AskVote) -> Result<(), Refusal> {
+    fn check_not_removed(&self, from: NodeId, ballot: &RequestVote) -> Result<(), Refusal> {
         use openraft::async_runtime::watch::WatchReceiver;
         let metrics = self.raft.metrics();
         let metrics = metrics.borrow_watched();
@@ -177,20 +188,20 @@ impl RpcHandler {
             && metrics
                 .last_applied
                 .is_some_and(|id| id.leader_id.term == metrics.current_term);
-        let asked = Vote::from(ask.vote).leader_id().term;
+        let candidate_term = Vote::from(ballot.vote).leader_id().term;
         let member = [
             &metrics.membership_config,
             &metrics.committed_membership_config,
         ]
         .iter()
         .any(|membership| membership.get_node(&from).is_some());
-        if !established || member || asked > metrics.current_term + 1 {
+        if !established || member || candidate_term > metrics.current_term + 1 {
             return Ok(());
         }
         Err(Refusal::new(RefusalCode::Forbidden, removed(from)))
     }
 
-    fn seal<T: Serialize>(&self, body: T) -> Bytes {
+    fn reply<T: Serialize>(&self, body: T) -> Bytes {
         codec::encode(&Message {
             from: self.transport.known_peers.me().clone(),
             body,
@@ -198,14 +209,18 @@ impl RpcHandler {
     }
 
     /// Sends the commit index to `follower` at once, because a read there is waiting to apply it.
-    fn read_by(&self, follower: &PeerIdentity) {
+    fn notify_read(&self, follower: &PeerIdentity) {
         if let Some(commit_waiters) = self.transport.commit_waiters_on(&follower.name) {
-            commit_waiters.by_reader();
+            commit_waiters.notify_read();
         }
     }
 
     /// Authorizes a call of an upper layer's method, and finds its handler.
-    fn upper(&self, from: &PeerIdentity, method: &str) -> Result<Arc<dyn Handler>, Refusal> {
+    fn registered_handler(
+        &self,
+        from: &PeerIdentity,
+        method: &str,
+    ) -> Result<Arc<dyn Handler>, Refusal> {
         self.callers.check(from, method)?;
         let handlers = self.handlers.read().unwrap_or_else(PoisonError::into_inner);
         handlers
@@ -221,13 +236,13 @@ impl RpcHandler {
         entries: Vec<Entry>,
         bytes: usize,
     ) -> Result<Bytes, Refusal> {
-        if let Err(reason) = self.transport.known_peers.learn_all(&append.known) {
-            self.transport.is_refused(reason.clone());
+        if let Err(reason) = self.transport.known_peers.record_all(&append.known) {
+            self.transport.report_refusal(reason.clone());
             // Not `Forbidden`, which would stop the caller. It is this server that must stop.
             return Err(Refusal::new(RefusalCode::Unavailable, reason));
         }
-        if !entries.is_empty() && !self.transport.min_free_space.takes(bytes as u64) {
-            return Ok(self.seal(Appended {
+        if !entries.is_empty() && !self.transport.min_free_space.admit_entries(bytes as u64) {
+            return Ok(self.reply(AppendReply {
                 wall_ms: self.transport.time.wall_ms(),
                 outcome: AppendOutcome::NoSpace,
             }));
@@ -238,8 +253,8 @@ impl RpcHandler {
             entries,
             leader_commit: append.committed.map(LogId::from),
         };
-        let answer = self.raft.append_entries(request).await.map_err(failed)?;
-        let outcome = match answer {
+        let response = self.raft.append_entries(request).await.map_err(failed)?;
+        let outcome = match response {
             AppendEntriesResponse::Success => AppendOutcome::Success,
             AppendEntriesResponse::PartialSuccess(upto) => {
                 AppendOutcome::Partial(upto.map(Position::from))
@@ -249,53 +264,59 @@ impl RpcHandler {
         };
         // A deposed leader does not count as a leader, and its clock is ignored.
         if !matches!(outcome, AppendOutcome::HigherVote(_)) {
-            self.callers.heard_leader(leader);
-            self.transport.id_mismatch.heard_leader();
-            self.transport.step_down.heard_leader();
+            self.callers.record_leader_contact(leader);
+            self.transport.id_mismatch.record_leader_contact();
+            self.transport.step_down.record_leader_contact();
             if let Some(clock_ms) = append.clock_ms {
-                self.transport.time.heard(clock_ms);
+                self.transport.time.record_leader_clock(clock_ms);
             }
         }
-        Ok(self.seal(Appended {
+        Ok(self.reply(AppendReply {
             wall_ms: self.transport.time.wall_ms(),
             outcome,
         }))
     }
 
-    async fn vote(&self, from: NodeId, ask: AskVote, pre: bool) -> Result<Bytes, Refusal> {
-        let last = ask.last.map(LogId::from);
-        let mut request = VoteRequest::new(Vote::from(ask.vote), last);
-        request.leadership_transfer = ask.transfer;
-        let answer = if pre {
-            let answer = self.raft.pre_vote(request).await;
+    async fn vote(&self, from: NodeId, ballot: RequestVote, pre: bool) -> Result<Bytes, Refusal> {
+        let last = ballot.last.map(LogId::from);
+        let mut request = VoteRequest::new(Vote::from(ballot.vote), last);
+        request.leadership_transfer = ballot.transfer;
+        let response = if pre {
+            let response = self.raft.pre_vote(request).await;
             // Checked afterwards, because the pre-vote may have been queued behind a vote.
-            self.transport.vote_grace.is_over().map_err(unavailable)?;
-            answer
+            self.transport
+                .vote_grace
+                .check_elapsed()
+                .map_err(unavailable)?;
+            response
         } else {
             self.raft.vote(request).await
         };
-        let answer = answer.map_err(failed)?;
-        if pre && answer.vote_granted {
+        let response = response.map_err(failed)?;
+        if pre && response.vote_granted {
             let me = self.transport.known_peers.me().id;
             self.transport.tie_break.granted(me, from);
         }
-        let is_shorter = last < answer.last_log_id;
-        if !answer.vote_granted && is_shorter && self.transport.step_down.refused_shorter() {
+        let is_shorter = last < response.last_log_id;
+        if !response.vote_granted
+            && is_shorter
+            && self.transport.step_down.record_shorter_candidate()
+        {
             tracing::warn!(
                 "no leader, and only this server has the whole log; campaigning in order to replicate it"
             );
             self.raft.trigger().elect(true).await.map_err(unavailable)?;
         }
-        Ok(self.seal(Voted {
-            vote: (&answer.vote).into(),
-            granted: answer.vote_granted,
-            last: answer.last_log_id.map(Position::from),
+        Ok(self.reply(VoteReply {
+            vote: (&response.vote).into(),
+            granted: response.vote_granted,
+            last: response.last_log_id.map(Position::from),
         }))
     }
 
     async fn transfer(&self, transfer: Transfer) -> Result<Bytes, Refusal> {
         // Counts as contact with a leader, which sends no more appends once it starts a transfer.
-        self.transport.id_mismatch.heard_leader();
+        self.transport.id_mismatch.record_leader_contact();
         if self.transport.step_down.is_active() {
             return Err(unavailable(
                 "this server is fenced or stopping and cannot become the leader",
@@ -306,21 +327,21 @@ impl RpcHandler {
             transfer.to,
             transfer.last.map(LogId::from),
         );
-        let answer = self
+        let response = self
             .raft
             .handle_transfer_leader(request)
             .await
             .map_err(unavailable)?;
-        Ok(self.seal(match answer {
-            Ok(()) => Transferred::Accepted,
+        Ok(self.reply(match response {
+            Ok(()) => TransferReply::Accepted,
             Err(TransferLeaderError::VoteChanged { expected, actual }) => {
-                Transferred::VoteChanged {
+                TransferReply::VoteChanged {
                     expected: (&expected).into(),
                     actual: (&actual).into(),
                 }
             }
             Err(TransferLeaderError::LogNotFlushed { expected, actual }) => {
-                Transferred::NotFlushed {
+                TransferReply::NotFlushed {
                     expected: expected.map(Position::from),
                     actual: actual.map(Position::from),
                 }
@@ -334,39 +355,39 @@ impl RpcHandler {
         let mine = self.raft.metrics().borrow_watched().vote;
         let theirs = Vote::from(begin.vote);
         if mine > theirs {
-            return Ok(self.seal(FlatVote::from(&mine)));
+            return Ok(self.reply(WireVote::from(&mine)));
         }
         // On the file thread, because this first removes any partial snapshot, which can have thousands of files.
         let transport = self.transport.clone();
-        let begun = seams::run(&*self.files, move || {
+        let started = seams::run(&*self.files, move || {
             let TransportShared {
                 snapshots,
                 min_free_space,
                 ..
             } = &*transport;
             let fits = |bytes| min_free_space.fits(bytes);
-            snapshots.receive(begin.transfer, begin.meta, begin.files, fits)
+            snapshots.begin_receive(begin.transfer, begin.meta, begin.files, fits)
         });
-        let begun = begun.await.map_err(unavailable)?;
-        begun.map_err(|error| match error.kind() {
+        let started = started.await.map_err(unavailable)?;
+        started.map_err(|error| match error.kind() {
             ErrorKind::StorageFull => Refusal::new(RefusalCode::NoSpace, error.to_string()),
             _ => unavailable(error),
         })?;
-        Ok(self.seal(FlatVote::from(&theirs)))
+        Ok(self.reply(WireVote::from(&theirs)))
     }
 
     async fn snapshot_chunk(&self, chunk: Chunk) -> Result<Bytes, Refusal> {
         let snapshots = self.transport.snapshots.clone();
-        let taken = seams::run(&*self.files, move || snapshots.chunk(&chunk))
+        let stored = seams::run(&*self.files, move || snapshots.receive_chunk(&chunk))
             .await
             .map_err(unavailable)?;
-        taken.map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?;
-        Ok(self.seal(()))
+        stored.map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?;
+        Ok(self.reply(()))
     }
 
     async fn snapshot_end(&self, end: SnapshotEnd) -> Result<Bytes, Refusal> {
         let snapshots = self.transport.snapshots.clone();
-        let received = seams::run(&*self.files, move || snapshots.received(end.transfer))
+        let received = seams::run(&*self.files, move || snapshots.finish_receive(end.transfer))
             .await
             .map_err(unavailable)?;
         let (meta, data) =
@@ -375,12 +396,12 @@ impl RpcHandler {
             meta,
             snapshot: data,
         };
-        let answer = self
+        let response = self
             .raft
             .install_full_snapshot(end.vote.into(), snapshot)
             .await
             .map_err(unavailable)?;
-        Ok(self.seal(FlatVote::from(&answer.vote)))
+        Ok(self.reply(WireVote::from(&response.vote)))
     }
 }
 

@@ -17,23 +17,25 @@ const POLL_INTERVAL: Duration = Duration::from_millis(250);
 /// The disk is slow if it has not synced an entry that a majority has had for this long.
 const BEHIND_MAX: Duration = Duration::from_secs(1);
 /// The shortest interval between two transfers, because the other disks may be no faster.
-const LEAVE_EVERY: Duration = Duration::from_secs(60);
+const TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
 
 pub(crate) async fn watch(node: Weak<Inner>) {
-    let mut others = Others::default();
-    let mut left: Option<Instant> = None;
+    let mut others = QuorumSamples::default();
+    let mut last_transfer: Option<Instant> = None;
     loop {
         sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };
         let now = Instant::now();
-        let has = others_have(&node);
+        let quorum_index = follower_quorum_index(&node);
         let unsynced = node.inner().log.unsynced_from();
-        if !others.are_ahead(has, unsynced, now) || left.is_some_and(|at| now - at < LEAVE_EVERY) {
+        if !others.are_ahead(quorum_index, unsynced, now)
+            || last_transfer.is_some_and(|at| now - at < TRANSFER_INTERVAL)
+        {
             continue;
         }
-        left = Some(now);
+        last_transfer = Some(now);
         match node.transfer_leadership(None).await {
             Ok(leader) => {
                 tracing::warn!(
@@ -49,40 +51,45 @@ pub(crate) async fn watch(node: Weak<Inner>) {
 }
 
 /// The last index that a majority of the voters has, not counting this server. `None` if there is none, or if this server does not lead.
-fn others_have(node: &Node) -> Option<u64> {
+fn follower_quorum_index(node: &Node) -> Option<u64> {
     let metrics = node.raft().metrics();
     let metrics = metrics.borrow_watched();
     let matched = metrics.replication.as_ref()?;
     let voters: Vec<NodeId> = metrics.membership_config.voter_ids().collect();
     let others = voters.iter().filter(|id| **id != node.id());
     let others = others.map(|id| matched.get(id).copied().flatten().map(|last| last.index));
-    nth_furthest(others.collect(), voters.len() / 2 + 1)
+    nth_highest(others.collect(), voters.len() / 2 + 1)
 }
 
 /// The highest index that at least `count` members have.
-fn nth_furthest(mut matched: Vec<Option<u64>>, count: usize) -> Option<u64> {
+fn nth_highest(mut matched: Vec<Option<u64>>, count: usize) -> Option<u64> {
     matched.sort_unstable_by(|one, other| other.cmp(one));
     matched.get(count - 1).copied().flatten()
 }
 
 /// Recent samples of the last index that a majority has without this server.
 #[derive(Default)]
-struct Others(VecDeque<(Instant, u64)>);
+struct QuorumSamples(VecDeque<(Instant, u64)>);
 
-impl Others {
+impl QuorumSamples {
     /// Adds a sample. Returns whether the followers have had this server's first unsynced entry for `BEHIND_MAX`.
-    fn are_ahead(&mut self, has: Option<u64>, unsynced: Option<u64>, now: Instant) -> bool {
-        let Some(has) = has else {
+    fn are_ahead(
+        &mut self,
+        quorum_index: Option<u64>,
+        unsynced: Option<u64>,
+        now: Instant,
+    ) -> bool {
+        let Some(quorum_index) = quorum_index else {
             self.0.clear();
             return false;
         };
-        self.0.push_back((now, has));
+        self.0.push_back((now, quorum_index));
         // Compare with the newest sample that is old enough.
         while self.0.get(1).is_some_and(|(at, _)| now - *at >= BEHIND_MAX) {
             self.0.pop_front();
         }
-        let then = self.0.front().filter(|(at, _)| now - *at >= BEHIND_MAX);
-        unsynced.is_some_and(|from| then.is_some_and(|(_, had)| from <= *had))
+        let oldest = self.0.front().filter(|(at, _)| now - *at >= BEHIND_MAX);
+        unsynced.is_some_and(|from| oldest.is_some_and(|(_, index)| from <= *index))
     }
 }
 
@@ -91,28 +98,28 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_majority_without_this_server_counts() {
+    fn quorum_index_excludes_the_leader() {
         // Three voters need both followers; five need three of the four.
-        for (matched, count, have) in [
+        for (matched, count, expected) in [
             (vec![Some(7), Some(9)], 2, Some(7)),
             (vec![Some(7), None], 2, None),
             (vec![Some(7), None, Some(9), Some(8)], 3, Some(7)),
             (vec![Some(7)], 2, None),
             (vec![], 1, None),
         ] {
-            assert_eq!(nth_furthest(matched.clone(), count), have, "{matched:?}");
+            assert_eq!(nth_highest(matched.clone(), count), expected, "{matched:?}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn only_what_lasts_is_slow() {
+    async fn only_a_sustained_lag_counts_as_slow() {
         // Each sample: the followers' index, the first unsynced index, and whether the disk counts as slow.
-        let check = |name: &str, looks: &[(Option<u64>, Option<u64>, bool)]| {
-            let (mut others, start) = (Others::default(), Instant::now());
-            for (number, (has, unsynced, slow)) in looks.iter().enumerate() {
+        let check = |name: &str, samples: &[(Option<u64>, Option<u64>, bool)]| {
+            let (mut others, start) = (QuorumSamples::default(), Instant::now());
+            for (number, (quorum_index, unsynced, slow)) in samples.iter().enumerate() {
                 let now = start + POLL_INTERVAL * number as u32;
-                let said = others.are_ahead(*has, *unsynced, now);
-                assert_eq!(said, *slow, "{name}, look {number}");
+                let is_slow = others.are_ahead(*quorum_index, *unsynced, now);
+                assert_eq!(is_slow, *slow, "{name}, sample {number}");
             }
         };
         let stuck = (Some(10), Some(10), false);
@@ -121,11 +128,12 @@ mod tests {
             &[stuck, stuck, stuck, stuck, (Some(90), Some(10), true)],
         );
         check(
-            "much is always under way, and none of it for long",
-            &[10, 20, 30, 40, 50, 60, 70].map(|has| (Some(has), Some(has - 5), false)),
+            "many writes in flight, each of them fast",
+            &[10, 20, 30, 40, 50, 60, 70]
+                .map(|quorum_index| (Some(quorum_index), Some(quorum_index - 5), false)),
         );
         check(
-            "each write goes on, and all are late",
+            "writes progress, but fall behind",
             &[
                 (Some(100), Some(10), false),
                 (Some(200), Some(30), false),
@@ -137,9 +145,9 @@ mod tests {
         );
         check("the others are as slow", &[(Some(9), Some(10), false); 9]);
         check(
-            "it led, and leads again",
+            "leadership lost and regained",
             &[stuck, stuck, stuck, (None, Some(10), false), stuck, stuck],
         );
-        check("nothing is under way", &[(Some(10), None, false); 9]);
+        check("no writes in flight", &[(Some(10), None, false); 9]);
     }
 }

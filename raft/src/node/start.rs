@@ -22,9 +22,9 @@ use super::rpc_handler::{Handlers, RpcHandler};
 use super::{Inner, Node, check_quorum, removal, slow_disk};
 use crate::clock::Timekeeper;
 use crate::election::{ClusterIdMismatch, StepDown, TieBreak, campaign_at_start};
-use crate::log_store::{Keep, LOG, LogRetention, LogStore, stored};
+use crate::log_store::{LOG, LogRetention, LogSize, LogStore, stored};
 use crate::membership::{
-    CallerAuthorizer, Identity, KnownPeers, NODE_FILE, how_to_rebuild, refused,
+    CallerAuthorizer, Identity, KnownPeers, NODE_FILE, how_to_rebuild, invalid_data,
 };
 use crate::min_free_space::MinFreeSpace;
 use crate::read_index::ReadIndex;
@@ -36,9 +36,9 @@ use crate::types::{Address, NodeId, Seeded};
 /// The most entries in one AppendEntries request. The log store also limits their bytes.
 const REPLICATION_ENTRIES_MAX: u64 = 1_000;
 /// The initial member with the lowest id bootstraps the cluster. Each next one tries this much later, in case none has yet.
-const FORM_DELAY: Duration = Duration::from_secs(2);
+const BOOTSTRAP_STAGGER: Duration = Duration::from_secs(2);
 /// A clean stop keeps `keep_bytes` divided by this, because a start reads the whole log.
-const KEPT_STOPPED: u64 = 8;
+const KEEP_ON_STOP_DIVISOR: u64 = 8;
 /// openraft's backoff between attempts to reach an unresponsive server.
 const BACKOFF: &str = "20ms 50ms 100ms ...500ms";
 
@@ -102,7 +102,7 @@ impl Node {
                 _ => StartError::Damaged(error.to_string()),
             }
         })?;
-        transport.time.follow(raft.metrics());
+        transport.time.set_metrics(raft.metrics());
 
         let applied = machine.applied();
         let reads = ReadIndex::new(
@@ -123,12 +123,12 @@ impl Node {
             files: thread(&seams, "snapshot-receive")?,
         });
         seams.network.serve(handler_slot.clone());
-        let (publish, status) = watch::channel(Status::of(config.id));
+        let (publish, status) = watch::channel(Status::new(config.id));
         let inner = Arc::new(Inner {
             id: config.id,
-            keep_stopped: Keep {
+            keep_on_stop: LogSize {
                 entries: config.keep_entries,
-                bytes: config.keep_bytes / KEPT_STOPPED,
+                bytes: config.keep_bytes / KEEP_ON_STOP_DIVISOR,
             },
             raft,
             log,
@@ -144,7 +144,7 @@ impl Node {
             appends: Limits::default(),
             tasks: Mutex::default(),
         });
-        let tasks = inner.follow(config, publish);
+        let tasks = inner.spawn_tasks(config, publish);
         inner.tasks().extend(tasks);
         Ok(Self { inner })
     }
@@ -152,7 +152,7 @@ impl Node {
 
 impl Inner {
     /// Spawns the node's start-up and background tasks.
-    fn follow(
+    fn spawn_tasks(
         self: &Arc<Self>,
         config: NodeConfig,
         publish: watch::Sender<Status>,
@@ -163,18 +163,18 @@ impl Inner {
             membership: None,
             metrics: raft.metrics(),
             failed: self.machine.failed(),
-            unwritten: self.log.failed(),
+            log_failed: self.log.failed(),
             refused: self.transport.refused.subscribe(),
             log: self.log.clone(),
             transport: self.transport.clone(),
             publish: publish.clone(),
             snapshot_log_bytes: config.snapshot_log_bytes,
-            keep: Keep {
+            keep: LogSize {
                 entries: config.keep_entries,
                 bytes: config.keep_bytes,
             },
-            asked: None,
-            cut: None,
+            snapshot_request: None,
+            purge_request: None,
         };
         let transport = self.transport.clone();
         let may_campaign = move || !transport.step_down.is_active();
@@ -183,10 +183,12 @@ impl Inner {
             tokio::spawn(publisher.run()),
             tokio::spawn(recovery(raft.clone(), publish)),
             tokio::spawn(campaign_at_start(id, raft.clone(), may_campaign, until)),
-            tokio::spawn(removal::notice(id, raft.clone(), self.transport.clone())),
+            tokio::spawn(removal::watch(id, raft.clone(), self.transport.clone())),
         ];
-        let forming = config.bootstrap.map(|first| form(raft.clone(), id, first));
-        tasks.extend(forming.map(tokio::spawn));
+        let bootstrapping = config
+            .bootstrap
+            .map(|members| bootstrap(raft.clone(), id, members));
+        tasks.extend(bootstrapping.map(tokio::spawn));
         tasks.push(tokio::spawn(slow_disk::watch(Arc::downgrade(self))));
         tasks.push(tokio::spawn(check_quorum::watch(Arc::downgrade(self))));
         tasks
@@ -225,36 +227,36 @@ fn transport(
 
 /// Opens the log, if the data directory is new or belongs to this server.
 fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), StartError> {
-    let is_among = |members: &Vec<Peer>| members.iter().any(|peer| peer.id == config.id);
-    if !config.bootstrap.as_ref().is_none_or(is_among) {
+    let includes_self = |members: &Vec<Peer>| members.iter().any(|peer| peer.id == config.id);
+    if !config.bootstrap.as_ref().is_none_or(includes_self) {
         let why = "the initial members do not include this server";
         return Err(StartError::Config(why.to_owned()));
     }
     let directory = &*seams.directory;
     let identity = Identity::read(directory)?;
     if let Some(identity) = &identity {
-        identity.must_be(&config.cluster, config.id)?;
+        identity.check_matches(&config.cluster, config.id)?;
         if !directory.exists(LOG)? {
-            return Err(log_is_gone(identity.id));
+            return Err(missing_log_error(identity.id));
         }
     }
     let disk = directory.open(LOG, &DiskOptions::with_wal())?;
-    let has_begun = stored::has_begun(&*disk)?;
+    let is_initialized = stored::is_initialized(&*disk)?;
     let log = LogStore::open(disk.clone(), &*seams.runtime)?;
     let identity = match identity {
         // The log's files were deleted, or its volume is not mounted.
-        Some(identity) if !has_begun => return Err(log_is_gone(identity.id)),
+        Some(identity) if !is_initialized => return Err(missing_log_error(identity.id)),
         Some(identity) => identity,
         None if log.is_used() => {
-            return Err(refused(&format!(
+            return Err(invalid_data(&format!(
                 "the data directory has a Raft log, but its identity file '{NODE_FILE}' is missing: {}",
                 how_to_rebuild("NAME")
             ))
             .into());
         }
         None => {
-            stored::begin(&*disk)?;
-            Identity::settle(directory, &*seams.entropy, &config.cluster, config.id)?
+            stored::initialize(&*disk)?;
+            Identity::create(directory, &*seams.entropy, &config.cluster, config.id)?
         }
     };
     Ok((log, identity))
@@ -262,9 +264,9 @@ fn open_log(config: &NodeConfig, seams: &Seams) -> Result<(LogStore, Identity), 
 
 /// Without its log the server may have forgotten votes and acknowledged entries. The state machine cannot rule that out, because it is
 /// flushed later than the log.
-fn log_is_gone(id: NodeId) -> StartError {
+fn missing_log_error(id: NodeId) -> StartError {
     let how = how_to_rebuild(id);
-    refused(&format!(
+    invalid_data(&format!(
         "this server has used the data directory before, but its Raft log is missing: {how}"
     ))
     .into()
@@ -298,9 +300,9 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
 
 /// Bootstraps the cluster if the log is new. Any initial member can, because all have the same list. They are staggered so that they do not
 /// all campaign at once.
-async fn form(raft: Raft, id: NodeId, members: Vec<Peer>) {
+async fn bootstrap(raft: Raft, id: NodeId, members: Vec<Peer>) {
     let rank = members.iter().filter(|peer| peer.id < id).count() as u32;
-    tokio::time::sleep(FORM_DELAY * rank).await;
+    tokio::time::sleep(BOOTSTRAP_STAGGER * rank).await;
     let nodes: BTreeMap<NodeId, Address> = members
         .iter()
         .map(|peer| (peer.id, Address::from(peer)))

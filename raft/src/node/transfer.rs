@@ -21,9 +21,9 @@ use crate::transport::messages::MAY_LEAD;
 use crate::types::{LogId, NodeId, Types, Vote};
 
 /// How long a member may take to say whether it would lead.
-const ASK_DEADLINE: Duration = Duration::from_secs(1);
+const MAY_LEAD_DEADLINE: Duration = Duration::from_secs(1);
 /// How long the target may take to request this server's vote, which a slow disk delays. Writes are blocked meanwhile.
-const STAND_DEADLINE: Duration = Duration::from_secs(2);
+const CAMPAIGN_DEADLINE: Duration = Duration::from_secs(2);
 /// How long the election may take after that.
 const ELECTION_DEADLINE: Duration = Duration::from_secs(1);
 /// The caller's overall deadline, because a hung disk blocks every step.
@@ -35,7 +35,7 @@ pub enum TransferError {
     #[error("this server is not the leader")]
     NotLeader,
     #[error("there is no other voting member to transfer leadership to")]
-    NobodyElse,
+    NoOtherVoter,
     /// The transfer was not started.
     #[error("the transfer target is fenced or stopping")]
     NotElectable,
@@ -60,8 +60,8 @@ impl Node {
         };
         // A separate task, because the transfer must finish even if the caller is cancelled.
         let (sender, ended) = oneshot::channel();
-        self.inner.begin(async move {
-            let _ = sender.send(leader.hand_to(target).await);
+        self.inner.spawn(async move {
+            let _ = sender.send(leader.transfer_to(target).await);
         });
         match timeout(DEADLINE, ended).await {
             Ok(ended) => ended.unwrap_or(Err(TransferError::Stopped)),
@@ -89,16 +89,16 @@ impl Node {
                 .collect::<Vec<(Peer, Option<LogId>)>>()
         };
         if others.is_empty() {
-            return Err(TransferError::NobodyElse);
+            return Err(TransferError::NoOtherVoter);
         }
-        let asked = others
+        let calls = others
             .iter()
-            .map(|(other, _)| transport.ask(other, MAY_LEAD, (), ASK_DEADLINE));
-        let answers: Vec<Result<bool, NetworkError>> = join_all(asked).await;
-        let able = others.iter().zip(&answers);
-        let able = able.filter(|(_, answer)| may_lead(answer));
+            .map(|(other, _)| transport.call(other, MAY_LEAD, (), MAY_LEAD_DEADLINE));
+        let answers: Vec<Result<bool, NetworkError>> = join_all(calls).await;
+        let electable = others.iter().zip(&answers);
+        let electable = electable.filter(|(_, answer)| may_lead(answer));
         // Ties go to the first, which keeps the simulation deterministic.
-        let furthest = able
+        let furthest = electable
             .map(|(other, _)| other)
             .reduce(|best, other| if other.1 > best.1 { other } else { best });
         match furthest {
@@ -121,7 +121,7 @@ fn may_lead(answer: &Result<bool, NetworkError>) -> bool {
 
 impl Inner {
     /// Spawns a task that is aborted when the node stops.
-    fn begin(&self, task: impl Future<Output = ()> + Send + 'static) {
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks();
         tasks.retain(|task| !task.is_finished());
         tasks.push(tokio::spawn(task));
@@ -136,19 +136,19 @@ struct OutgoingLeader {
 }
 
 impl OutgoingLeader {
-    async fn hand_to(mut self, target: NodeId) -> Result<NodeId, TransferError> {
+    async fn transfer_to(mut self, target: NodeId) -> Result<NodeId, TransferError> {
         let (id, before) = (self.id, self.status.borrow().term);
-        let told = self.raft.trigger().transfer_leader(target).await;
-        told.map_err(|_| TransferError::Stopped)?;
+        let triggered = self.raft.trigger().transfer_leader(target).await;
+        triggered.map_err(|_| TransferError::Stopped)?;
         let term = self.term().await.unwrap_or(before);
         // The next term begins when the target requests this server's vote.
         let next = self.status.wait_for(|status| status.term > term);
-        let begun = timeout(STAND_DEADLINE, next).await.is_ok();
-        if !begun && self.give_up(term, target).await {
+        let campaigned = timeout(CAMPAIGN_DEADLINE, next).await.is_ok();
+        if !campaigned && self.end_term(term, target).await {
             return Err(TransferError::TimedOut);
         }
-        let led = |status: &Status| status.term > term && status.leader.is_some();
-        match timeout(ELECTION_DEADLINE, self.status.wait_for(led)).await {
+        let has_new_leader = |status: &Status| status.term > term && status.leader.is_some();
+        match timeout(ELECTION_DEADLINE, self.status.wait_for(has_new_leader)).await {
             Ok(Ok(status)) => match &status.leader {
                 Some(leader) if leader.id != id => Ok(leader.id),
                 Some(_) | None => Err(TransferError::TimedOut),
@@ -162,17 +162,17 @@ impl OutgoingLeader {
     /// target has already taken over.
     async fn term(&self) -> Option<u64> {
         let id = self.id;
-        let led = move |state: &RaftState<Types>| {
+        let own_term = move |state: &RaftState<Types>| {
             let vote = *state.vote_ref();
             let term = vote.leader_id().term;
             (vote == Vote::new_committed(term, id)).then_some(term)
         };
-        self.raft.with_raft_state(led).await.ok().flatten()
+        self.raft.with_raft_state(own_term).await.ok().flatten()
     }
 
     /// Ends `term` if this server still leads it, by voting for the target as if it had asked. Returns whether it did. The target may still
     /// win; if no server does, this one campaigns like any follower.
-    async fn give_up(&self, term: u64, target: NodeId) -> bool {
+    async fn end_term(&self, term: u64, target: NodeId) -> bool {
         let own = Vote::new_committed(term, self.id);
         let last = move |state: &RaftState<Types>| {
             (*state.vote_ref() == own).then(|| state.log_ids.last().copied())

@@ -1,6 +1,6 @@
 //! The unit in which a snapshot's files are sent, with its SHA-256.
 
-use aws_lc_rs::digest::{SHA256, digest as of};
+use aws_lc_rs::digest::{SHA256, digest as hash};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
@@ -21,6 +21,6 @@ pub(crate) struct Chunk {
 
 pub(crate) fn digest(content: &[u8]) -> Digest32 {
     let mut digest = Digest32::default();
-    digest.copy_from_slice(of(&SHA256, content).as_ref());
+    digest.copy_from_slice(hash(&SHA256, content).as_ref());
     digest
 }

@@ -23,7 +23,7 @@ struct Checkpoint {
     /// No pointer file names the checkpoint, so it is removed with its last handle.
     obsolete: AtomicBool,
     /// Verification found corruption.
-    damaged: AtomicBool,
+    corrupt: AtomicBool,
 }
 
 impl Snapshot {
@@ -38,7 +38,7 @@ impl Snapshot {
             remover: remover.clone(),
             name,
             obsolete: AtomicBool::new(obsolete),
-            damaged: AtomicBool::default(),
+            corrupt: AtomicBool::default(),
         };
         Self {
             checkpoint: Arc::new(checkpoint),
@@ -49,12 +49,12 @@ impl Snapshot {
         &self.checkpoint.name
     }
 
-    pub(super) fn is_damaged(&self) -> bool {
-        self.checkpoint.damaged.load(Ordering::Acquire)
+    pub(super) fn is_corrupt(&self) -> bool {
+        self.checkpoint.corrupt.load(Ordering::Acquire)
     }
 
-    pub(super) fn mark_damaged(&self) {
-        self.checkpoint.damaged.store(true, Ordering::Release);
+    pub(super) fn mark_corrupt(&self) {
+        self.checkpoint.corrupt.store(true, Ordering::Release);
     }
 
     /// The checkpoint is removed when its last handle is dropped.
@@ -72,7 +72,7 @@ impl Snapshot {
     }
 
     /// Cancels removal on drop, because the caller takes ownership of the database.
-    pub(crate) fn given_away(&self) {
+    pub(crate) fn disown(&self) {
         self.checkpoint.obsolete.store(false, Ordering::Release);
     }
 }

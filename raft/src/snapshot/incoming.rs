@@ -7,12 +7,12 @@ use seams::Directory;
 
 use super::chunk::{Chunk, digest};
 use super::handle::Snapshot;
-use super::meta::FlatMeta;
+use super::meta::WireSnapshotMeta;
 
 /// A snapshot that is being received.
 pub(super) struct IncomingSnapshot {
     pub(super) transfer: u64,
-    pub(super) meta: FlatMeta,
+    pub(super) meta: WireSnapshotMeta,
     /// Name and length of each file.
     pub(super) expected: BTreeMap<String, u64>,
     pub(super) received: BTreeMap<String, u64>,
@@ -20,7 +20,11 @@ pub(super) struct IncomingSnapshot {
 }
 
 impl IncomingSnapshot {
-    pub(super) fn take(&mut self, chunk: &Chunk, directory: &dyn Directory) -> io::Result<()> {
+    pub(super) fn write_chunk(
+        &mut self,
+        chunk: &Chunk,
+        directory: &dyn Directory,
+    ) -> io::Result<()> {
         let refuse = |why: &str| {
             Err(io::Error::other(format!(
                 "{} at {}: {why}",
@@ -41,8 +45,8 @@ impl IncomingSnapshot {
         if received.is_some_and(|upto| chunk.offset < *upto) {
             // A duplicate, from a lost response or from the network. Rewriting it could discard the chunks after it.
             let (name, len) = (self.snapshot.name(), chunk.content.len());
-            let there = directory.read_at(name, &chunk.file, chunk.offset, len);
-            if there.map_err(io::Error::other)? != chunk.content {
+            let stored = directory.read_at(name, &chunk.file, chunk.offset, len);
+            if stored.map_err(io::Error::other)? != chunk.content {
                 return refuse("differs from the chunk already received");
             }
             return Ok(());
@@ -59,7 +63,7 @@ impl IncomingSnapshot {
         Ok(())
     }
 
-    pub(super) fn complete(&self) -> io::Result<()> {
+    pub(super) fn check_complete(&self) -> io::Result<()> {
         match self
             .expected
             .iter()

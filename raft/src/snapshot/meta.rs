@@ -4,17 +4,17 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::FlatStoredMembership;
+use crate::codec::WireStoredMembership;
 use crate::types::{LogId, Position, SnapshotMeta};
 
 /// The last entry and the membership that a snapshot covers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(crate) struct FlatMeta {
+pub(crate) struct WireSnapshotMeta {
     last: Option<Position>,
-    membership: FlatStoredMembership,
+    membership: WireStoredMembership,
 }
 
-impl From<&SnapshotMeta> for FlatMeta {
+impl From<&SnapshotMeta> for WireSnapshotMeta {
     fn from(meta: &SnapshotMeta) -> Self {
         Self {
             last: meta.last_log_id.map(Position::from),
@@ -23,13 +23,13 @@ impl From<&SnapshotMeta> for FlatMeta {
     }
 }
 
-impl TryFrom<FlatMeta> for SnapshotMeta {
+impl TryFrom<WireSnapshotMeta> for SnapshotMeta {
     type Error = io::Error;
 
-    fn try_from(flat: FlatMeta) -> io::Result<Self> {
+    fn try_from(wire: WireSnapshotMeta) -> io::Result<Self> {
         Ok(Self {
-            last_log_id: flat.last.map(LogId::from),
-            last_membership: flat.membership.try_into()?,
+            last_log_id: wire.last.map(LogId::from),
+            last_membership: wire.membership.try_into()?,
         })
     }
 }

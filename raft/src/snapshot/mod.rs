@@ -27,14 +27,14 @@ use incoming::IncomingSnapshot;
 
 pub(crate) use chunk::{Chunk, digest};
 pub use handle::Snapshot;
-pub(crate) use meta::FlatMeta;
+pub(crate) use meta::WireSnapshotMeta;
 
 /// Names the newest snapshot.
 const POINTER_FILE: &str = "snapshot";
-const TAKEN_PREFIX: &str = "snapshot-";
+const LOCAL_PREFIX: &str = "snapshot-";
 const RECEIVED_PREFIX: &str = "received-";
 /// A corrupt snapshot is replaced at once the first time, and then at most this often.
-const RETAKE_EVERY: Duration = Duration::from_secs(60);
+const REPLACE_INTERVAL: Duration = Duration::from_secs(60);
 
 /// This server's snapshots. Clones share the state.
 #[derive(Clone)]
@@ -50,16 +50,16 @@ struct State {
     current: Option<(SnapshotMeta, Snapshot)>,
     incoming: Option<IncomingSnapshot>,
     /// The database names of recent incoming transfers, and of the state machine at start-up, newest first.
-    begun: VecDeque<String>,
+    recent_transfers: VecDeque<String>,
     /// When a corrupt snapshot was last replaced.
-    retaken: Option<Instant>,
+    replaced_at: Option<Instant>,
 }
 
 /// The content of the pointer file.
 #[derive(Serialize, Deserialize)]
 struct Pointer {
     name: String,
-    meta: FlatMeta,
+    meta: WireSnapshotMeta,
 }
 
 impl Snapshots {
@@ -88,7 +88,7 @@ impl Snapshots {
             .as_ref()
             .map(|(_, snapshot): &(SnapshotMeta, Snapshot)| snapshot.name().to_owned());
         for name in directory.list().map_err(io::Error::other)? {
-            let taken = name.starts_with(TAKEN_PREFIX) && Some(&name) != kept.as_ref();
+            let taken = name.starts_with(LOCAL_PREFIX) && Some(&name) != kept.as_ref();
             let received = name.starts_with(RECEIVED_PREFIX) && name != machine;
             if taken || received {
                 directory.remove(&name).map_err(io::Error::other)?;
@@ -96,7 +96,7 @@ impl Snapshots {
         }
         let state = State {
             current,
-            begun: VecDeque::from([machine.to_owned()]),
+            recent_transfers: VecDeque::from([machine.to_owned()]),
             ..State::default()
         };
         Ok(Self {
@@ -110,7 +110,7 @@ impl Snapshots {
     /// The name of a local checkpoint at `position`.
     pub(crate) fn name_for(&self, position: Option<Position>) -> String {
         let position = position.unwrap_or_default();
-        format!("{TAKEN_PREFIX}{}-{}", position.term, position.index)
+        format!("{LOCAL_PREFIX}{}-{}", position.term, position.index)
     }
 
     /// Removes any checkpoint of this name, such as one left by an earlier attempt.
@@ -118,7 +118,7 @@ impl Snapshots {
         let mut state = self.lock();
         if let Some((_, current)) = state.current.take_if(|(_, current)| current.name() == name) {
             // The new snapshot is at the same position, so it has all that the current one has.
-            current.given_away();
+            current.disown();
         }
         drop(state);
         self.directory.remove(name)
@@ -149,7 +149,7 @@ impl Snapshots {
     }
 
     /// The bytes on disk that only the newest snapshot references.
-    pub(crate) fn kept(&self) -> io::Result<u64> {
+    pub(crate) fn exclusive_bytes(&self) -> io::Result<u64> {
         let Some((_, snapshot)) = self.current()? else {
             return Ok(0);
         };
@@ -164,15 +164,15 @@ impl Snapshots {
 
     /// Whether `snapshot` is corrupt and should be replaced now. This is rate-limited, because a new checkpoint of corrupt files is corrupt
     /// too.
-    pub(crate) fn must_be_retaken(&self, snapshot: &Snapshot) -> bool {
+    pub(crate) fn should_replace(&self, snapshot: &Snapshot) -> bool {
         let mut state = self.lock();
         let due = state
-            .retaken
-            .is_none_or(|retaken| retaken.elapsed() >= RETAKE_EVERY);
-        if !snapshot.is_damaged() || !due {
+            .replaced_at
+            .is_none_or(|replaced_at| replaced_at.elapsed() >= REPLACE_INTERVAL);
+        if !snapshot.is_corrupt() || !due {
             return false;
         }
-        state.retaken = Some(Instant::now());
+        state.replaced_at = Some(Instant::now());
         true
     }
 

@@ -11,14 +11,14 @@ impl Snapshots {
     /// Verifies a whole snapshot just before it is sent or installed. Blocks. Nothing else would detect corruption: the receiver reads only
     /// current objects, not history, and the chunks' digests are computed from the bytes read here.
     pub(crate) fn verify(&self, snapshot: &Snapshot) -> Result<(), DiskError> {
-        if snapshot.is_damaged() {
+        if snapshot.is_corrupt() {
             let what = format!("snapshot {}", snapshot.name());
             return Err(DiskError::corrupt(what, "an earlier verification failed"));
         }
         let verified = snapshot.directory().verify(snapshot.name());
         verified.inspect_err(|error| {
             if error.is_corrupt() {
-                snapshot.mark_damaged();
+                snapshot.mark_corrupt();
                 self.damages.note(error);
             }
         })

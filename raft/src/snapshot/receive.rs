@@ -6,7 +6,7 @@ use std::io;
 use super::chunk::Chunk;
 use super::handle::{Snapshot, warn_not_removed};
 use super::incoming::IncomingSnapshot;
-use super::meta::FlatMeta;
+use super::meta::WireSnapshotMeta;
 use super::{RECEIVED_PREFIX, Snapshots, State};
 use crate::types::SnapshotMeta;
 
@@ -14,15 +14,15 @@ use crate::types::SnapshotMeta;
 /// one message.
 pub(super) const FILES_MAX: usize = 500_000;
 /// The number of past transfers remembered. A delayed message is never nearly that many transfers late.
-const BEGUN_MAX: usize = 64;
+const RECENT_TRANSFERS_MAX: usize = 64;
 
 impl Snapshots {
     /// Starts to receive a snapshot, if `fits` accepts its size. Blocks while it removes any unfinished one. A transfer starts only once,
     /// because a late duplicate must not touch what has since become the state machine's database.
-    pub(crate) fn receive(
+    pub(crate) fn begin_receive(
         &self,
         transfer: u64,
-        meta: FlatMeta,
+        meta: WireSnapshotMeta,
         files: Vec<(String, u64)>,
         fits: impl FnOnce(u64) -> Result<(), String>,
     ) -> io::Result<()> {
@@ -37,7 +37,7 @@ impl Snapshots {
         if state.incoming(transfer).is_ok() {
             return Ok(());
         }
-        if state.begun.contains(&name) {
+        if state.recent_transfers.contains(&name) {
             return Err(io::Error::other(format!(
                 "snapshot transfer {transfer:016x} has already ended"
             )));
@@ -46,7 +46,7 @@ impl Snapshots {
         drop(state);
         if let Some(before) = before {
             // Removed now, outside the lock, because the new snapshot may need its space.
-            before.snapshot.given_away();
+            before.snapshot.disown();
             let removed = self.directory.remove(before.snapshot.name());
             removed.unwrap_or_else(warn_not_removed);
         }
@@ -64,24 +64,24 @@ impl Snapshots {
             snapshot,
         };
         let mut state = self.lock();
-        state.begun.truncate(BEGUN_MAX - 1);
-        state.begun.push_front(name);
+        state.recent_transfers.truncate(RECENT_TRANSFERS_MAX - 1);
+        state.recent_transfers.push_front(name);
         state.incoming = Some(incoming);
         Ok(())
     }
 
     /// Verifies and stores the next chunk of a file.
-    pub(crate) fn chunk(&self, chunk: &Chunk) -> io::Result<()> {
+    pub(crate) fn receive_chunk(&self, chunk: &Chunk) -> io::Result<()> {
         let mut state = self.lock();
         let incoming = state.incoming(chunk.transfer)?;
-        incoming.take(chunk, &*self.directory)
+        incoming.write_chunk(chunk, &*self.directory)
     }
 
     /// Finishes a transfer: checks that all files are complete, and syncs them.
-    pub(crate) fn received(&self, transfer: u64) -> io::Result<(SnapshotMeta, Snapshot)> {
+    pub(crate) fn finish_receive(&self, transfer: u64) -> io::Result<(SnapshotMeta, Snapshot)> {
         let incoming = {
             let mut state = self.lock();
-            state.incoming(transfer)?.complete()?;
+            state.incoming(transfer)?.check_complete()?;
             state.incoming.take().ok_or_else(|| unknown(transfer))?
         };
         self.directory

@@ -11,17 +11,17 @@ use std::path::Path;
 const TRANSFER: u64 = 7;
 
 fn snapshots(folder: &Path) -> Snapshots {
-    beside(folder, "state")
+    snapshots_of(folder, "state")
 }
 
 /// Opens the snapshots of a state machine whose database is `machine`.
-fn beside(folder: &Path, machine: &str) -> Snapshots {
+fn snapshots_of(folder: &Path, machine: &str) -> Snapshots {
     let directory = FileDirectory::open(folder).unwrap();
     let remover = ThreadRuntime.worker("remove").unwrap();
     Snapshots::open(Arc::new(directory), machine, remover.into()).unwrap()
 }
 
-fn meta() -> FlatMeta {
+fn meta() -> WireSnapshotMeta {
     (&SnapshotMeta::default()).into()
 }
 
@@ -40,14 +40,16 @@ fn chunk(file: &str, offset: u64, content: &'static [u8]) -> Chunk {
 }
 
 #[test]
-fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
+fn invalid_chunk_is_rejected_with_its_file_and_offset() {
     let folder = tempfile::tempdir().unwrap();
     let snapshots = snapshots(folder.path());
     let files = vec![("a.sst".to_owned(), 8), ("b.blob".to_owned(), 3)];
-    snapshots.receive(TRANSFER, meta(), files, fits).unwrap();
-    let refused = |chunk: Chunk, says: &str| {
-        let error = snapshots.chunk(&chunk).unwrap_err().to_string();
-        assert!(error.contains(says), "{error}");
+    snapshots
+        .begin_receive(TRANSFER, meta(), files, fits)
+        .unwrap();
+    let refused = |chunk: Chunk, expected: &str| {
+        let error = snapshots.receive_chunk(&chunk).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
     };
     let mut flipped = chunk("a.sst", 0, b"0123");
     flipped.content = Bytes::from_static(b"0133");
@@ -71,12 +73,22 @@ fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
     );
 
     // The rejected chunks left nothing behind. The transfer finishes only when both files are complete.
-    snapshots.chunk(&chunk("b.blob", 0, b"abc")).unwrap();
-    snapshots.chunk(&chunk("a.sst", 0, b"0123")).unwrap();
-    let error = snapshots.received(TRANSFER).err().unwrap().to_string();
+    snapshots
+        .receive_chunk(&chunk("b.blob", 0, b"abc"))
+        .unwrap();
+    snapshots
+        .receive_chunk(&chunk("a.sst", 0, b"0123"))
+        .unwrap();
+    let error = snapshots
+        .finish_receive(TRANSFER)
+        .err()
+        .unwrap()
+        .to_string();
     assert_eq!(error, "a.sst is not complete: 8 bytes were announced");
-    snapshots.chunk(&chunk("a.sst", 4, b"4567")).unwrap();
-    let (_, received) = snapshots.received(TRANSFER).unwrap();
+    snapshots
+        .receive_chunk(&chunk("a.sst", 4, b"4567"))
+        .unwrap();
+    let (_, received) = snapshots.finish_receive(TRANSFER).unwrap();
     let whole = folder.path().join(received.name());
     assert_eq!(fs::read(whole.join("a.sst")).unwrap(), b"01234567");
     assert_eq!(fs::read(whole.join("b.blob")).unwrap(), b"abc");
@@ -86,30 +98,32 @@ fn a_chunk_that_is_not_what_was_announced_is_refused_and_named() {
 }
 
 #[test]
-fn a_chunk_that_comes_again_changes_nothing() {
+fn duplicate_chunk_changes_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let snapshots = snapshots(folder.path());
     let files = vec![("a.sst".to_owned(), 8)];
-    snapshots.receive(TRANSFER, meta(), files, fits).unwrap();
+    snapshots
+        .begin_receive(TRANSFER, meta(), files, fits)
+        .unwrap();
     let first = chunk("a.sst", 0, b"0123");
     let second = chunk("a.sst", 4, b"4567");
     for piece in [&first, &first, &second, &second, &first] {
-        snapshots.chunk(piece).unwrap();
+        snapshots.receive_chunk(piece).unwrap();
     }
     for other in [chunk("a.sst", 0, b"0124"), chunk("a.sst", 3, b"3467")] {
-        let error = snapshots.chunk(&other).unwrap_err().to_string();
+        let error = snapshots.receive_chunk(&other).unwrap_err().to_string();
         assert!(
             error.ends_with("differs from the chunk already received"),
             "{error}"
         );
     }
-    let (_, received) = snapshots.received(TRANSFER).unwrap();
+    let (_, received) = snapshots.finish_receive(TRANSFER).unwrap();
     let whole = folder.path().join(received.name()).join("a.sst");
     assert_eq!(fs::read(whole).unwrap(), b"01234567");
 }
 
 #[test]
-fn one_of_a_billion_events_is_received_and_the_most_files_fit_into_a_message() {
+fn file_limit_allows_a_billion_events_and_fits_one_message() {
     let folder = tempfile::tempdir().unwrap();
     let snapshots = snapshots(folder.path());
     let files = |count: usize| -> Vec<(String, u64)> {
@@ -119,8 +133,10 @@ fn one_of_a_billion_events_is_received_and_the_most_files_fit_into_a_message() {
     let message = codec::encode(&files(FILES_MAX));
     let named: Vec<(String, u64)> = codec::decode(&message).unwrap();
     assert_eq!(named.len(), FILES_MAX);
-    snapshots.receive(1, meta(), files(200_000), fits).unwrap();
-    let refused = snapshots.receive(2, meta(), files(FILES_MAX + 1), fits);
+    snapshots
+        .begin_receive(1, meta(), files(200_000), fits)
+        .unwrap();
+    let refused = snapshots.begin_receive(2, meta(), files(FILES_MAX + 1), fits);
     let error = refused.unwrap_err().to_string();
     assert_eq!(
         error,
@@ -129,7 +145,7 @@ fn one_of_a_billion_events_is_received_and_the_most_files_fit_into_a_message() {
 }
 
 #[test]
-fn who_takes_a_snapshot_does_not_wait_until_the_one_before_is_removed() {
+fn publish_does_not_wait_for_removal_of_the_old_snapshot() {
     let folder = tempfile::tempdir().unwrap();
     let taken = snapshots(folder.path());
     let (free, wait) = std::sync::mpsc::channel::<()>();
@@ -157,18 +173,20 @@ fn who_takes_a_snapshot_does_not_wait_until_the_one_before_is_removed() {
 
 /// The begin message is duplicated: immediately, after the installation, and after a restart.
 #[test]
-fn a_transfer_begins_once_however_often_it_is_said() {
+fn duplicate_begin_does_not_restart_a_transfer() {
     let folder = tempfile::tempdir().unwrap();
     let files = || vec![("a.sst".to_owned(), 4)];
     let begin =
-        |snapshots: &Snapshots, transfer| snapshots.receive(transfer, meta(), files(), fits);
+        |snapshots: &Snapshots, transfer| snapshots.begin_receive(transfer, meta(), files(), fits);
     let snapshots_before = snapshots(folder.path());
     begin(&snapshots_before, TRANSFER).unwrap();
-    snapshots_before.chunk(&chunk("a.sst", 0, b"0123")).unwrap();
+    snapshots_before
+        .receive_chunk(&chunk("a.sst", 0, b"0123"))
+        .unwrap();
     begin(&snapshots_before, TRANSFER).unwrap();
-    let (_, received) = snapshots_before.received(TRANSFER).unwrap();
+    let (_, received) = snapshots_before.finish_receive(TRANSFER).unwrap();
     let name = received.name().to_owned();
-    received.given_away();
+    received.disown();
     drop(received);
     let database = folder.path().join(&name);
     let late = |snapshots: &Snapshots| {
@@ -184,25 +202,25 @@ fn a_transfer_begins_once_however_often_it_is_said() {
     };
     late(&snapshots_before);
     drop(snapshots_before);
-    late(&beside(folder.path(), &name));
+    late(&snapshots_of(folder.path(), &name));
 }
 
 /// An unfinished snapshot is removed before the check, because its space may be needed.
 #[test]
-fn one_that_does_not_fit_is_refused_before_anything_of_it_is_written() {
+fn oversized_snapshot_is_refused_before_any_write() {
     let folder = tempfile::tempdir().unwrap();
     let snapshots = snapshots(folder.path());
     let files = || vec![("a.sst".to_owned(), 4), ("b.blob".to_owned(), 3)];
-    snapshots.receive(1, meta(), files(), fits).unwrap();
+    snapshots.begin_receive(1, meta(), files(), fits).unwrap();
     let mut first = chunk("a.sst", 0, b"0123");
     first.transfer = 1;
-    snapshots.chunk(&first).unwrap();
+    snapshots.receive_chunk(&first).unwrap();
     let received = || {
         let names = snapshots.directory.list().unwrap();
         names.into_iter().any(|name| name.starts_with("received-"))
     };
     assert!(received());
-    let refused = snapshots.receive(TRANSFER, meta(), files(), |bytes| {
+    let refused = snapshots.begin_receive(TRANSFER, meta(), files(), |bytes| {
         assert!(!received());
         assert_eq!(bytes, 7);
         Err("it does not fit".to_owned())
@@ -210,7 +228,11 @@ fn one_that_does_not_fit_is_refused_before_anything_of_it_is_written() {
     let refused = refused.unwrap_err();
     assert_eq!(refused.kind(), io::ErrorKind::StorageFull);
     assert_eq!(refused.to_string(), "it does not fit");
-    assert!(snapshots.chunk(&chunk("a.sst", 0, b"0123")).is_err());
+    assert!(
+        snapshots
+            .receive_chunk(&chunk("a.sst", 0, b"0123"))
+            .is_err()
+    );
     assert!(!received());
 }
 
@@ -233,7 +255,7 @@ fn checkpoint(folder: &Path) -> (Snapshots, Snapshot) {
 }
 
 #[test]
-fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
+fn verification_names_the_corrupt_file() {
     let folder = tempfile::tempdir().unwrap();
     let (snapshots, snapshot) = checkpoint(folder.path());
     let files = snapshots.files(&snapshot).unwrap();
@@ -248,7 +270,7 @@ fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
     assert_eq!(snapshots.damages().found(), 0);
 
     let kept = |name: &str| name.ends_with(".sst") || name.ends_with(".blob");
-    for file in files.iter().filter(|file| kept(&file.name)) {
+    for file in files.iter().filter(|file| exclusive_bytes(&file.name)) {
         let path = folder.path().join(snapshot.name()).join(&file.name);
         let good = fs::read(&path).unwrap();
         for at in [40, good.len() / 3, good.len() / 2] {
@@ -283,13 +305,13 @@ fn one_with_a_flipped_byte_is_not_sent_and_its_file_is_named() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn one_that_is_damaged_is_taken_anew_at_once_and_then_now_and_then() {
+async fn replacement_of_a_corrupt_snapshot_is_rate_limited() {
     let folder = tempfile::tempdir().unwrap();
     let (snapshots, snapshot) = checkpoint(folder.path());
-    assert!(!snapshots.must_be_retaken(&snapshot));
-    snapshot.mark_damaged();
-    assert!(snapshots.must_be_retaken(&snapshot));
-    assert!(!snapshots.must_be_retaken(&snapshot));
-    tokio::time::advance(RETAKE_EVERY).await;
-    assert!(snapshots.must_be_retaken(&snapshot));
+    assert!(!snapshots.should_replace(&snapshot));
+    snapshot.mark_corrupt();
+    assert!(snapshots.should_replace(&snapshot));
+    assert!(!snapshots.should_replace(&snapshot));
+    tokio::time::advance(REPLACE_INTERVAL).await;
+    assert!(snapshots.should_replace(&snapshot));
 }

@@ -28,11 +28,11 @@ use crate::types::{
 };
 
 /// The limits of one batch passed to the state machine.
-const GROUP_ENTRIES_MAX: usize = 1_000;
-const GROUP_BYTES_MAX: usize = 16 << 20;
+const BATCH_ENTRIES_MAX: usize = 1_000;
+const BATCH_BYTES_MAX: usize = 16 << 20;
 /// The limits of a batch that is applied inline, in Raft's task group. It is too small to delay a heartbeat noticeably.
-const AT_ONCE_ENTRIES_MAX: usize = 4;
-const AT_ONCE_BYTES_MAX: usize = 16 << 10;
+const INLINE_ENTRIES_MAX: usize = 4;
+const INLINE_BYTES_MAX: usize = 16 << 10;
 /// The number of flushes before a snapshot. Each leaves the writes that arrived while it ran, and under full load the first leaves many.
 const FLUSHES_AHEAD: usize = 2;
 
@@ -51,7 +51,7 @@ pub(crate) struct MachineHandle {
     machine: Arc<Mutex<Box<dyn Machine>>>,
     worker: Box<dyn Worker>,
     /// The thread that flushes before a snapshot.
-    ahead: Box<dyn Worker>,
+    flush_worker: Box<dyn Worker>,
     snapshots: Snapshots,
     log: LogStore,
     applied: watch::Sender<Option<Position>>,
@@ -77,7 +77,7 @@ impl Applier {
         let shared = MachineHandle {
             machine: Arc::new(Mutex::new(machine)),
             worker: runtime.worker("apply").map_err(io::Error::other)?,
-            ahead: runtime.worker("snapshot-flush").map_err(io::Error::other)?,
+            flush_worker: runtime.worker("snapshot-flush").map_err(io::Error::other)?,
             snapshots,
             log,
             applied: watch::Sender::new(at),
@@ -142,10 +142,10 @@ impl MachineHandle {
             Ok(result) => result,
             Err(error) => Err(MachineError(format!("failed to apply entries: {error}"))),
         };
-        result.map_err(|error| self.has_failed(error))
+        result.map_err(|error| self.record_failure(error))
     }
 
-    fn has_failed(&self, error: MachineError) -> io::Error {
+    fn record_failure(&self, error: MachineError) -> io::Error {
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();
             failed.get_or_insert_with(|| error.to_string());
@@ -155,24 +155,28 @@ impl MachineHandle {
     }
 
     /// Applies a batch whose entries total `bytes`.
-    async fn apply(&self, group: Vec<Committed>, bytes: usize) -> io::Result<()> {
-        let Some(last) = group.last().map(|committed| committed.position) else {
+    async fn apply(&self, batch: Vec<Committed>, bytes: usize) -> io::Result<()> {
+        let Some(last) = batch.last().map(|committed| committed.position) else {
             return Ok(());
         };
-        let small = group.len() <= AT_ONCE_ENTRIES_MAX && bytes <= AT_ONCE_BYTES_MAX;
+        let small = batch.len() <= INLINE_ENTRIES_MAX && bytes <= INLINE_BYTES_MAX;
         let (clock, applies) = (self.clock_ms.clone(), self.applies.clone());
         let log = self.log.clone();
         let work = move |machine: &mut dyn Machine| {
             let started = Instant::now();
-            remember_who_left(machine, &group, &log)?;
-            machine.apply(group)?;
+            record_removed_members(machine, &batch, &log)?;
+            machine.apply(batch)?;
             applies.since(started);
             clock.store(machine.clock_ms(), Ordering::Release);
             Ok(())
         };
-        let applied = if small { self.at_once(work) } else { Err(work) };
+        let applied = if small {
+            self.try_inline(work)
+        } else {
+            Err(work)
+        };
         match applied {
-            Ok(result) => result.map_err(|error| self.has_failed(error))?,
+            Ok(result) => result.map_err(|error| self.record_failure(error))?,
             Err(work) => self.with(work).await?,
         }
         self.applied.send_replace(Some(last));
@@ -180,7 +184,7 @@ impl MachineHandle {
     }
 
     /// Runs `work` on the calling thread, or returns it unrun if it might block.
-    fn at_once<F>(&self, work: F) -> Result<Result<(), MachineError>, F>
+    fn try_inline<F>(&self, work: F) -> Result<Result<(), MachineError>, F>
     where
         F: FnOnce(&mut dyn Machine) -> Result<(), MachineError>,
     {
@@ -206,12 +210,12 @@ impl MachineHandle {
     async fn flush_ahead(&self) -> io::Result<()> {
         let flush = self.with(|machine| Ok(machine.flusher())).await?;
         let job = move || (0..FLUSHES_AHEAD).try_for_each(|_| flush());
-        let flushed = seams::run(&*self.ahead, job).await;
+        let flushed = seams::run(&*self.flush_worker, job).await;
         flushed
             .unwrap_or_else(|error| {
                 Err(MachineError(format!("failed to flush the state: {error}")))
             })
-            .map_err(|error| self.has_failed(error))
+            .map_err(|error| self.record_failure(error))
     }
 
     /// Takes a checkpoint and publishes it as the newest snapshot.
@@ -240,12 +244,12 @@ impl MachineHandle {
 }
 
 /// Records the members that the batch's membership entries remove.
-fn remember_who_left(
+fn record_removed_members(
     machine: &dyn Machine,
-    group: &[Committed],
+    batch: &[Committed],
     log: &LogStore,
 ) -> Result<(), MachineError> {
-    let changes = group.iter().filter_map(|entry| entry.membership.as_ref());
+    let changes = batch.iter().filter_map(|entry| entry.membership.as_ref());
     let mut changes = changes.peekable();
     if changes.peek().is_none() {
         return Ok(());
@@ -258,7 +262,7 @@ fn remember_who_left(
         let now = ids(&membership);
         before
             .difference(&now)
-            .for_each(|id| log.remember_gone(*id));
+            .for_each(|id| log.record_removed(*id));
         before = now;
     }
     Ok(())
@@ -303,21 +307,21 @@ impl RaftStateMachine<Types> for Applier {
     where
         Strm: Stream<Item = Result<EntryResponder<Types>, io::Error>> + Unpin + OptionalSend,
     {
-        let mut group = Vec::new();
+        let mut batch = Vec::new();
         let mut waiting = Vec::new();
         let mut bytes = 0;
         while let Some(next) = entries.next().await {
             let (entry, responder) = next?;
             bytes += entry_bytes(&entry);
-            group.push(committed(&entry));
+            batch.push(committed(&entry));
             waiting.extend(responder);
-            if group.len() >= GROUP_ENTRIES_MAX || bytes >= GROUP_BYTES_MAX {
-                self.shared.apply(std::mem::take(&mut group), bytes).await?;
+            if batch.len() >= BATCH_ENTRIES_MAX || bytes >= BATCH_BYTES_MAX {
+                self.shared.apply(std::mem::take(&mut batch), bytes).await?;
                 waiting.drain(..).for_each(|responder| responder.send(()));
                 bytes = 0;
             }
         }
-        self.shared.apply(group, bytes).await?;
+        self.shared.apply(batch, bytes).await?;
         waiting.into_iter().for_each(|responder| responder.send(()));
         Ok(())
     }
@@ -350,16 +354,16 @@ impl RaftStateMachine<Types> for Applier {
                 let before = ids(&stored_membership(&machine.applied()?)?);
                 // The state machine owns the database from here on, even if the installation fails, because it may already have switched to
                 // it. If it has not, the next start removes the database.
-                snapshot.given_away();
+                snapshot.disown();
                 machine.install(snapshot.name())?;
                 before
                     .difference(&now)
-                    .for_each(|id| log.remember_gone(*id));
-                let stands = machine.applied()?.position;
-                if stands != expected {
+                    .for_each(|id| log.record_removed(*id));
+                let actual = machine.applied()?.position;
+                if actual != expected {
                     let name = snapshot.name();
                     return Err(MachineError(format!(
-                        "snapshot {name} is at position {stands:?}, expected {expected:?}"
+                        "snapshot {name} is at position {actual:?}, expected {expected:?}"
                     )));
                 }
                 clock.store(machine.clock_ms(), Ordering::Release);
@@ -381,7 +385,7 @@ impl RaftStateMachine<Types> for Applier {
         };
         let snapshots = &self.shared.snapshots;
         let lags = meta.last_log_id < self.shared.log.purged();
-        if lags || snapshots.must_be_retaken(&snapshot) {
+        if lags || snapshots.should_replace(&snapshot) {
             return self.shared.take_snapshot().await.map(Some);
         }
         Ok(Some(SnapshotOf::<Types, Snapshot> { meta, snapshot }))

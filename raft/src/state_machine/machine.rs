@@ -14,7 +14,7 @@ pub trait Machine: Send + 'static {
 
     /// Applies a batch of entries. Their effects, the last position and the last membership must be written atomically, but need not be
     /// durable yet.
-    fn apply(&mut self, group: Vec<Committed>) -> Result<(), MachineError>;
+    fn apply(&mut self, batch: Vec<Committed>) -> Result<(), MachineError>;
 
     /// Whether a few KiB can be applied now without waiting for a lock or the disk.
     fn takes_at_once(&self) -> bool;

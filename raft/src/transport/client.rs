@@ -22,14 +22,14 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
-use super::commit_pacing::{paced, questions};
+use super::commit_pacing::{paced, split_notifications};
 use super::messages::{
-    APPEND, AppendOutcome, Appended, AskVote, PRE_VOTE, TRANSFER, Transfer, Transferred, VOTE,
-    Voted,
+    APPEND, AppendOutcome, AppendReply, PRE_VOTE, RequestVote, TRANSFER, Transfer, TransferReply,
+    VOTE, VoteReply,
 };
 use super::shared::{EMPTY_APPEND_DEADLINE, TransportShared};
 use crate::codec;
-use crate::min_free_space::ENTRIES_EVERY;
+use crate::min_free_space::ENTRIES_RETRY_INTERVAL;
 use crate::snapshot::Snapshot;
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
 
@@ -50,7 +50,7 @@ impl RaftNetworkFactory<Types> for ClientFactory {
         PeerClient {
             transport: self.transport.clone(),
             to: node.peer(target),
-            full: false,
+            disk_full: false,
             empty_deadline: EMPTY_APPEND_DEADLINE,
         }
     }
@@ -68,23 +68,23 @@ pub(crate) struct PeerClient {
     pub(super) transport: Arc<TransportShared>,
     pub(super) to: Peer,
     /// The peer refused the last entries for lack of disk space.
-    full: bool,
+    disk_full: bool,
     /// The deadline for an append without entries.
     empty_deadline: Duration,
 }
 
 impl PeerClient {
-    pub(super) async fn ask<Q: Serialize, A: DeserializeOwned>(
+    pub(super) async fn call<Q: Serialize, A: DeserializeOwned>(
         &self,
         method: &'static str,
         body: Q,
         deadline: Duration,
     ) -> Result<A, Unreachable<Types>> {
-        let message = codec::encode(&self.transport.sealed(body));
-        self.ask_sealed(method, message, deadline).await
+        let message = codec::encode(&self.transport.envelope(body));
+        self.call_encoded(method, message, deadline).await
     }
 
-    async fn ask_sealed<A: DeserializeOwned>(
+    async fn call_encoded<A: DeserializeOwned>(
         &self,
         method: &'static str,
         message: Bytes,
@@ -92,7 +92,7 @@ impl PeerClient {
     ) -> Result<A, Unreachable<Types>> {
         // Every failure, even a refusal or a timeout, counts as unreachable, so that openraft backs off.
         self.transport
-            .ask_sealed(&self.to, method, message, deadline)
+            .call_encoded(&self.to, method, message, deadline)
             .await
             .map_err(|error| {
                 tracing::debug!(%error, method, "failed to call peer");
@@ -100,18 +100,18 @@ impl PeerClient {
             })
     }
 
-    async fn ask_vote(
+    async fn request_vote(
         &self,
         method: &'static str,
         rpc: VoteRequest<Types>,
         deadline: Duration,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        let body = AskVote {
+        let body = RequestVote {
             vote: (&rpc.vote).into(),
             last: rpc.last_log_id.map(Position::from),
             transfer: rpc.leadership_transfer,
         };
-        let voted: Voted = self.ask(method, body, deadline).await?;
+        let voted: VoteReply = self.call(method, body, deadline).await?;
         Ok(VoteResponse::new(
             Vote::from(voted.vote),
             voted.last.map(LogId::from),
@@ -121,7 +121,7 @@ impl PeerClient {
 }
 
 /// The responses to a stream of appends, in order.
-type Answers<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
+type AppendResponses<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
 
 impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Snapshot;
@@ -132,8 +132,8 @@ impl RaftNetworkV2<Types> for PeerClient {
         _: RPCOption,
     ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
         // Only a leader sends appends.
-        self.transport.id_mismatch.heard_leader();
-        if self.full {
+        self.transport.id_mismatch.record_leader_contact();
+        if self.disk_full {
             rpc.entries.truncate(1);
         }
         let deadline = if rpc.entries.is_empty() {
@@ -141,13 +141,15 @@ impl RaftNetworkV2<Types> for PeerClient {
         } else {
             SYNCED_DEADLINE
         };
-        let message = self.transport.sealed_append(&rpc);
-        let appended: Appended = self.ask_sealed(APPEND, message, deadline).await?;
-        self.transport.time.answered(self.to.id, appended.wall_ms);
+        let message = self.transport.encode_append(&rpc);
+        let appended: AppendReply = self.call_encoded(APPEND, message, deadline).await?;
+        self.transport
+            .time
+            .record_wall_clock(self.to.id, appended.wall_ms);
         let last = rpc.entries.last().map(|entry| entry.log_id);
         Ok(match appended.outcome {
-            AppendOutcome::Success if self.full && last.is_some() => {
-                self.full = false;
+            AppendOutcome::Success if self.disk_full && last.is_some() => {
+                self.disk_full = false;
                 AppendEntriesResponse::PartialSuccess(last)
             }
             AppendOutcome::Success => AppendEntriesResponse::Success,
@@ -157,11 +159,11 @@ impl RaftNetworkV2<Types> for PeerClient {
             AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
             AppendOutcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
             AppendOutcome::NoSpace => {
-                self.full = true;
+                self.disk_full = true;
                 // Otherwise openraft would soon resend all entries. Heartbeats use another client, and are not delayed.
-                sleep(ENTRIES_EVERY).await;
-                let full = format!("{} has no disk space for the Raft log", self.to);
-                return Err(Unreachable::from_string(full).into());
+                sleep(ENTRIES_RETRY_INTERVAL).await;
+                let disk_full = format!("{} has no disk space for the Raft log", self.to);
+                return Err(Unreachable::from_string(disk_full).into());
             }
         })
     }
@@ -170,16 +172,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         &'s mut self,
         input: S,
         option: RPCOption,
-    ) -> BoxFuture<'s, Result<Answers<'s>, RPCError<Types>>>
+    ) -> BoxFuture<'s, Result<AppendResponses<'s>, RPCError<Types>>>
     where
         S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
     {
-        let commit_waiters = self.transport.follow(&self.to);
+        let commit_waiters = self.transport.register_follower(&self.to);
         let (transport, to) = (self.transport.clone(), self.to.clone());
         let notify = move |commit: &_| transport.notify(to.clone(), commit);
         stream_append_sequential(
             self,
-            questions(paced(input, commit_waiters), notify),
+            split_notifications(paced(input, commit_waiters), notify),
             option,
         )
     }
@@ -189,7 +191,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         rpc: VoteRequest<Types>,
         _: RPCOption,
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
-        self.ask_vote(VOTE, rpc, SYNCED_DEADLINE).await
+        self.request_vote(VOTE, rpc, SYNCED_DEADLINE).await
     }
 
     async fn pre_vote(
@@ -199,14 +201,14 @@ impl RaftNetworkV2<Types> for PeerClient {
     ) -> Result<VoteResponse<Types>, RPCError<Types>> {
         self.transport
             .vote_grace
-            .is_over()
+            .check_elapsed()
             .map_err(Unreachable::from_string)?;
         // openraft credits a response to whichever pre-vote is current, so the call must not outlast its own round.
-        let asked = self.ask_vote(PRE_VOTE, rpc, option.hard_ttl());
-        let (answer, yielded) = self.transport.tie_break.during(asked).await;
-        let mut answer = answer?;
-        answer.vote_granted &= !yielded;
-        Ok(answer)
+        let asked = self.request_vote(PRE_VOTE, rpc, option.hard_ttl());
+        let (response, yielded) = self.transport.tie_break.during(asked).await;
+        let mut response = response?;
+        response.vote_granted &= !yielded;
+        Ok(response)
     }
 
     async fn full_snapshot(
@@ -236,16 +238,16 @@ impl RaftNetworkV2<Types> for PeerClient {
         };
         // The target may wait this long for its log to be flushed.
         let deadline = option.hard_ttl().max(EMPTY_APPEND_DEADLINE);
-        let transferred: Transferred = self.ask(TRANSFER, body, deadline).await?;
+        let transferred: TransferReply = self.call(TRANSFER, body, deadline).await?;
         Ok(match transferred {
-            Transferred::Accepted => Ok(()),
-            Transferred::VoteChanged { expected, actual } => {
+            TransferReply::Accepted => Ok(()),
+            TransferReply::VoteChanged { expected, actual } => {
                 Err(TransferLeaderError::VoteChanged {
                     expected: expected.into(),
                     actual: actual.into(),
                 })
             }
-            Transferred::NotFlushed { expected, actual } => {
+            TransferReply::NotFlushed { expected, actual } => {
                 Err(TransferLeaderError::LogNotFlushed {
                     expected: expected.map(LogId::from),
                     actual: actual.map(LogId::from),

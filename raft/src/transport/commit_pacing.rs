@@ -18,14 +18,14 @@ use tokio::time::{Instant, Sleep, sleep_until};
 use crate::types::{LogId, Types};
 
 /// Entries carry a newer commit index once the last one was sent this long ago.
-const COMMIT_EVERY: Duration = Duration::from_millis(4);
+const PIGGYBACK_INTERVAL: Duration = Duration::from_millis(4);
 /// A newer commit index is sent without entries once the last one was sent this long ago.
 const COMMIT_WAIT: Duration = Duration::from_millis(6);
-/// A deferred commit waits at least this long for entries. Commits are deferred only after entries have followed `ENTRIES_CAME_MIN` in a
+/// A deferred commit waits at least this long for entries. Commits are deferred only after entries have followed `STREAK_MIN` in a
 /// row within this time, so fewer than 1 % wait in vain. If entries follow with probability p, a streak of n takes (p^-n - 1) / (1 - p)
 /// commits on average, and then 1 / (1 - p) are deferred until one waits in vain. For n = 64 the sum is at least 175.
 const ENTRIES_WAIT: Duration = Duration::from_millis(2);
-const ENTRIES_CAME_MIN: u32 = 64;
+const STREAK_MIN: u32 = 64;
 
 type Request = AppendEntriesRequest<Types>;
 
@@ -41,21 +41,22 @@ pub(crate) struct CommitWaiters {
 
 impl CommitWaiters {
     /// Sends any deferred commit index now.
-    pub(crate) fn by_reader(&self) {
+    pub(crate) fn notify_read(&self) {
         self.readers.notify_one();
     }
 
     /// Registers a newly forwarded proposal. A commit index that is already deferred can be sent with its entry.
-    pub(crate) fn by_proposer(self: Arc<Self>) -> Proposer {
+    pub(crate) fn register_proposer(self: Arc<Self>) -> Proposer {
         self.proposers.fetch_add(1, Ordering::SeqCst);
         Proposer(self)
     }
 
-    /// Whether a proposer on the follower waits for a later commit index than `told`.
-    fn is_owed(&self, told: Option<LogId>) -> bool {
+    /// Whether a proposer on the follower waits for a later commit index than `sent_commit`.
+    fn awaits_commit_after(&self, sent_commit: Option<LogId>) -> bool {
         // The order matters: a proposer records its index before it is dropped.
         self.proposers.load(Ordering::SeqCst) > 0
-            || told.map_or(0, |told| told.index) < self.proposed.load(Ordering::SeqCst)
+            || sent_commit.map_or(0, |sent_commit| sent_commit.index)
+                < self.proposed.load(Ordering::SeqCst)
     }
 }
 
@@ -88,12 +89,12 @@ where
         messages,
         commit_waiters,
         ended: false,
-        told: None,
-        told_at: None,
-        untold: None,
-        alarm: Box::pin(sleep_until(Instant::now())),
-        alone_at: None,
-        came: 0,
+        sent_commit: None,
+        sent_at: None,
+        deferred: None,
+        timer: Box::pin(sleep_until(Instant::now())),
+        commit_only_at: None,
+        streak: 0,
     };
     Box::pin(unfold(paced, |mut paced| async move {
         let message = paced.next().await?;
@@ -104,7 +105,7 @@ where
 /// Yields the requests whose responses matter. A commit-only request that follows acknowledged entries goes to `notify` instead, because
 /// its response would cost both sides a wake-up, and delay the next entries by a round trip. If it is lost, the next heartbeat carries the
 /// commit index.
-pub(crate) fn questions(
+pub(crate) fn split_notifications(
     messages: impl Stream<Item = Request> + Unpin,
     notify: impl Fn(&Request),
 ) -> impl Stream<Item = Request> + Unpin {
@@ -112,13 +113,13 @@ pub(crate) fn questions(
     let mut acknowledged = None;
     messages.filter(move |message| {
         let known = acknowledged.is_some() && message.prev_log_id == acknowledged;
-        let is_question = !(known && message.entries.is_empty());
-        if is_question {
+        let needs_response = !(known && message.entries.is_empty());
+        if needs_response {
             acknowledged = message.entries.last().map(|entry| entry.log_id);
         } else {
             notify(message);
         }
-        std::future::ready(is_question)
+        std::future::ready(needs_response)
     })
 }
 
@@ -127,29 +128,29 @@ struct Paced<S> {
     commit_waiters: Arc<CommitWaiters>,
     ended: bool,
     /// The last commit index sent to the follower.
-    told: Option<LogId>,
-    told_at: Option<Instant>,
+    sent_commit: Option<LogId>,
+    sent_at: Option<Instant>,
     /// A deferred request without entries that has a newer commit index.
-    untold: Option<Request>,
+    deferred: Option<Request>,
     /// Reset only after it has fired, even if it then fires early, because resetting a timer can wake a thread.
-    alarm: Pin<Box<Sleep>>,
+    timer: Pin<Box<Sleep>>,
     /// When a commit index was first sent without entries. The next entries clear it.
-    alone_at: Option<Instant>,
+    commit_only_at: Option<Instant>,
     /// The number of consecutive commits that entries followed in time.
-    came: u32,
+    streak: u32,
 }
 
 impl<S: Stream<Item = Request> + Unpin> Paced<S> {
     async fn next(&mut self) -> Option<Request> {
         while !self.ended {
-            let message = match self.untold.take() {
+            let message = match self.deferred.take() {
                 None => self.messages.next().await?,
-                Some(untold) => match self.wait(untold).await {
+                Some(deferred) => match self.wait(deferred).await {
                     Ok(message) => message,
-                    Err(untold) => return Some(self.tell(untold)),
+                    Err(deferred) => return Some(self.mark_sent(deferred)),
                 },
             };
-            if let Some(message) = self.now(message) {
+            if let Some(message) = self.send_or_defer(message) {
                 return Some(message);
             }
         }
@@ -157,52 +158,52 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
     }
 
     /// Returns the part of `message` to send now, if any, and defers the rest.
-    fn now(&mut self, mut message: Request) -> Option<Request> {
+    fn send_or_defer(&mut self, mut message: Request) -> Option<Request> {
         if !message.entries.is_empty()
-            && let Some(alone_at) = self.alone_at.take()
+            && let Some(commit_only_at) = self.commit_only_at.take()
         {
-            self.entries_came(alone_at.elapsed() <= ENTRIES_WAIT);
+            self.update_streak(commit_only_at.elapsed() <= ENTRIES_WAIT);
         }
-        if message.leader_commit <= self.told {
+        if message.leader_commit <= self.sent_commit {
             return Some(message);
         }
-        let (due, alone) = match message.entries.last() {
-            Some(last) => (COMMIT_EVERY, Some(last.log_id)),
+        let (due, last_entry) = match message.entries.last() {
+            Some(last) => (PIGGYBACK_INTERVAL, Some(last.log_id)),
             None => (COMMIT_WAIT, None),
         };
-        if self.commit_waiters.is_owed(self.told)
-            || self.came < ENTRIES_CAME_MIN
-            || self.told_at.is_none_or(|at| at.elapsed() >= due)
+        if self.commit_waiters.awaits_commit_after(self.sent_commit)
+            || self.streak < STREAK_MIN
+            || self.sent_at.is_none_or(|at| at.elapsed() >= due)
         {
-            return Some(self.tell(message));
+            return Some(self.mark_sent(message));
         }
-        let Some(last) = alone else {
-            self.untold = Some(message);
+        let Some(last) = last_entry else {
+            self.deferred = Some(message);
             return None;
         };
-        self.untold = Some(Request {
+        self.deferred = Some(Request {
             vote: message.vote,
             prev_log_id: Some(last),
             leader_commit: message.leader_commit,
             entries: Vec::new(),
         });
-        message.leader_commit = self.told;
+        message.leader_commit = self.sent_commit;
         Some(message)
     }
 
-    fn tell(&mut self, message: Request) -> Request {
+    fn mark_sent(&mut self, message: Request) -> Request {
         let now = Instant::now();
-        self.told = message.leader_commit;
-        self.told_at = Some(now);
+        self.sent_commit = message.leader_commit;
+        self.sent_at = Some(now);
         if message.entries.is_empty() {
-            self.alone_at.get_or_insert(now);
+            self.commit_only_at.get_or_insert(now);
         }
         message
     }
 
-    fn entries_came(&mut self, in_time: bool) {
-        self.came = if in_time {
-            self.came.saturating_add(1)
+    fn update_streak(&mut self, in_time: bool) {
+        self.streak = if in_time {
+            self.streak.saturating_add(1)
         } else {
             0
         };
@@ -210,43 +211,45 @@ impl<S: Stream<Item = Request> + Unpin> Paced<S> {
 
     /// Waits for a request with entries, which supersedes the deferred one because it has the newest commit index. Returns the commit-only
     /// request as `Err` on timeout, or when a reader or proposer needs it.
-    async fn wait(&mut self, mut untold: Request) -> Result<Request, Request> {
-        let least = Instant::now() + ENTRIES_WAIT;
-        let until = self.told_at.map_or(least, |at| least.max(at + COMMIT_WAIT));
-        if self.alarm.is_elapsed() {
-            self.alarm.as_mut().reset(until);
+    async fn wait(&mut self, mut deferred: Request) -> Result<Request, Request> {
+        let earliest = Instant::now() + ENTRIES_WAIT;
+        let until = self
+            .sent_at
+            .map_or(earliest, |at| earliest.max(at + COMMIT_WAIT));
+        if self.timer.is_elapsed() {
+            self.timer.as_mut().reset(until);
         }
         loop {
             // A fixed order keeps the simulation deterministic.
             tokio::select! {
                 biased;
                 () = self.commit_waiters.readers.notified() => {
-                    self.came = 0;
-                    return Err(untold);
+                    self.streak = 0;
+                    return Err(deferred);
                 }
                 next = self.messages.next() => match next {
                     Some(message) if message.entries.is_empty() => {
-                        if self.commit_waiters.is_owed(self.told) {
+                        if self.commit_waiters.awaits_commit_after(self.sent_commit) {
                             return Err(message);
                         }
-                        untold = message;
+                        deferred = message;
                     }
                     Some(message) => {
-                        self.entries_came(true);
+                        self.update_streak(true);
                         return Ok(message);
                     }
                     None => {
                         self.ended = true;
-                        return Err(untold);
+                        return Err(deferred);
                     }
                 },
-                () = &mut self.alarm => {
-                    if self.alarm.deadline() < until {
-                        self.alarm.as_mut().reset(until);
+                () = &mut self.timer => {
+                    if self.timer.deadline() < until {
+                        self.timer.as_mut().reset(until);
                         continue;
                     }
-                    self.came = 0;
-                    return Err(untold);
+                    self.streak = 0;
+                    return Err(deferred);
                 }
             }
         }
@@ -318,8 +321,8 @@ mod tests {
         }
 
         /// Enables pacing with a streak of commits, each sent at once and followed by entries. Returns the last commit index.
-        async fn entries_come(&mut self, committed: u64, after: Duration) -> u64 {
-            let last = committed + u64::from(ENTRIES_CAME_MIN);
+        async fn build_streak(&mut self, committed: u64, after: Duration) -> u64 {
+            let last = committed + u64::from(STREAK_MIN);
             for committed in committed + 1..=last {
                 self.send(0, committed);
                 assert_eq!(self.next().await, (0, committed, Duration::ZERO));
@@ -337,30 +340,30 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn while_writes_follow_each_other_every_few_tell_a_commit() {
+    async fn back_to_back_writes_carry_the_commit_index_periodically() {
         let mut messages = Messages::new();
-        let first = messages.entries_come(0, MS).await;
-        let (mut told, mut told_at, mut tellings) = (first, Instant::now() - MS, 0);
+        let first = messages.build_streak(0, MS).await;
+        let (mut sent_commit, mut sent_at, mut updates) = (first, Instant::now() - MS, 0);
         for committed in first..first + 1_000 {
             messages.send(1, committed);
-            let (entries, says, waited) = messages.next().await;
+            let (entries, commit, waited) = messages.next().await;
             assert_eq!((entries, waited), (1, Duration::ZERO));
-            assert!(says == told || says == committed);
-            if says > told {
-                (told, told_at, tellings) = (says, Instant::now(), tellings + 1);
+            assert!(commit == sent_commit || commit == committed);
+            if commit > sent_commit {
+                (sent_commit, sent_at, updates) = (commit, Instant::now(), updates + 1);
             }
-            assert!(told_at.elapsed() < COMMIT_EVERY);
+            assert!(sent_at.elapsed() < PIGGYBACK_INTERVAL);
             // The write is committed, and the next one comes.
             messages.send(0, committed + 1);
             messages.nothing_within(MS * 4 / 5).await;
         }
-        assert_eq!(tellings, 250);
+        assert_eq!(updates, 250);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_commit_is_told_without_entries() {
+    async fn last_commit_is_sent_without_entries() {
         let mut messages = Messages::new();
-        let first = messages.entries_come(0, MS).await;
+        let first = messages.build_streak(0, MS).await;
         messages.send(1, first + 1);
         assert_eq!(messages.next().await, (1, first, Duration::ZERO));
         // openraft will not resend this commit index, because it was in the request above.
@@ -371,16 +374,16 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn one_that_comes_late_in_the_others_time_waits_for_entries_all_the_same() {
+    async fn commit_late_in_the_interval_still_waits_for_entries() {
         let mut messages = Messages::new();
-        let first = messages.entries_come(0, MS).await;
+        let first = messages.build_streak(0, MS).await;
         advance(COMMIT_WAIT - 2 * MS).await;
         messages.send(0, first + 1);
         assert_eq!(messages.next().await, (0, first + 1, ENTRIES_WAIT));
     }
 
     #[tokio::test(start_paused = true)]
-    async fn commits_that_come_seldom_do_not_wait() {
+    async fn infrequent_commits_are_not_deferred() {
         let mut messages = Messages::new();
         for committed in 1..100 {
             messages.send(1, committed);
@@ -392,36 +395,38 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_waits_only_where_entries_came_soon() {
+    async fn commit_is_deferred_only_after_a_streak() {
         for (after, waits) in [
             (ENTRIES_WAIT, COMMIT_WAIT - ENTRIES_WAIT),
             (ENTRIES_WAIT + MS, Duration::ZERO),
         ] {
             let mut messages = Messages::new();
-            let first = messages.entries_come(0, after).await;
+            let first = messages.build_streak(0, after).await;
             messages.send(0, first + 1);
             assert_eq!(messages.next().await, (0, first + 1, waits));
             // Any wait was in vain, so a new streak is needed.
             advance(COMMIT_WAIT).await;
             messages.send(1, first + 1);
             messages.next().await;
-            let second = messages.entries_come(first + 1, after).await;
+            let second = messages.build_streak(first + 1, after).await;
             messages.send(0, second + 1);
             assert_eq!(messages.next().await, (0, second + 1, waits));
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn few_of_many_wait_for_nothing_whatever_the_rhythm() {
+    async fn at_most_one_percent_of_commits_wait_in_vain() {
         // The percentage of commits that entries follow at once. The other entries arrive after the wait.
-        for often in [0, 50, 90, 97, 98, 99, 100] {
+        for percent in [0, 50, 90, 97, 98, 99, 100] {
             let mut messages = Messages::new();
-            let mut dice = 1_u64;
+            let mut random = 1_u64;
             let (mut waited, mut saved) = (0, 0);
             for committed in 1..=100_000 {
                 messages.send(0, committed);
-                dice = dice.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
-                if (dice >> 33) % 100 < often {
+                random = random
+                    .wrapping_mul(6_364_136_223_846_793_005)
+                    .wrapping_add(1);
+                if (random >> 33) % 100 < percent {
                     // The commit is either sent, or deferred to the next entries.
                     saved += u32::from(messages.paced.next().now_or_never().is_none());
                     messages.send(1, committed);
@@ -429,49 +434,49 @@ mod tests {
                     let started = Instant::now();
                     messages.next().await;
                     waited += u32::from(started.elapsed() > Duration::ZERO);
-                    advance(COMMIT_EVERY - MS).await;
+                    advance(PIGGYBACK_INTERVAL - MS).await;
                     messages.send(1, committed);
                 }
                 assert_eq!(messages.next().await.0, 1);
             }
-            assert!(waited <= 1_000, "{often}: {waited}");
-            assert_eq!(saved > 50_000, often >= 99, "{often}: {saved}");
+            assert!(waited <= 1_000, "{percent}: {waited}");
+            assert_eq!(saved > 50_000, percent >= 99, "{percent}: {saved}");
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_reader_hurries_the_commit_also_before_it_is_there() {
+    async fn read_releases_a_current_or_upcoming_commit() {
         for before in [false, true] {
             let mut messages = Messages::new();
-            let first = messages.entries_come(0, MS).await;
+            let first = messages.build_streak(0, MS).await;
             let commit_waiters = messages.commit_waiters.clone();
             if before {
-                commit_waiters.by_reader();
+                commit_waiters.notify_read();
             }
             messages.send(0, first + 1);
             let later = async {
                 sleep(MS).await;
-                commit_waiters.by_reader();
+                commit_waiters.notify_read();
             };
-            let ((_, says, waited), ()) = tokio::join!(messages.next(), later);
-            assert_eq!(says, first + 1);
+            let ((_, commit, waited), ()) = tokio::join!(messages.next(), later);
+            assert_eq!(commit, first + 1);
             assert_eq!(waited, if before { Duration::ZERO } else { MS });
             // The following commits are not deferred either.
-            messages.entries_come(first + 1, MS).await;
+            messages.build_streak(first + 1, MS).await;
         }
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_that_a_proposer_waits_for_goes_at_once() {
-        for retention in [false, true] {
+    async fn commit_awaited_by_a_proposer_is_sent_at_once() {
+        for already_deferred in [false, true] {
             let mut messages = Messages::new();
-            let mut committed = messages.entries_come(0, MS).await;
-            if retention {
+            let mut committed = messages.build_streak(0, MS).await;
+            if already_deferred {
                 committed += 1;
                 messages.send(0, committed);
                 messages.nothing_within(MS).await;
             }
-            let _proposer = messages.commit_waiters.clone().by_proposer();
+            let _proposer = messages.commit_waiters.clone().register_proposer();
             // An earlier commit is sent with the proposal's entry, so no request is in flight when that arrives.
             messages.nothing_within(MS).await;
             messages.send(1, committed);
@@ -483,11 +488,15 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_proposer_hurries_its_own_commit_and_no_later_one() {
+    async fn proposer_expedites_only_its_own_commit() {
         let mut messages = Messages::new();
-        let own = messages.entries_come(0, MS).await + 1;
+        let own = messages.build_streak(0, MS).await + 1;
         // The guard is dropped before this follower's stream is polled.
-        messages.commit_waiters.clone().by_proposer().committed(own);
+        messages
+            .commit_waiters
+            .clone()
+            .register_proposer()
+            .committed(own);
         messages.send(0, own);
         assert_eq!(messages.next().await, (0, own, Duration::ZERO));
         messages.send(1, own);
@@ -497,7 +506,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_commit_behind_acknowledged_entries_needs_no_answer() {
+    async fn commit_after_acknowledged_entries_is_a_notification() {
         let mut messages = Messages::new();
         // The first requests probe the follower's log.
         for (entries, committed) in [(0, 1), (0, 2), (2, 3), (0, 4), (0, 5), (1, 6)] {
@@ -509,18 +518,18 @@ mod tests {
         drop(messages.send);
         let index = |message: &Request| message.leader_commit.unwrap().index;
         let notified = std::cell::RefCell::new(Vec::new());
-        let asked = questions(messages.paced, |commit| {
+        let requests = split_notifications(messages.paced, |commit| {
             notified.borrow_mut().push(index(commit))
         });
-        let asked: Vec<_> = asked.map(|message| index(&message)).collect().await;
-        assert_eq!(asked, [1, 2, 3, 6, 7]);
+        let requests: Vec<_> = requests.map(|message| index(&message)).collect().await;
+        assert_eq!(requests, [1, 2, 3, 6, 7]);
         assert_eq!(notified.take(), [4, 5]);
     }
 
     #[tokio::test(start_paused = true)]
-    async fn the_last_commit_goes_before_the_end() {
+    async fn deferred_commit_is_sent_before_the_stream_ends() {
         let mut messages = Messages::new();
-        let first = messages.entries_come(0, MS).await;
+        let first = messages.build_streak(0, MS).await;
         messages.send(1, first + 1);
         messages.next().await;
         let (closed, _) = unbounded_channel();

@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::codec::FlatVote;
+use crate::codec::WireVote;
 use crate::membership::Identity;
-use crate::snapshot::FlatMeta;
+use crate::snapshot::WireSnapshotMeta;
 use crate::types::{NodeId, Position};
 
 pub(crate) const APPEND: &str = "raft.append";
@@ -15,7 +15,7 @@ pub(crate) const TRANSFER: &str = "raft.transfer";
 pub(crate) const MAY_LEAD: &str = "raft.may-lead";
 pub(crate) const READ: &str = "raft.read";
 /// Like `READ`, with the requesting member's vote.
-pub(crate) const READ_BY: &str = "raft.read-by";
+pub(crate) const READ_WITH_VOTE: &str = "raft.read-by";
 pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
 pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
 pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
@@ -34,13 +34,13 @@ pub(crate) struct Append {
     pub(crate) clock_ms: Option<u64>,
     /// The pairs of server id and disk id that the leader knows.
     pub(crate) known: Vec<(NodeId, u64)>,
-    pub(crate) vote: FlatVote,
+    pub(crate) vote: WireVote,
     pub(crate) previous: Option<Position>,
     pub(crate) committed: Option<Position>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Appended {
+pub(crate) struct AppendReply {
     pub(crate) wall_ms: u64,
     pub(crate) outcome: AppendOutcome,
 }
@@ -50,38 +50,38 @@ pub(crate) enum AppendOutcome {
     Success,
     Partial(Option<Position>),
     Conflict,
-    HigherVote(FlatVote),
+    HigherVote(WireVote),
     /// The follower is out of disk space. A leader whose release lacks this variant treats it as no response.
     NoSpace,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct AskVote {
-    pub(crate) vote: FlatVote,
+pub(crate) struct RequestVote {
+    pub(crate) vote: WireVote,
     pub(crate) last: Option<Position>,
     pub(crate) transfer: bool,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Voted {
-    pub(crate) vote: FlatVote,
+pub(crate) struct VoteReply {
+    pub(crate) vote: WireVote,
     pub(crate) granted: bool,
     pub(crate) last: Option<Position>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct Transfer {
-    pub(crate) vote: FlatVote,
+    pub(crate) vote: WireVote,
     pub(crate) to: NodeId,
     pub(crate) last: Option<Position>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) enum Transferred {
+pub(crate) enum TransferReply {
     Accepted,
     VoteChanged {
-        expected: FlatVote,
-        actual: FlatVote,
+        expected: WireVote,
+        actual: WireVote,
     },
     NotFlushed {
         expected: Option<Position>,
@@ -92,8 +92,8 @@ pub(crate) enum Transferred {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SnapshotBegin {
     pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
-    pub(crate) meta: FlatMeta,
+    pub(crate) vote: WireVote,
+    pub(crate) meta: WireSnapshotMeta,
     /// Name and length.
     pub(crate) files: Vec<(String, u64)>,
 }
@@ -101,5 +101,5 @@ pub(crate) struct SnapshotBegin {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SnapshotEnd {
     pub(crate) transfer: u64,
-    pub(crate) vote: FlatVote,
+    pub(crate) vote: WireVote,
 }

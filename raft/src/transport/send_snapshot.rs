@@ -9,19 +9,19 @@ use tokio::time::{Instant, sleep};
 
 use super::client::PeerClient;
 use super::messages::{SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd};
-use crate::codec::{self, FlatVote};
-use crate::min_free_space::SNAPSHOT_EVERY;
+use crate::codec::{self, WireVote};
+use crate::min_free_space::SNAPSHOT_RETRY_INTERVAL;
 use crate::snapshot::{Chunk, Snapshot, digest};
 use crate::types::{Types, Vote};
 
 const CHUNK_DEADLINE: Duration = Duration::from_secs(10);
 /// How long, and how often, an undelivered chunk is retried. Giving up restarts the whole transfer.
-const CHUNK_PATIENCE: Duration = Duration::from_secs(60);
-const CHUNK_PAUSE: Duration = Duration::from_millis(250);
+const CHUNK_RETRY_TIMEOUT: Duration = Duration::from_secs(60);
+const CHUNK_RETRY_DELAY: Duration = Duration::from_millis(250);
 /// The time for the follower to sync the snapshot and open the database.
 const INSTALL_DEADLINE: Duration = Duration::from_secs(120);
 /// Added to that deadline per file: one sync on a slow disk. A large snapshot has thousands of files.
-const SYNC_DEADLINE: Duration = Duration::from_millis(10);
+const SYNC_TIME_PER_FILE: Duration = Duration::from_millis(10);
 
 impl PeerClient {
     /// Sends a snapshot, and returns the follower's vote.
@@ -33,13 +33,15 @@ impl PeerClient {
         let transfer = self.transport.entropy.next_u64();
         let last = snapshot.meta.last_log_id;
         let last = last.map_or(0, |last| last.index);
-        self.transport.retention.send(self.to.id, last);
+        self.transport.retention.start_snapshot(self.to.id, last);
         let files = {
             let (snapshots, data) = (self.transport.snapshots.clone(), snapshot.snapshot.clone());
             self.read(move || snapshots.files(&data)).await?
         };
         let bytes = files.iter().map(|file| file.len).sum();
-        self.transport.retention.sized(self.to.id, bytes);
+        self.transport
+            .retention
+            .set_snapshot_size(self.to.id, bytes);
         let begin = SnapshotBegin {
             transfer,
             vote: (&vote).into(),
@@ -49,11 +51,11 @@ impl PeerClient {
                 .map(|file| (file.name.clone(), file.len))
                 .collect(),
         };
-        let begun = self
+        let started = self
             .transport
-            .ask(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
-        let seen: FlatVote = match begun.await {
-            Ok(seen) => seen,
+            .call(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
+        let peer_vote: WireVote = match started.await {
+            Ok(peer_vote) => peer_vote,
             Err(error) => {
                 if let NetworkError::Refused {
                     code: RefusalCode::NoSpace,
@@ -61,19 +63,19 @@ impl PeerClient {
                 } = &error
                 {
                     tracing::warn!(%error, "failed to send a snapshot: the follower is out of disk space; retrying later");
-                    sleep(SNAPSHOT_EVERY).await;
+                    sleep(SNAPSHOT_RETRY_INTERVAL).await;
                 }
                 return Err(Unreachable::new(&error).into());
             }
         };
-        let seen = Vote::from(seen);
-        if seen > vote {
-            return Ok(seen);
+        let peer_vote = Vote::from(peer_vote);
+        if peer_vote > vote {
+            return Ok(peer_vote);
         }
         // Verification reads everything, so it waits until the follower has accepted the transfer.
         let (snapshots, data) = (self.transport.snapshots.clone(), snapshot.snapshot.clone());
         self.read(move || snapshots.verify(&data)).await?;
-        let install_deadline = INSTALL_DEADLINE + SYNC_DEADLINE * files.len() as u32;
+        let install_deadline = INSTALL_DEADLINE + SYNC_TIME_PER_FILE * files.len() as u32;
         for file in files {
             self.send_file(transfer, &snapshot.snapshot, &file).await?;
         }
@@ -81,8 +83,8 @@ impl PeerClient {
             transfer,
             vote: (&vote).into(),
         };
-        let seen: FlatVote = self.ask(SNAPSHOT_END, end, install_deadline).await?;
-        Ok(seen.into())
+        let peer_vote: WireVote = self.call(SNAPSHOT_END, end, install_deadline).await?;
+        Ok(peer_vote.into())
     }
 
     async fn send_file(
@@ -120,20 +122,20 @@ impl PeerClient {
     /// Sends a chunk, with retries. If only the response was lost, the receiver accepts the duplicate.
     async fn send_chunk(&self, chunk: Chunk) -> Result<(), Unreachable<Types>> {
         let Self { transport, to, .. } = self;
-        let message = codec::encode(&transport.sealed(chunk));
-        let begun = Instant::now();
+        let message = codec::encode(&transport.envelope(chunk));
+        let started = Instant::now();
         loop {
-            let sent = transport.ask_sealed(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
+            let sent = transport.call_encoded(to, SNAPSHOT_CHUNK, message.clone(), CHUNK_DEADLINE);
             match sent.await {
                 Ok(()) => return Ok(()),
                 Err(NetworkError::Unreachable { .. } | NetworkError::TimedOut { .. })
-                    if begun.elapsed() < CHUNK_PATIENCE => {}
+                    if started.elapsed() < CHUNK_RETRY_TIMEOUT => {}
                 Err(error) => {
                     tracing::warn!(%error, "failed to send a snapshot chunk; restarting the transfer");
                     return Err(Unreachable::new(&error));
                 }
             }
-            sleep(CHUNK_PAUSE).await;
+            sleep(CHUNK_RETRY_DELAY).await;
         }
     }
 

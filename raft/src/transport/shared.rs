@@ -52,15 +52,15 @@ pub(crate) struct TransportShared {
 
 impl TransportShared {
     /// Calls a peer with this server's identity, and checks the identity in the response.
-    pub(crate) async fn ask<Q: Serialize, A: DeserializeOwned>(
+    pub(crate) async fn call<Q: Serialize, A: DeserializeOwned>(
         &self,
         to: &Peer,
         method: &'static str,
         body: Q,
         deadline: Duration,
     ) -> Result<A, NetworkError> {
-        let message = codec::encode(&self.sealed(body));
-        self.ask_sealed(to, method, message, deadline).await
+        let message = codec::encode(&self.envelope(body));
+        self.call_encoded(to, method, message, deadline).await
     }
 
     /// The waiters on `follower`. `None` if this server has never replicated to it.
@@ -72,7 +72,7 @@ impl TransportShared {
         commit_waiters.get(follower).cloned()
     }
 
-    pub(super) fn follow(&self, follower: &Peer) -> Arc<CommitWaiters> {
+    pub(super) fn register_follower(&self, follower: &Peer) -> Arc<CommitWaiters> {
         let mut commit_waiters = self
             .commit_waiters
             .lock()
@@ -84,7 +84,7 @@ impl TransportShared {
     }
 
     /// Reports that the cluster refuses this server permanently. The first reason is kept, because other peers keep repeating it.
-    pub(crate) fn is_refused(&self, reason: String) {
+    pub(crate) fn report_refusal(&self, reason: String) {
         self.refused.send_if_modified(|refused| {
             let first = refused.is_none();
             refused.get_or_insert(reason);
@@ -92,14 +92,14 @@ impl TransportShared {
         });
     }
 
-    pub(super) fn sealed<T>(&self, body: T) -> Message<T> {
+    pub(super) fn envelope<T>(&self, body: T) -> Message<T> {
         Message {
             from: self.known_peers.me().clone(),
             body,
         }
     }
 
-    pub(super) fn sealed_append(&self, rpc: &AppendEntriesRequest<Types>) -> Bytes {
+    pub(super) fn encode_append(&self, rpc: &AppendEntriesRequest<Types>) -> Bytes {
         let body = Append {
             clock_ms: self.time.leader_ms(),
             known: self.known_peers.known(),
@@ -107,12 +107,12 @@ impl TransportShared {
             previous: rpc.prev_log_id.map(Position::from),
             committed: rpc.leader_commit.map(Position::from),
         };
-        codec::encode_with_entries(&self.sealed(body), &rpc.entries)
+        codec::encode_with_entries(&self.envelope(body), &rpc.entries)
     }
 
     /// Sends an append without waiting for a response.
     pub(super) fn notify(&self, to: Peer, rpc: &AppendEntriesRequest<Types>) {
-        let (network, message) = (self.network.clone(), self.sealed_append(rpc));
+        let (network, message) = (self.network.clone(), self.encode_append(rpc));
         seams::spawn(async move {
             network
                 .notify(&to, APPEND, message, EMPTY_APPEND_DEADLINE)
@@ -120,41 +120,43 @@ impl TransportShared {
         });
     }
 
-    pub(super) async fn ask_sealed<A: DeserializeOwned>(
+    pub(super) async fn call_encoded<A: DeserializeOwned>(
         &self,
         to: &Peer,
         method: &'static str,
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, NetworkError> {
-        let answer = self.network.call(to, method, message, deadline).await;
+        let response = self.network.call(to, method, message, deadline).await;
         if let Err(NetworkError::Refused {
             peer,
             code: RefusalCode::Forbidden,
             message,
-        }) = &answer
+        }) = &response
         {
             let reason = format!("{peer} refused this server: {message}");
-            if !is_of_another_cluster(message) || self.id_mismatch.refused(&reason) {
-                self.is_refused(reason);
+            if !is_of_another_cluster(message) || self.id_mismatch.record_refusal(&reason) {
+                self.report_refusal(reason);
             }
         }
-        let answer = answer?;
-        let wrong = |reason: String| NetworkError::Unreachable {
+        let response = response?;
+        let unreachable = |reason: String| NetworkError::Unreachable {
             peer: to.to_string(),
             reason,
         };
-        let answer: Message<A> =
-            codec::decode(&answer).map_err(|error| wrong(error.to_string()))?;
-        self.known_peers.check(&answer.from).map_err(wrong)?;
+        let response: Message<A> =
+            codec::decode(&response).map_err(|error| unreachable(error.to_string()))?;
+        self.known_peers
+            .check(&response.from)
+            .map_err(unreachable)?;
         // A removed server may still run at its replacement's address, or be reached over an old connection. Its acknowledgements and votes
         // must not count for the replacement.
-        if answer.from.id != to.id {
-            let (other, id) = (answer.from.id, to.id);
-            return Err(wrong(format!(
+        if response.from.id != to.id {
+            let (other, id) = (response.from.id, to.id);
+            return Err(unreachable(format!(
                 "expected server {id} at this address, found server {other}"
             )));
         }
-        Ok(answer.body)
+        Ok(response.body)
     }
 }

@@ -7,12 +7,12 @@ use seams::{DiskError, Room};
 
 /// The total and free space of the file system that holds `path`.
 pub(crate) fn room(path: &Path) -> Result<Room, DiskError> {
-    let about = statvfs(path)
+    let metadata = statvfs(path)
         .map_err(|errno| DiskError::io(format!("measuring {}", path.display()), errno.into()))?;
-    let unit = about.fragment_size();
+    let unit = metadata.fragment_size();
     Ok(Room {
-        total: about.blocks() * unit,
-        free: about.blocks_available() * unit,
+        total: metadata.blocks() * unit,
+        free: metadata.blocks_available() * unit,
     })
 }
 

@@ -10,13 +10,13 @@ use bytes::Bytes;
 use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Network, NetworkError, Peer, Room};
 use tokio::sync::Semaphore;
 
-use super::screened::{Screen, screened};
+use super::intercepted::{Interceptor, intercepted};
 
 static READ: AtomicU64 = AtomicU64::new(0);
-static TAKEN: AtomicU64 = AtomicU64::new(0);
-static MOST: AtomicU64 = AtomicU64::new(0);
+static WRITTEN: AtomicU64 = AtomicU64::new(0);
+static PEAK: AtomicU64 = AtomicU64::new(0);
 /// Permits for delivering large chunks.
-pub static MAY_TAKE: Semaphore = Semaphore::const_new(0);
+pub static CHUNK_PERMITS: Semaphore = Semaphore::const_new(0);
 const LARGE: usize = 100 << 10;
 
 /// Bytes read so far.
@@ -25,13 +25,13 @@ pub fn read() -> u64 {
 }
 
 /// Bytes in flight.
-pub fn held() -> u64 {
-    READ.load(SeqCst) - TAKEN.load(SeqCst)
+pub fn in_flight() -> u64 {
+    READ.load(SeqCst) - WRITTEN.load(SeqCst)
 }
 
 /// The peak of the bytes in flight.
-pub fn most_held() -> u64 {
-    MOST.load(SeqCst)
+pub fn peak_in_flight() -> u64 {
+    PEAK.load(SeqCst)
 }
 
 pub fn disk(inner: Arc<dyn Directory>) -> Arc<dyn Directory> {
@@ -39,7 +39,7 @@ pub fn disk(inner: Arc<dyn Directory>) -> Arc<dyn Directory> {
 }
 
 pub fn network(inner: Arc<dyn Network>) -> Arc<dyn Network> {
-    screened(inner, LargeChunks)
+    intercepted(inner, LargeChunks)
 }
 
 struct CountedDirectory(Arc<dyn Directory>);
@@ -72,7 +72,7 @@ impl Directory for CountedDirectory {
     fn read_at(&self, name: &str, file: &str, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         let content = self.0.read_at(name, file, offset, len)?;
         let read = READ.fetch_add(content.len() as u64, SeqCst) + content.len() as u64;
-        MOST.fetch_max(read - TAKEN.load(SeqCst), SeqCst);
+        PEAK.fetch_max(read - WRITTEN.load(SeqCst), SeqCst);
         Ok(content)
     }
     fn verify(&self, name: &str) -> Result<(), DiskError> {
@@ -86,7 +86,7 @@ impl Directory for CountedDirectory {
         content: &[u8],
     ) -> Result<(), DiskError> {
         self.0.append_at(name, file, offset, content)?;
-        TAKEN.fetch_add(content.len() as u64, SeqCst);
+        WRITTEN.fetch_add(content.len() as u64, SeqCst);
         Ok(())
     }
     fn sync(&self, name: &str) -> Result<(), DiskError> {
@@ -98,10 +98,15 @@ impl Directory for CountedDirectory {
 struct LargeChunks;
 
 #[async_trait]
-impl Screen for LargeChunks {
-    async fn pass(&self, _: &Peer, method: &'static str, bytes: usize) -> Result<(), NetworkError> {
+impl Interceptor for LargeChunks {
+    async fn intercept(
+        &self,
+        _: &Peer,
+        method: &'static str,
+        bytes: usize,
+    ) -> Result<(), NetworkError> {
         if method == "raft.snapshot-chunk" && bytes > LARGE {
-            MAY_TAKE.acquire().await.unwrap().forget();
+            CHUNK_PERMITS.acquire().await.unwrap().forget();
         }
         Ok(())
     }

@@ -10,7 +10,7 @@ pub const POINTER: &str = "machine";
 
 /// A test's handle for inspecting the state machine and injecting faults.
 #[derive(Clone, Default)]
-pub struct Seen {
+pub struct Probe {
     pub disk: Arc<Mutex<Option<Arc<dyn Disk>>>>,
     /// Fails the next apply.
     pub fail: Arc<Mutex<bool>>,
@@ -20,7 +20,7 @@ pub struct Seen {
     pub slow_flush: Arc<Mutex<Option<mpsc::Receiver<()>>>>,
 }
 
-impl Seen {
+impl Probe {
     fn flush(&self) -> Result<(), MachineError> {
         let slow = self.slow_flush.lock().unwrap().take();
         if let Some(slow) = slow {
@@ -40,28 +40,28 @@ impl Seen {
     }
 }
 
-pub struct Keeper {
+pub struct TestMachine {
     directory: Arc<dyn Directory>,
     name: String,
     disk: Arc<dyn Disk>,
     flushed: Option<u64>,
-    seen: Seen,
+    probe: Probe,
 }
 
-impl Keeper {
-    pub fn open(directory: Arc<dyn Directory>, seen: Seen) -> Self {
+impl TestMachine {
+    pub fn open(directory: Arc<dyn Directory>, probe: Probe) -> Self {
         let name = directory
             .read_file(POINTER)
             .unwrap()
             .map_or("state".into(), |name| String::from_utf8(name).unwrap());
         let disk = directory.open(&name, &DiskOptions::without_wal()).unwrap();
-        *seen.disk.lock().unwrap() = Some(disk.clone());
+        *probe.disk.lock().unwrap() = Some(disk.clone());
         Self {
             directory,
             name,
             disk,
             flushed: None,
-            seen,
+            probe,
         }
     }
 
@@ -75,7 +75,7 @@ impl Keeper {
     }
 }
 
-impl Machine for Keeper {
+impl Machine for TestMachine {
     fn applied(&self) -> Result<Applied, MachineError> {
         let membership = self.disk.get(b"m/membership")?.unwrap_or_default();
         Ok(Applied {
@@ -85,8 +85,8 @@ impl Machine for Keeper {
     }
 
     fn apply(&mut self, group: Vec<Committed>) -> Result<(), MachineError> {
-        if std::mem::take(&mut *self.seen.fail.lock().unwrap()) {
-            return Err(MachineError("as the test wants".to_owned()));
+        if std::mem::take(&mut *self.probe.fail.lock().unwrap()) {
+            return Err(MachineError("injected failure".to_owned()));
         }
         let mut batch = Batch::new();
         for committed in group {
@@ -122,14 +122,14 @@ impl Machine for Keeper {
 
     fn flush(&mut self) -> Result<(), MachineError> {
         let at = self.position().map(|position| position.index);
-        self.seen.flush()?;
+        self.probe.flush()?;
         self.flushed = at;
         Ok(())
     }
 
     fn flusher(&self) -> Flusher {
-        let seen = self.seen.clone();
-        Box::new(move || seen.flush())
+        let probe = self.probe.clone();
+        Box::new(move || probe.flush())
     }
 
     fn flushed(&self) -> Option<u64> {
@@ -144,10 +144,10 @@ impl Machine for Keeper {
         let disk = self.directory.open(from, &DiskOptions::without_wal())?;
         self.directory.write_file(POINTER, from.as_bytes())?;
         let old = std::mem::replace(&mut self.name, from.to_owned());
-        *self.seen.disk.lock().unwrap() = Some(disk.clone());
+        *self.probe.disk.lock().unwrap() = Some(disk.clone());
         self.disk = disk;
-        if std::mem::take(&mut *self.seen.fail_installed.lock().unwrap()) {
-            return Err(MachineError("as the test wants".to_owned()));
+        if std::mem::take(&mut *self.probe.fail_installed.lock().unwrap()) {
+            return Err(MachineError("injected failure".to_owned()));
         }
         self.directory.remove(&old)?;
         Ok(())

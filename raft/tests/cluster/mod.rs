@@ -15,33 +15,33 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 
 pub mod counted;
+pub mod intercepted;
 mod machine;
-pub mod screened;
 
-pub use machine::{Keeper, POINTER, Seen};
+pub use machine::{POINTER, Probe, TestMachine};
 
 /// The timeout of every wait, ample on a healthy machine.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 
-type Between = Box<dyn Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync>;
+type NetworkWrapper = Box<dyn Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync>;
 
 pub struct Cluster {
     pub hub: MemoryHub,
     pub folders: BTreeMap<NodeId, TempDir>,
     pub nodes: BTreeMap<NodeId, Node>,
-    pub seen: BTreeMap<NodeId, Seen>,
+    pub probes: BTreeMap<NodeId, Probe>,
     /// Wraps each server's network.
-    pub between: Between,
+    pub wrap_network: NetworkWrapper,
     /// Wraps each server's data directory.
-    beneath: fn(Arc<dyn Directory>) -> Arc<dyn Directory>,
+    wrap_directory: fn(Arc<dyn Directory>) -> Arc<dyn Directory>,
     /// Configures the servers that are started from now on.
     pub configure: fn(&mut NodeConfig),
-    /// Sets [`Seen::fail_installed`] for the servers that are started from now on.
+    /// Sets [`Probe::fail_installed`] for the servers that are started from now on.
     pub fail_installed: bool,
 }
 
 /// Long election timeouts, so that a leader survives a pause of seconds, and a transfer's target wins even on a slow disk.
-pub fn calm(config: &mut NodeConfig) {
+pub fn slow_elections(config: &mut NodeConfig) {
     config.timings.election_min_ms = 2_000;
     config.timings.election_max_ms = 3_000;
 }
@@ -57,30 +57,30 @@ pub fn peer(id: NodeId) -> Peer {
 impl Cluster {
     /// Bootstraps a cluster of servers 1 to `size`.
     pub async fn start(size: u64, configure: fn(&mut NodeConfig)) -> Self {
-        Self::start_between(size, configure, |network| network).await
+        Self::start_with_network(size, configure, |network| network).await
     }
 
-    pub async fn start_between(
+    pub async fn start_with_network(
         size: u64,
         configure: fn(&mut NodeConfig),
-        between: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
+        wrap_network: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
     ) -> Self {
-        Self::start_on(size, configure, between, |directory| directory).await
+        Self::start_with_wrappers(size, configure, wrap_network, |directory| directory).await
     }
 
-    pub async fn start_on(
+    pub async fn start_with_wrappers(
         size: u64,
         configure: fn(&mut NodeConfig),
-        between: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
-        beneath: fn(Arc<dyn Directory>) -> Arc<dyn Directory>,
+        wrap_network: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
+        wrap_directory: fn(Arc<dyn Directory>) -> Arc<dyn Directory>,
     ) -> Self {
         let mut cluster = Self {
             hub: MemoryHub::default(),
             folders: BTreeMap::new(),
             nodes: BTreeMap::new(),
-            seen: BTreeMap::new(),
-            between: Box::new(between),
-            beneath,
+            probes: BTreeMap::new(),
+            wrap_network: Box::new(wrap_network),
+            wrap_directory,
             configure,
             fail_installed: false,
         };
@@ -113,13 +113,13 @@ impl Cluster {
             .folders
             .entry(id)
             .or_insert_with(|| tempfile::tempdir().unwrap());
-        let directory = (self.beneath)(Arc::new(open(folder).await));
-        let seen = Seen::default();
-        *seen.fail_installed.lock().unwrap() = self.fail_installed;
-        let machine = Keeper::open(directory.clone(), seen.clone());
+        let directory = (self.wrap_directory)(Arc::new(open(folder).await));
+        let probe = Probe::default();
+        *probe.fail_installed.lock().unwrap() = self.fail_installed;
+        let machine = TestMachine::open(directory.clone(), probe.clone());
         let seams = Seams {
             directory,
-            network: (self.between)(self.hub.plug(&peer(id).name)),
+            network: (self.wrap_network)(self.hub.plug(&peer(id).name)),
             clock: Arc::new(SystemClock),
             runtime: Arc::new(ThreadRuntime),
             entropy: Arc::new(SystemEntropy),
@@ -130,14 +130,14 @@ impl Cluster {
         (self.configure)(&mut config);
         let node = Node::start(config, seams, Box::new(machine)).await?;
         self.nodes.insert(id, node);
-        self.seen.insert(id, seen);
+        self.probes.insert(id, probe);
         Ok(())
     }
 
     /// Stops a server like a crash, with no leadership transfer or flush.
     pub fn kill(&mut self, id: NodeId) {
         self.hub.unplug(&peer(id).name);
-        self.seen.remove(&id);
+        self.probes.remove(&id);
         self.nodes.remove(&id);
     }
 
@@ -188,7 +188,7 @@ impl Cluster {
         for node in self.nodes.values() {
             let mut applied = node.applied();
             let reached = applied.wait_for(|at| at.is_some_and(|at| at.index >= index));
-            timeout(PATIENCE, reached)
+            timeout(TIMEOUT, reached)
                 .await
                 .unwrap_or_else(|_| panic!("server {}: {:?}", node.id(), node.status()))
                 .unwrap();
@@ -202,14 +202,14 @@ async fn open(folder: &TempDir) -> FileDirectory {
 }
 
 pub async fn eventually<T>(mut attempt: impl AsyncFnMut() -> Option<T>) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(value) = attempt().await {
             return value;
         }
         assert!(
             Instant::now() < deadline,
-            "it did not happen in {PATIENCE:?}"
+            "condition not met within {TIMEOUT:?}"
         );
         sleep(Duration::from_millis(10)).await;
     }

@@ -8,9 +8,9 @@ use std::time::Duration;
 use async_trait::async_trait;
 use seams::{NetworkError, Peer};
 
-use crate::cluster::screened::{Screen, screened};
+use crate::cluster::intercepted::{Interceptor, intercepted};
 use crate::cluster::{Cluster, POINTER, eventually};
-use crate::snapshot::{one_behind_the_log_between, tapped, times};
+use crate::snapshot::{count_calls, recorder, with_lagging_follower_on};
 
 /// The folders of a server's complete and partial received snapshots.
 fn received(cluster: &Cluster, id: u64) -> Vec<PathBuf> {
@@ -24,10 +24,10 @@ fn received(cluster: &Cluster, id: u64) -> Vec<PathBuf> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_starts_over_and_nothing_is_left_of_it() {
+async fn interrupted_snapshot_restarts_and_leaves_no_files() {
     for receiver_dies in [true, false] {
-        let (sent, between) = tapped();
-        let (mut cluster, leader, lagging, last) = one_behind_the_log_between(between).await;
+        let (sent, wrap_network) = recorder();
+        let (mut cluster, leader, lagging, last) = with_lagging_follower_on(wrap_network).await;
         let other = (1..=3).find(|id| ![leader, lagging].contains(id)).unwrap();
         eventually(async || {
             let purged = cluster.node(other).status().purged?;
@@ -36,8 +36,9 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
         .await;
         cluster.run(lagging, None).await.unwrap();
         // The first chunk has arrived once the second is sent.
-        eventually(async || (times(&sent, "raft.snapshot-chunk", 0) >= 2).then_some(())).await;
-        assert_eq!(times(&sent, "raft.snapshot-end", 0), 0);
+        eventually(async || (count_calls(&sent, "raft.snapshot-chunk", 0) >= 2).then_some(()))
+            .await;
+        assert_eq!(count_calls(&sent, "raft.snapshot-end", 0), 0);
         let partial = received(&cluster, lagging).pop().unwrap();
 
         if receiver_dies {
@@ -58,10 +59,10 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
             cluster.kill(leader);
         }
         cluster.applied(last.index).await;
-        assert!(times(&sent, "raft.snapshot-begin", 0) >= 2);
+        assert!(count_calls(&sent, "raft.snapshot-begin", 0) >= 2);
         assert_eq!(
-            cluster.seen[&lagging].payloads(),
-            cluster.seen[&other].payloads()
+            cluster.probes[&lagging].payloads(),
+            cluster.probes[&other].payloads()
         );
 
         // Only the state machine's current database remains.
@@ -69,9 +70,9 @@ async fn it_starts_over_and_nothing_is_left_of_it() {
         let folder = cluster.folders[&lagging].path();
         let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
         let pointer = seams::Directory::read_file(&directory, POINTER).unwrap();
-        let lives_in = folder.join(String::from_utf8(pointer.unwrap()).unwrap());
-        assert_ne!(lives_in, partial);
-        assert_eq!(received(&cluster, lagging), [lives_in]);
+        let database = folder.join(String::from_utf8(pointer.unwrap()).unwrap());
+        assert_ne!(database, partial);
+        assert_eq!(received(&cluster, lagging), [database]);
     }
 }
 
@@ -83,8 +84,13 @@ const LOST: usize = 3;
 struct Lossy(AtomicUsize);
 
 #[async_trait]
-impl Screen for Lossy {
-    async fn pass(&self, to: &Peer, method: &'static str, _: usize) -> Result<(), NetworkError> {
+impl Interceptor for Lossy {
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
         if method != "raft.snapshot-chunk" || self.0.fetch_add(1, Ordering::Relaxed) >= LOST {
             return Ok(());
         }
@@ -96,17 +102,17 @@ impl Screen for Lossy {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn it_goes_on_where_a_chunk_was_lost() {
-    let (sent, tap) = tapped();
-    let between = move |network| tap(screened(network, Lossy::default()));
-    let (mut cluster, leader, lagging, last) = one_behind_the_log_between(between).await;
+async fn lost_chunk_is_retried_without_restarting() {
+    let (sent, tap) = recorder();
+    let wrap_network = move |network| tap(intercepted(network, Lossy::default()));
+    let (mut cluster, leader, lagging, last) = with_lagging_follower_on(wrap_network).await;
     cluster.run(lagging, None).await.unwrap();
     cluster.applied(last.index).await;
     assert_eq!(
-        cluster.seen[&lagging].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&lagging].payloads(),
+        cluster.probes[&leader].payloads()
     );
-    assert!(times(&sent, "raft.snapshot-chunk", 0) > LOST);
+    assert!(count_calls(&sent, "raft.snapshot-chunk", 0) > LOST);
     let sent = sent.lock().unwrap();
     let methods = sent.iter().map(|(_, method, _)| *method);
     let mut since = methods.skip_while(|method| *method != "raft.snapshot-chunk");

@@ -8,12 +8,12 @@ use raft::TransferError;
 use seams::{NetworkError, Peer};
 use tokio::time::timeout;
 
-use crate::cluster::screened::{Screen, screened};
+use crate::cluster::intercepted::{Interceptor, intercepted};
 use crate::cluster::{Cluster, peer};
 use crate::payload;
 
 /// A generous bound. A transfer is abandoned after two seconds, and an election takes less than one, or several rounds on a slow disk.
-const GOES_ON_WITHIN: Duration = Duration::from_secs(20);
+const RESUME_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Kills one follower of three servers. Returns the leader and the other follower.
 async fn two_of_three(cluster: &mut Cluster) -> (u64, u64) {
@@ -26,16 +26,16 @@ async fn two_of_three(cluster: &mut Cluster) -> (u64, u64) {
     (leader, other)
 }
 
-async fn goes_on(cluster: &Cluster) {
+async fn assert_writes_resume(cluster: &Cluster) {
     let since = Instant::now();
     cluster.append(payload(1)).await;
     let gap = since.elapsed();
-    println!("write gap after the hand-over: {} ms", gap.as_millis());
-    assert!(gap < GOES_ON_WITHIN, "{gap:?}");
+    println!("write gap after the transfer: {} ms", gap.as_millis());
+    assert!(gap < RESUME_TIMEOUT, "{gap:?}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_goes_on_where_only_one_that_stands_aside_is_left() {
+async fn leader_stays_if_the_only_follower_has_stepped_down() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let (leader, stepped_down) = two_of_three(&mut cluster).await;
     cluster.node(stepped_down).step_down();
@@ -43,21 +43,26 @@ async fn a_leader_goes_on_where_only_one_that_stands_aside_is_left() {
     for to in [Some(stepped_down), None] {
         let moved = cluster.node(leader).transfer_leadership(to).await;
         assert_eq!(moved, Err(TransferError::NotElectable), "{to:?}");
-        goes_on(&cluster).await;
+        assert_writes_resume(&cluster).await;
     }
     assert_eq!(cluster.node(leader).status().term, term);
 }
 
 /// Drops all vote requests to one server, once its name is set.
-struct Unasked(Arc<OnceLock<String>>);
+struct DropVoteRequests(Arc<OnceLock<String>>);
 
 #[async_trait]
-impl Screen for Unasked {
-    async fn pass(&self, to: &Peer, method: &'static str, _: usize) -> Result<(), NetworkError> {
+impl Interceptor for DropVoteRequests {
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
         if ["raft.vote", "raft.pre-vote"].contains(&method) && self.0.get() == Some(&to.name) {
             return Err(NetworkError::Unreachable {
                 peer: to.to_string(),
-                reason: "as the test wants".to_owned(),
+                reason: "injected failure".to_owned(),
             });
         }
         Ok(())
@@ -66,23 +71,23 @@ impl Screen for Unasked {
 
 /// The target accepts the transfer, but cannot win. In the second case the caller is cancelled meanwhile.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_nobody_replaces_is_elected_again() {
-    for patience in [Duration::from_secs(30), Duration::from_millis(500)] {
-        let who = Arc::<OnceLock<String>>::default();
-        let unasked = who.clone();
-        let between = move |inner| screened(inner, Unasked(unasked.clone()));
-        let mut cluster = Cluster::start_between(3, |_| {}, between).await;
+async fn leader_is_reelected_after_a_failed_transfer() {
+    for caller_timeout in [Duration::from_secs(30), Duration::from_millis(500)] {
+        let target_name = Arc::<OnceLock<String>>::default();
+        let target = target_name.clone();
+        let wrap_network = move |inner| intercepted(inner, DropVoteRequests(target.clone()));
+        let mut cluster = Cluster::start_with_network(3, |_| {}, wrap_network).await;
         let (leader, other) = two_of_three(&mut cluster).await;
         let term = cluster.node(leader).status().term;
-        who.set(peer(leader).name).unwrap();
+        target_name.set(peer(leader).name).unwrap();
         let moved = cluster.node(leader).transfer_leadership(Some(other));
         // `None` if the caller stopped waiting.
-        let moved = timeout(patience, moved).await.ok();
+        let moved = timeout(caller_timeout, moved).await.ok();
         assert!(
             matches!(moved, None | Some(Err(TransferError::TimedOut))),
             "{moved:?}"
         );
-        goes_on(&cluster).await;
+        assert_writes_resume(&cluster).await;
         let status = cluster.node(leader).status();
         assert!(status.leads() && status.term > term, "{status:?}");
     }

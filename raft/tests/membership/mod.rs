@@ -1,38 +1,38 @@
 //! Members join and leave, and a server that has lost its disk is refused.
 
-use crate::cluster::calm;
+use crate::cluster::slow_elections;
 use crate::*;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_joins_and_one_leaves() {
-    let mut cluster = Cluster::start(3, calm).await;
+    let mut cluster = Cluster::start(3, slow_elections).await;
     cluster.append(payload(0)).await;
     cluster.run(4, None).await.unwrap();
     let leader = cluster.leader().await;
     cluster.node(leader).add_learner(&peer(4)).await.unwrap();
     eventually(async || cluster.node(leader).promote_member(4).await.ok()).await;
-    let gone = (1..=3).find(|id| *id != leader).unwrap();
-    cluster.node(leader).remove_member(gone).await.unwrap();
-    cluster.kill(gone);
+    let removed = (1..=3).find(|id| *id != leader).unwrap();
+    cluster.node(leader).remove_member(removed).await.unwrap();
+    cluster.kill(removed);
     let position = cluster.append(payload(1)).await;
     cluster.applied(position.index).await;
     let members = cluster.node(4).status().members;
     assert!(
         members
             .iter()
-            .all(|member| member.voter && member.peer.id != gone)
+            .all(|member| member.voter && member.peer.id != removed)
     );
     assert_eq!(members.len(), 3);
 
     // The server missed its removal, and learns of it when it campaigns.
-    cluster.run(gone, None).await.unwrap();
-    let failed = eventually(async || cluster.node(gone).status().failed).await;
+    cluster.run(removed, None).await.unwrap();
+    let failed = eventually(async || cluster.node(removed).status().failed).await;
     assert!(failed.contains("was removed from the cluster"), "{failed}");
 }
 
 /// Starts three voters and the learner 4. Returns the cluster and its leader.
 async fn with_a_learner() -> (Cluster, u64) {
-    let mut cluster = Cluster::start(3, calm).await;
+    let mut cluster = Cluster::start(3, slow_elections).await;
     // A leader refuses membership changes until the initial membership is committed.
     cluster.append(payload(0)).await;
     cluster.run(4, None).await.unwrap();
@@ -45,7 +45,7 @@ async fn with_a_learner() -> (Cluster, u64) {
 
 /// A learner never campaigns, which is how voters learn of their removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_learner_that_was_removed_is_told() {
+async fn removed_learner_learns_of_its_removal() {
     let (cluster, leader) = with_a_learner().await;
     cluster.node(leader).remove_member(4).await.unwrap();
     let failed = eventually(async || cluster.node(4).status().failed).await;
@@ -73,8 +73,8 @@ async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
 
 /// The leader dies before the learner's addition is committed. The learner must not mistake that for a removal.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_newcomer_waits_for_the_next_leader_to_take_it_in() {
-    let mut cluster = Cluster::start(3, calm).await;
+async fn uncommitted_learner_waits_to_be_added_again() {
+    let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
     let leader = cluster.leader().await;
@@ -112,8 +112,8 @@ async fn a_newcomer_waits_for_the_next_leader_to_take_it_in() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_would_stop_the_cluster_is_refused() {
-    let mut cluster = Cluster::start(3, calm).await;
+async fn unsafe_membership_changes_are_refused() {
+    let mut cluster = Cluster::start(3, slow_elections).await;
     cluster.append(payload(0)).await;
     let leader = cluster.leader().await;
     let others: Vec<u64> = (1..=3).filter(|id| *id != leader).collect();
@@ -140,13 +140,13 @@ async fn what_would_stop_the_cluster_is_refused() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_known_id_on_an_empty_disk_takes_no_part() {
+async fn known_id_with_an_empty_disk_is_refused() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.append(payload(0)).await;
     let leader = cluster.leader().await;
     let wiped = (1..=3).find(|id| *id != leader).unwrap();
     eventually(async || {
-        cluster.seen[&wiped]
+        cluster.probes[&wiped]
             .payloads()
             .contains(&payload(0))
             .then_some(())
@@ -165,14 +165,14 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
     assert_ne!(status.role, Role::Leader);
     // The error tells the operator what to do. If the server campaigned before the leader called it, the error also names the refusing
     // peer.
-    let what_to_do = format!(
+    let advice = format!(
         "server {wiped} came back with another disk and has lost its votes and log: remove it with 'reckon member remove \
          {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that \
          command describes; if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that \
          still has its disk"
     );
     let failed = status.failed.unwrap();
-    let refusal = failed.strip_suffix(&what_to_do).expect(&failed);
+    let refusal = failed.strip_suffix(&advice).expect(&failed);
     let others = (1..=3).filter(|id| *id != wiped);
     let refusals: Vec<_> = others
         .map(|id| format!("{} refused this server: ", peer(id)))
@@ -181,7 +181,7 @@ async fn a_known_id_on_an_empty_disk_takes_no_part() {
         refusal.is_empty() || refusals.iter().any(|of| of == refusal),
         "{failed}"
     );
-    assert!(cluster.seen[&wiped].payloads().is_empty());
+    assert!(cluster.probes[&wiped].payloads().is_empty());
     // The other servers keep running.
     for other in (1..=3).filter(|id| *id != wiped) {
         assert_eq!(cluster.node(other).status().failed, None, "server {other}");
@@ -254,26 +254,26 @@ fn message(value: impl serde::Serialize) -> Bytes {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_server_that_was_down_follows_a_leader_that_joined_meanwhile() {
-    let mut cluster = Cluster::start(3, calm).await;
+    let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
     let leader = cluster.leader().await;
-    let away = 1 + leader % 3;
-    cluster.kill(away);
+    let down = 1 + leader % 3;
+    cluster.kill(down);
     cluster.run(4, None).await.unwrap();
     let node = cluster.node(leader);
     node.add_learner(&peer(4)).await.unwrap();
     eventually(async || node.promote_member(4).await.ok()).await;
     node.transfer_leadership(Some(4)).await.unwrap();
-    cluster.run(away, None).await.unwrap();
+    cluster.run(down, None).await.unwrap();
     let last = cluster.append(payload(1)).await;
     cluster.applied(last.index).await;
-    assert_eq!(cluster.node(away).status().failed, None);
+    assert_eq!(cluster.node(down).status().failed, None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_leader_that_was_removed_while_it_was_cut_off_is_told() {
-    let cluster = Cluster::start(3, calm).await;
+async fn partitioned_leader_learns_of_its_removal() {
+    let cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
     let old = cluster.leader().await;

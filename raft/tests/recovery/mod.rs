@@ -7,7 +7,7 @@ use bytes::Bytes;
 use raft::{DiskIdentity, Machine, Position};
 use tokio::time::sleep;
 
-use crate::cluster::{Cluster, Keeper, calm, eventually, peer};
+use crate::cluster::{Cluster, TestMachine, eventually, peer, slow_elections};
 use crate::payload;
 
 /// A part of the refusal that a former member gets.
@@ -15,23 +15,23 @@ const RECOVERED: &str = "it was recovered from one server's disk";
 
 /// Recovers a stopped server as a single-member cluster, and appends the payloads. Returns its new identity and the membership entry's
 /// position.
-async fn recover(cluster: &Cluster, id: u64, behind: Vec<Bytes>) -> (DiskIdentity, Position) {
+async fn recover(cluster: &Cluster, id: u64, payloads: Vec<Bytes>) -> (DiskIdentity, Position) {
     let folder = cluster.folders[&id].path();
     let directory = eventually(async || raft_storage::FileDirectory::open(folder).ok()).await;
     let directory: Arc<dyn seams::Directory> = Arc::new(directory);
-    let applied = Keeper::open(directory.clone(), Default::default())
+    let applied = TestMachine::open(directory.clone(), Default::default())
         .applied()
         .unwrap();
     let offline = raft::Offline::open(directory.clone()).unwrap();
     assert_eq!(offline.members(&applied).unwrap().len(), 3);
     let at = offline.recovers_at(&applied);
-    let whose = offline.recover(&applied, behind, &seams::SystemEntropy);
-    (whose.unwrap(), at)
+    let identity = offline.recover(&applied, payloads, &seams::SystemEntropy);
+    (identity.unwrap(), at)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_disk_alone_goes_on_as_another_cluster() {
-    let mut cluster = Cluster::start(3, calm).await;
+async fn recovery_from_one_disk_creates_a_new_cluster() {
+    let mut cluster = Cluster::start(3, slow_elections).await;
     for number in 0..20 {
         let position = cluster.append(payload(number)).await;
         cluster.applied(position.index).await;
@@ -40,9 +40,12 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     for id in 1..=3 {
         cluster.kill(id);
     }
-    let behind = vec![payload(100), payload(101)];
-    let (whose, at) = recover(&cluster, kept, behind).await;
-    assert!(whose.cluster.starts_with("test/recovered-"), "{whose:?}");
+    let payloads = vec![payload(100), payload(101)];
+    let (identity, at) = recover(&cluster, kept, payloads).await;
+    assert!(
+        identity.cluster.starts_with("test/recovered-"),
+        "{identity:?}"
+    );
 
     // The server leads alone, and has every acknowledged entry.
     cluster
@@ -52,7 +55,7 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     let position = cluster.append(payload(20)).await;
     assert!(position.index > at.index + 2, "{position:?}, {at:?}");
     let all: Vec<Bytes> = (0..20).chain([100, 101, 20]).map(payload).collect();
-    assert_eq!(cluster.seen[&kept].payloads(), all);
+    assert_eq!(cluster.probes[&kept].payloads(), all);
     assert_eq!(cluster.node(kept).status().members.len(), 1);
 
     // A former member is refused, and reports why.
@@ -71,12 +74,12 @@ async fn one_disk_alone_goes_on_as_another_cluster() {
     eventually(async || cluster.node(kept).promote_member(4).await.ok()).await;
     let position = cluster.append(payload(21)).await;
     cluster.applied(position.index).await;
-    assert_eq!(cluster.seen[&4].payloads().len(), 24);
+    assert_eq!(cluster.probes[&4].payloads().len(), 24);
 }
 
 /// The recovered server refuses the other two, but they keep their quorum through restarts and leader changes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
+async fn majority_survives_a_mistaken_recovery() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
@@ -86,8 +89,8 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     recover(&cluster, mistaken, Vec::new()).await;
     cluster.run(mistaken, None).await.unwrap();
     // From here on, `cluster` has only the other two.
-    let beside = cluster.nodes.remove(&mistaken).unwrap();
-    eventually(async || beside.status().leads().then_some(())).await;
+    let recovered = cluster.nodes.remove(&mistaken).unwrap();
+    eventually(async || recovered.status().leads().then_some(())).await;
     let others: Vec<u64> = cluster.nodes.keys().copied().collect();
 
     let mut written = 1;
@@ -121,7 +124,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
         assert!(!cluster.node(*id).status().leads());
     }
     // Following the error's advice restores the cluster.
-    drop(beside);
+    drop(recovered);
     cluster.kill(mistaken);
     others.iter().for_each(|id| cluster.kill(*id));
     for id in &others {
@@ -131,7 +134,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
     cluster.applied(last.index).await;
     let all: Vec<Bytes> = (0..=written).map(payload).collect();
     for id in &others {
-        let mut payloads = cluster.seen[id].payloads();
+        let mut payloads = cluster.probes[id].payloads();
         // A retried append can appear twice.
         payloads.dedup();
         assert_eq!(payloads, all, "server {id}");
@@ -141,7 +144,7 @@ async fn a_majority_outlives_one_that_was_recovered_by_mistake() {
 /// Two initial members lose their disks while the third is down, and bootstrap a new cluster because no peer knows their old disks. The
 /// third refuses them when it returns, and the advice in that refusal restores its data.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_founded_again_ends_when_one_of_before_returns() {
+async fn rebootstrapped_cluster_stops_when_an_original_member_returns() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let first = cluster.append(payload(0)).await;
     cluster.applied(first.index).await;
@@ -173,5 +176,5 @@ async fn a_cluster_founded_again_ends_when_one_of_before_returns() {
     recover(&cluster, kept, Vec::new()).await;
     cluster.run(kept, None).await.unwrap();
     cluster.append(payload(2)).await;
-    assert_eq!(cluster.seen[&kept].payloads(), [payload(0), payload(2)]);
+    assert_eq!(cluster.probes[&kept].payloads(), [payload(0), payload(2)]);
 }

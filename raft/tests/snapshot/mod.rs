@@ -1,26 +1,26 @@
 //! A follower behind the purged log catches up from a snapshot.
 
-use crate::cluster::calm;
+use crate::cluster::slow_elections;
 use crate::*;
 use tokio::sync::Semaphore;
 
 /// Starts three servers, kills one, and purges the entries that it needs. Returns the cluster, the leader, that follower and the last
 /// position.
-async fn one_behind_the_log() -> (Cluster, u64, u64, Position) {
-    one_behind_the_log_between(|network| network).await
+async fn with_lagging_follower() -> (Cluster, u64, u64, Position) {
+    with_lagging_follower_on(|network| network).await
 }
 
-/// Like `one_behind_the_log`, with a wrapper around each server's network.
-pub async fn one_behind_the_log_between(
-    between: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
+/// Like `with_lagging_follower`, with a wrapper around each server's network.
+pub async fn with_lagging_follower_on(
+    wrap_network: impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
 ) -> (Cluster, u64, u64, Position) {
     let configure = |config: &mut NodeConfig| {
-        calm(config);
+        slow_elections(config);
         config.snapshot_log_bytes = 64 << 10;
         config.keep_entries = 10;
         config.keep_away_bytes = 0;
     };
-    let mut cluster = Cluster::start_between(3, configure, between).await;
+    let mut cluster = Cluster::start_with_network(3, configure, wrap_network).await;
     let leader = cluster.leader().await;
     let lagging = (1..=3).find(|id| *id != leader).unwrap();
     cluster.append(payload(0)).await;
@@ -39,13 +39,13 @@ pub async fn one_behind_the_log_between(
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_lags_behind_the_log_is_rebuilt_from_a_snapshot() {
-    let (mut cluster, leader, lagging, last) = one_behind_the_log().await;
+async fn follower_behind_the_purged_log_installs_a_snapshot() {
+    let (mut cluster, leader, lagging, last) = with_lagging_follower().await;
     cluster.run(lagging, None).await.unwrap();
     cluster.applied(last.index).await;
     assert_eq!(
-        cluster.seen[&lagging].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&lagging].payloads(),
+        cluster.probes[&leader].payloads()
     );
 
     // Replication continues from the snapshot, even after a restart.
@@ -54,8 +54,8 @@ async fn one_that_lags_behind_the_log_is_rebuilt_from_a_snapshot() {
     cluster.run(lagging, None).await.unwrap();
     cluster.applied(next.index).await;
     assert_eq!(
-        cluster.seen[&lagging].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&lagging].payloads(),
+        cluster.probes[&leader].payloads()
     );
 }
 
@@ -63,29 +63,29 @@ async fn one_that_lags_behind_the_log_is_rebuilt_from_a_snapshot() {
 pub type Sent = Arc<Mutex<Vec<(String, &'static str, usize)>>>;
 
 /// Records all calls, and delays snapshot chunks and reads.
-struct Tapped(Sent);
+struct Recorder(Sent);
 
 /// Returns a list of calls, and the network wrapper that fills it.
-pub fn tapped() -> (
+pub fn recorder() -> (
     Sent,
     impl Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + Sync + 'static,
 ) {
     let sent = Sent::default();
     let known = sent.clone();
-    let between = move |inner| screened(inner, Tapped(known.clone()));
-    (sent, between)
+    let wrap_network = move |inner| intercepted(inner, Recorder(known.clone()));
+    (sent, wrap_network)
 }
 
 /// Counts the calls of `method` with more than `more_than` bytes.
-pub fn times(sent: &Sent, method: &str, more_than: usize) -> usize {
+pub fn count_calls(sent: &Sent, method: &str, more_than: usize) -> usize {
     let sent = sent.lock().unwrap();
-    let of_it = |(_, sent, len): &&(String, &str, usize)| *sent == method && *len > more_than;
-    sent.iter().filter(of_it).count()
+    let is_match = |(_, sent, len): &&(String, &str, usize)| *sent == method && *len > more_than;
+    sent.iter().filter(is_match).count()
 }
 
 #[async_trait]
-impl Screen for Tapped {
-    async fn pass(
+impl Interceptor for Recorder {
+    async fn intercept(
         &self,
         to: &Peer,
         method: &'static str,
@@ -107,11 +107,16 @@ impl Screen for Tapped {
 }
 
 /// Holds back the end of each snapshot transfer until the test releases it.
-struct Travels(Arc<Semaphore>);
+struct HoldSnapshotEnd(Arc<Semaphore>);
 
 #[async_trait]
-impl Screen for Travels {
-    async fn pass(&self, _: &Peer, method: &'static str, _: usize) -> Result<(), NetworkError> {
+impl Interceptor for HoldSnapshotEnd {
+    async fn intercept(
+        &self,
+        _: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
         if method == "raft.snapshot-end" {
             let _ = self.0.acquire().await.unwrap();
         }
@@ -121,13 +126,14 @@ impl Screen for Travels {
 
 /// The receiver needs the entries written during the transfer, which are far more than `keep_entries`.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_snapshot_is_enough_however_much_is_written_while_it_travels() {
+async fn one_snapshot_is_enough_despite_concurrent_writes() {
     const WRITTEN: u64 = 100;
-    let (sent, between) = tapped();
+    let (sent, wrap_network) = recorder();
     let arrives = Arc::new(Semaphore::new(0));
     let held = arrives.clone();
-    let between = move |network| screened(between(network), Travels(held.clone()));
-    let (mut cluster, leader, lagging, before) = one_behind_the_log_between(between).await;
+    let wrap_network =
+        move |network| intercepted(wrap_network(network), HoldSnapshotEnd(held.clone()));
+    let (mut cluster, leader, lagging, before) = with_lagging_follower_on(wrap_network).await;
     let node = cluster.node(leader).clone();
     let writer = tokio::spawn(async move {
         loop {
@@ -141,7 +147,7 @@ async fn one_snapshot_is_enough_however_much_is_written_while_it_travels() {
     eventually(async || (applied(lagging) + 10 >= applied(leader)).then_some(())).await;
     let written = applied(leader) - before.index;
     println!("{written} entries were written meanwhile");
-    assert_eq!(times(&sent, "raft.snapshot-end", 0), 1);
+    assert_eq!(count_calls(&sent, "raft.snapshot-end", 0), 1);
 
     // The follower has caught up, so purging resumes.
     eventually(async || {
@@ -162,16 +168,16 @@ fn set_full(id: u64, full: bool) {
 
 /// The leader probes the follower periodically with one entry, and the follower remains a voter.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
-    let (sent, between) = tapped();
+async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
+    let (sent, wrap_network) = recorder();
     let configure = |config: &mut NodeConfig| {
-        calm(config);
+        slow_elections(config);
         config.snapshot_log_bytes = 64 << 10;
         config.keep_entries = 10;
         config.keep_away_bytes = 0;
         config.keep_free = KEEP_FREE[config.id as usize].clone();
     };
-    let cluster = Cluster::start_between(3, configure, between).await;
+    let cluster = Cluster::start_with_network(3, configure, wrap_network).await;
     let leader = cluster.leader().await;
     let [full, other] = [1, 2].map(|next| 1 + (leader - 1 + next) % 3);
     let first = cluster.append(payload(0)).await;
@@ -180,7 +186,7 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
 
     set_full(full, true);
     sleep(Duration::from_secs(1)).await;
-    let stands = cluster.node(full).status().last_log;
+    let last_log = cluster.node(full).status().last_log;
     sent.lock().unwrap().clear();
     let since = Instant::now();
     let mut last = first;
@@ -189,17 +195,17 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     }
     sleep(Duration::from_secs(3)).await;
     let status = cluster.node(full).status();
-    assert_eq!((status.last_log, status.failed), (stands, None));
+    assert_eq!((status.last_log, status.failed), (last_log, None));
     let why = cluster.node(full).lags_for_room().unwrap();
     assert!(why.contains("refusing log entries"), "{why}");
     sent.lock()
         .unwrap()
         .retain(|(to, ..)| *to == peer(full).name);
-    let tries = times(&sent, "raft.append", 1_500);
+    let tries = count_calls(&sent, "raft.append", 1_500);
     // Once a second.
-    let most = 1 + since.elapsed().as_secs() as usize;
-    assert!((1..=most).contains(&tries), "{tries} of {most} times");
-    let all = times(&sent, "raft.append", 5_000);
+    let max = 1 + since.elapsed().as_secs() as usize;
+    assert!((1..=max).contains(&tries), "{tries} of {max} times");
+    let all = count_calls(&sent, "raft.append", 5_000);
     assert!(all <= 1, "{all} times more than one entry");
     set_full(full, false);
     cluster.applied(last.index).await;
@@ -219,16 +225,16 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     });
     println!("{}", why.await);
     sleep(Duration::from_secs(2)).await;
-    let asked = times(&sent, "raft.snapshot-begin", 0);
+    let asked = count_calls(&sent, "raft.snapshot-begin", 0);
     // Once in ten seconds.
-    let most = 1 + since.elapsed().as_secs() as usize / 10;
-    assert!((1..=most).contains(&asked), "{asked} of {most} times");
-    assert_eq!(times(&sent, "raft.snapshot-chunk", 0), 0);
+    let max = 1 + since.elapsed().as_secs() as usize / 10;
+    assert!((1..=max).contains(&asked), "{asked} of {max} times");
+    assert_eq!(count_calls(&sent, "raft.snapshot-chunk", 0), 0);
     set_full(full, false);
     cluster.applied(last.index).await;
     assert_eq!(
-        cluster.seen[&full].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&full].payloads(),
+        cluster.probes[&leader].payloads()
     );
     assert_eq!(cluster.node(leader).status().term, term);
 
@@ -246,8 +252,8 @@ async fn one_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
 
 /// The state machine has already switched to the received database, so the next start needs it.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_installation_that_fails_at_its_end_takes_nothing_away() {
-    let (mut cluster, leader, lagging, _) = one_behind_the_log().await;
+async fn late_installation_failure_keeps_the_received_database() {
+    let (mut cluster, leader, lagging, _) = with_lagging_follower().await;
     cluster.fail_installed = true;
     cluster.run(lagging, None).await.unwrap();
     eventually(async || cluster.node(lagging).status().failed).await;
@@ -270,21 +276,22 @@ async fn an_installation_that_fails_at_its_end_takes_nothing_away() {
     let last = cluster.append(payload(301)).await;
     cluster.applied(last.index).await;
     assert_eq!(
-        cluster.seen[&lagging].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&lagging].payloads(),
+        cluster.probes[&leader].payloads()
     );
 }
 
 /// At most one chunk is in flight, however large the snapshot and however slow the receiver.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_snapshot_is_never_in_its_senders_memory() {
+async fn sender_buffers_at_most_one_chunk() {
     const CHUNK: u64 = 1 << 20;
     let configure = |config: &mut NodeConfig| {
         config.snapshot_log_bytes = 4 << 20;
         config.keep_entries = 10;
         config.keep_away_bytes = 0;
     };
-    let mut cluster = Cluster::start_on(3, configure, counted::network, counted::disk).await;
+    let mut cluster =
+        Cluster::start_with_wrappers(3, configure, counted::network, counted::disk).await;
     let leader = cluster.leader().await;
     let lagging = (1..=3).find(|id| *id != leader).unwrap();
     cluster.append(payload(0)).await;
@@ -313,25 +320,25 @@ async fn a_snapshot_is_never_in_its_senders_memory() {
 
     // While the first large chunk is held back, the sender reads no more.
     cluster.run(lagging, None).await.unwrap();
-    eventually(async || (counted::held() > CHUNK / 10).then_some(())).await;
+    eventually(async || (counted::in_flight() > CHUNK / 10).then_some(())).await;
     let read = counted::read();
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(counted::read(), read);
     // Releases all chunks.
-    counted::MAY_TAKE.add_permits(1_000);
+    counted::CHUNK_PERMITS.add_permits(1_000);
     cluster.applied(last.index).await;
-    let (read, most) = (counted::read(), counted::most_held());
-    assert!(read > 8 * CHUNK, "{read} bytes are no large snapshot");
-    assert!(most <= CHUNK, "{most} of {read} bytes were held at once");
+    let (read, max) = (counted::read(), counted::peak_in_flight());
+    assert!(read > 8 * CHUNK, "the snapshot has only {read} bytes");
+    assert!(max <= CHUNK, "{max} of {read} bytes were held at once");
     assert_eq!(
-        cluster.seen[&lagging].payloads(),
-        cluster.seen[&leader].payloads()
+        cluster.probes[&lagging].payloads(),
+        cluster.probes[&leader].payloads()
     );
 }
 
 /// The leader's checkpoint is corrupt but its state is not, so it takes and sends a new snapshot.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_damaged_snapshot_is_not_sent_and_another_is() {
+async fn corrupt_snapshot_is_replaced_before_sending() {
     const SNAPSHOT_LOG_BYTES: u64 = 256 << 10;
     let configure = |config: &mut NodeConfig| {
         config.snapshot_log_bytes = SNAPSHOT_LOG_BYTES;
@@ -353,8 +360,8 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
         // Waits until no snapshot is due. One that is still flushing has no folder yet, and would replace the corrupted one.
         cluster.applied(last.unwrap().index).await;
         let is_settled = |node: &raft::Node| {
-            let is_cut = node.status().purged.is_some_and(|at| at.index > 20);
-            is_cut && node.measured().log_bytes < SNAPSHOT_LOG_BYTES
+            let is_purged = node.status().purged.is_some_and(|at| at.index > 20);
+            is_purged && node.measured().log_bytes < SNAPSHOT_LOG_BYTES
         };
         eventually(async || cluster.nodes.values().all(is_settled).then_some(())).await;
         // Both running servers' snapshots, because either may be the leader later. An incomplete one has a temporary name.
@@ -396,15 +403,15 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
         cluster.run(lagging, None).await.unwrap();
         cluster.applied(last.unwrap().index).await;
         assert_eq!(
-            cluster.seen[&lagging].payloads(),
-            cluster.seen[&leader].payloads()
+            cluster.probes[&lagging].payloads(),
+            cluster.probes[&leader].payloads()
         );
         let firsts: Vec<_> = cluster
             .nodes
             .values()
             .filter_map(|node| node.damages().1.first())
             .collect();
-        let first = firsts.first().expect("it was sent as it was");
+        let first = firsts.first().expect("the corruption should be detected");
         // RocksDB does not name a corrupt blob file, so the error names the snapshot.
         let named = damaged.iter().any(|path| {
             let path = if kind == ".blob" {
@@ -419,11 +426,11 @@ async fn a_damaged_snapshot_is_not_sent_and_another_is() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn writes_go_on_while_the_machine_is_flushed_for_one() {
+async fn writes_continue_during_the_flush_before_a_snapshot() {
     let cluster = Cluster::start(1, |config| config.snapshot_log_bytes = 64 << 10).await;
     cluster.append("first").await;
     let (flushing, slow) = std::sync::mpsc::channel();
-    let slow_flush = &cluster.seen[&1].slow_flush;
+    let slow_flush = &cluster.probes[&1].slow_flush;
     *slow_flush.lock().unwrap() = Some(slow);
     let node = cluster.node(1);
     let written = async {
@@ -432,25 +439,27 @@ async fn writes_go_on_while_the_machine_is_flushed_for_one() {
         cluster.append("meanwhile").await
     };
     let written = tokio::time::timeout(Duration::from_secs(30), written).await;
-    let written = written.expect("a write waits for the flush");
+    let written = written.expect("a write should not wait for the flush");
     assert_eq!(node.status().snapshot, None);
     drop(flushing);
     assert_eq!(eventually(async || node.status().snapshot).await, written);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_server_that_stops_during_the_flush_for_one_does_not_take_it_afterwards() {
+async fn stop_during_the_flush_cancels_the_snapshot() {
     let mut cluster = Cluster::start(1, |config| config.snapshot_log_bytes = 64 << 10).await;
     cluster.append("first").await;
     let (flushing, slow) = std::sync::mpsc::channel();
-    let slow_flush = cluster.seen[&1].slow_flush.clone();
+    let slow_flush = cluster.probes[&1].slow_flush.clone();
     *slow_flush.lock().unwrap() = Some(slow);
     cluster.append(vec![7; 64 << 10]).await;
     eventually(async || slow_flush.lock().unwrap().is_none().then_some(())).await;
     cluster.append("meanwhile").await;
 
     let stopped = tokio::time::timeout(Duration::from_secs(30), cluster.node(1).stop()).await;
-    stopped.expect("a stop waits for the flush").unwrap();
+    stopped
+        .expect("a stop should not wait for the flush")
+        .unwrap();
     let folder = cluster.folders[&1].path().to_owned();
     let names = || {
         let entries = std::fs::read_dir(&folder).unwrap();
@@ -465,5 +474,5 @@ async fn a_server_that_stops_during_the_flush_for_one_does_not_take_it_afterward
 
     cluster.run(1, None).await.unwrap();
     let written = [&b"first"[..], &[7; 64 << 10], b"meanwhile"];
-    assert_eq!(cluster.seen[&1].payloads(), written);
+    assert_eq!(cluster.probes[&1].payloads(), written);
 }

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, eventually, peer};
 use crate::payload;
 
 /// Makes one follower step down. Returns the leader, that follower and the third server.
-async fn with_one_aside(cluster: &Cluster) -> [u64; 3] {
+async fn with_one_stepped_down(cluster: &Cluster) -> [u64; 3] {
     let first = cluster.leader().await;
     let [stepped_down, third] = [1, 2].map(|next| 1 + (first - 1 + next) % 3);
     // The third server could not be elected with a shorter log than the one that steps down.
@@ -17,9 +17,9 @@ async fn with_one_aside(cluster: &Cluster) -> [u64; 3] {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_stands_aside_is_handed_no_leadership_and_takes_none() {
+async fn stepped_down_server_refuses_transfers_and_does_not_campaign() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let [first, stepped_down, third] = with_one_aside(&cluster).await;
+    let [first, stepped_down, third] = with_one_stepped_down(&cluster).await;
     let moved = cluster
         .node(first)
         .transfer_leadership(Some(stepped_down))
@@ -37,9 +37,9 @@ async fn one_that_stands_aside_is_handed_no_leadership_and_takes_none() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
+async fn stepped_down_server_replicates_entries_that_only_it_has() {
     let mut cluster = Cluster::start(3, |_| {}).await;
-    let [first, stepped_down, third] = with_one_aside(&cluster).await;
+    let [first, stepped_down, third] = with_one_stepped_down(&cluster).await;
     cluster.hub.cut(&peer(third).name, true);
     cluster.append(payload(1)).await;
     cluster.kill(first);
@@ -52,15 +52,15 @@ async fn what_only_one_that_stands_aside_has_is_passed_on_by_it() {
     leads.await;
     let position = cluster.append(payload(2)).await;
     cluster.applied(position.index).await;
-    for (id, seen) in &cluster.seen {
+    for (id, probe) in &cluster.probes {
         let all = [0, 1, 2].map(payload);
-        assert_eq!(seen.payloads(), all, "server {id}");
+        assert_eq!(probe.payloads(), all, "server {id}");
     }
 }
 
 /// Server 1 has the first time slot, so it would win if it campaigned.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_that_is_started_aside_does_not_lead_for_a_moment() {
+async fn server_started_stepped_down_never_wins_the_first_election() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.leader().await;
     cluster.configure = |config| config.stepped_down = config.id == 1;
@@ -72,7 +72,7 @@ async fn one_that_is_started_aside_does_not_lead_for_a_moment() {
         let mut stepped_down = cluster.node(1).watch();
         tokio::select! {
             biased;
-            _ = stepped_down.wait_for(raft::Status::leads) => panic!("it leads"),
+            _ = stepped_down.wait_for(raft::Status::leads) => panic!("the stepped-down server became the leader"),
             _ = cluster.leader() => {}
         }
     }

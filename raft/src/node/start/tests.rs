@@ -9,7 +9,7 @@ use seams::{
 };
 
 use super::*;
-use crate::codec::{self, FlatVote};
+use crate::codec::{self, WireVote};
 use crate::types::Vote;
 
 /// Returns the start-up error, or an empty string on success.
@@ -33,13 +33,13 @@ fn started(folder: &Path) {
 }
 
 /// The state after an interrupted first start.
-fn begun(folder: &Path) {
-    stored::begin(&*log(folder)).unwrap();
+fn log_initialized(folder: &Path) {
+    stored::initialize(&*log(folder)).unwrap();
 }
 
 fn voted(folder: &Path) {
     let mut batch = Batch::new();
-    let vote = codec::encode(&FlatVote::from(&Vote::new(1, 1)));
+    let vote = codec::encode(&WireVote::from(&Vote::new(1, 1)));
     batch.put(stored::VOTE_KEY, vote);
     log(folder).write(batch, Synced::Yes).unwrap();
 }
@@ -64,30 +64,30 @@ fn node_removed(folder: &Path) {
 }
 
 #[tokio::test]
-async fn a_server_starts_on_a_disk_that_is_new_or_whole() {
+async fn server_starts_only_on_a_new_or_complete_directory() {
     type Step = fn(&Path);
-    const LOG_GONE: &str = "has used the data directory before, but its Raft log is missing";
-    const NODE_GONE: &str = "its identity file 'node' is missing";
+    const LOG_MISSING: &str = "has used the data directory before, but its Raft log is missing";
+    const IDENTITY_MISSING: &str = "its identity file 'node' is missing";
     // The steps applied to the directory, and a part of the expected error ("" for success).
     let rows: [(&[Step], &str); 9] = [
         (&[], ""),
-        (&[begun], ""),
+        (&[log_initialized], ""),
         (&[started], ""),
         (&[started, voted], ""),
         (&[started, node_removed], ""),
-        (&[started, log_removed], LOG_GONE),
-        (&[started, log_emptied], LOG_GONE),
-        (&[started, voted, log_emptied], LOG_GONE),
-        (&[started, voted, node_removed], NODE_GONE),
+        (&[started, log_removed], LOG_MISSING),
+        (&[started, log_emptied], LOG_MISSING),
+        (&[started, voted, log_emptied], LOG_MISSING),
+        (&[started, voted, node_removed], IDENTITY_MISSING),
     ];
     for (number, (steps, expected)) in rows.into_iter().enumerate() {
         let folder = tempfile::tempdir().unwrap();
         steps.iter().for_each(|step| step(folder.path()));
         // The first attempt must not change the result of the second.
         for _ in 0..2 {
-            let said = start(folder.path());
-            let right = said.is_empty() == expected.is_empty() && said.contains(expected);
-            assert!(right, "row {number}: {said:?}");
+            let error = start(folder.path());
+            let as_expected = error.is_empty() == expected.is_empty() && error.contains(expected);
+            assert!(as_expected, "row {number}: {error:?}");
         }
     }
 }

@@ -23,7 +23,7 @@ use crate::filesystem::{room, sync_folder};
 use crate::rocksdb::verify::verify;
 use crate::rocksdb::{RocksDb, open_files};
 use crate::wal::Wal;
-use checksum::{SEAL, sum, unsealed};
+use checksum::{MARKER, strip_trailer, sum};
 
 /// The suffix of a database that is being removed.
 const REMOVED: &str = ".removed";
@@ -46,7 +46,7 @@ impl FileDirectory {
             tracing::warn!(folder = %path.display(), %error, "failed to restrict the data directory's permissions; other users may be able to read it");
         }
         // Raises the limit now, because a long log has hundreds of open files and is opened before any RocksDB.
-        open_files::allowed();
+        open_files::raise_limit();
         let lock = lock::acquire(&path)?;
         let directory = Self { path, _lock: lock };
         directory.sweep()?;
@@ -84,19 +84,19 @@ impl FileDirectory {
         Ok(names)
     }
 
-    fn at(&self, name: &str) -> Result<PathBuf, DiskError> {
-        Ok(self.path.join(plain(name)?))
+    fn path_of(&self, name: &str) -> Result<PathBuf, DiskError> {
+        Ok(self.path.join(checked_name(name)?))
     }
 }
 
 /// Rejects a name that could escape its folder.
-fn plain(name: &str) -> Result<&str, DiskError> {
-    let fine = !name.is_empty()
+fn checked_name(name: &str) -> Result<&str, DiskError> {
+    let valid = !name.is_empty()
         && !name.starts_with('.')
         && name
             .bytes()
             .all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-'));
-    if fine {
+    if valid {
         Ok(name)
     } else {
         Err(DiskError::io(
@@ -107,15 +107,15 @@ fn plain(name: &str) -> Result<&str, DiskError> {
 }
 
 /// Whether a checkpoint hard-links the files with this extension. It copies the others.
-fn is_shared(ending: &OsStr) -> bool {
-    ending == "sst" || ending == "blob"
+fn is_hard_linked(extension: &OsStr) -> bool {
+    extension == "sst" || extension == "blob"
 }
 
 impl Directory for FileDirectory {
     fn open(&self, name: &str, options: &DiskOptions) -> Result<Arc<dyn Disk>, DiskError> {
-        let name = plain(name)?;
-        let as_it_is = options.read_only && Wal::needs_migration(&self.path, name)?;
-        Ok(if options.wal && !as_it_is {
+        let name = checked_name(name)?;
+        let skip_migration = options.read_only && Wal::needs_migration(&self.path, name)?;
+        Ok(if options.wal && !skip_migration {
             Arc::new(Wal::open(&self.path, name)?)
         } else {
             Arc::new(RocksDb::open(&self.path, name, options)?)
@@ -123,20 +123,20 @@ impl Directory for FileDirectory {
     }
 
     fn exists(&self, name: &str) -> Result<bool, DiskError> {
-        Ok(self.at(name)?.is_dir())
+        Ok(self.path_of(name)?.is_dir())
     }
 
     fn remove(&self, name: &str) -> Result<(), DiskError> {
-        let path = self.at(name)?;
-        let doomed = self.path.join(format!("{name}{REMOVED}"));
+        let path = self.path_of(name)?;
+        let renamed = self.path.join(format!("{name}{REMOVED}"));
         let failed = |error| DiskError::io(format!("removing {}", path.display()), error);
-        match fs::rename(&path, &doomed) {
+        match fs::rename(&path, &renamed) {
             Ok(()) => {}
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
             Err(error) => return Err(failed(error)),
         }
         sync_folder(&self.path)?;
-        fs::remove_dir_all(&doomed).map_err(failed)
+        fs::remove_dir_all(&renamed).map_err(failed)
     }
 
     fn list(&self) -> Result<Vec<String>, DiskError> {
@@ -148,18 +148,18 @@ impl Directory for FileDirectory {
     }
 
     fn read_file(&self, name: &str) -> Result<Option<Vec<u8>>, DiskError> {
-        let path = self.at(name)?;
+        let path = self.path_of(name)?;
         match fs::read(&path) {
-            Ok(bytes) => unsealed(&path, bytes).map(Some),
+            Ok(bytes) => strip_trailer(&path, bytes).map(Some),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
             Err(error) => Err(DiskError::io(format!("reading {}", path.display()), error)),
         }
     }
 
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError> {
-        let path = self.at(name)?;
-        let sealed = [content, &sum(content), &SEAL].concat();
-        atomic_file::write(&path, &sealed, atomic_file::DEFAULT_MODE)
+        let path = self.path_of(name)?;
+        let with_trailer = [content, &sum(content), &MARKER].concat();
+        atomic_file::write(&path, &with_trailer, atomic_file::DEFAULT_MODE)
             .map_err(|error| DiskError::io(format!("writing {}", path.display()), error))
     }
 
@@ -168,16 +168,16 @@ impl Directory for FileDirectory {
     }
 
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
-        let folder = self.at(name)?;
+        let folder = self.path_of(name)?;
         let failed = |error| DiskError::io(format!("listing {}", folder.display()), error);
         let mut files = Vec::new();
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let about = entry.metadata().map_err(failed)?;
-            if let (true, Ok(name)) = (about.is_file(), entry.file_name().into_string()) {
+            let metadata = entry.metadata().map_err(failed)?;
+            if let (true, Ok(name)) = (metadata.is_file(), entry.file_name().into_string()) {
                 files.push(FileInfo {
                     name,
-                    len: about.len(),
+                    len: metadata.len(),
                 });
             }
         }
@@ -186,22 +186,22 @@ impl Directory for FileDirectory {
     }
 
     fn held_alone(&self, name: &str) -> Result<u64, DiskError> {
-        let folder = self.at(name)?;
+        let folder = self.path_of(name)?;
         let failed = |error| DiskError::io(format!("listing {}", folder.display()), error);
         let mut bytes = 0;
         for entry in fs::read_dir(&folder).map_err(failed)? {
             let entry = entry.map_err(failed)?;
-            let shared = entry.path().extension().is_some_and(is_shared);
-            let about = entry.metadata().map_err(failed)?;
-            if shared && about.nlink() == 1 {
-                bytes += about.len();
+            let shared = entry.path().extension().is_some_and(is_hard_linked);
+            let metadata = entry.metadata().map_err(failed)?;
+            if shared && metadata.nlink() == 1 {
+                bytes += metadata.len();
             }
         }
         Ok(bytes)
     }
 
     fn read_at(&self, name: &str, file: &str, offset: u64, len: usize) -> Result<Bytes, DiskError> {
-        let path = self.at(name)?.join(plain(file)?);
+        let path = self.path_of(name)?.join(checked_name(file)?);
         let mut content = Vec::new();
         File::open(&path)
             .and_then(|mut file| {
@@ -213,7 +213,7 @@ impl Directory for FileDirectory {
     }
 
     fn verify(&self, name: &str) -> Result<(), DiskError> {
-        verify(&self.at(name)?)
+        verify(&self.path_of(name)?)
     }
 
     fn append_at(
@@ -223,8 +223,8 @@ impl Directory for FileDirectory {
         offset: u64,
         content: &[u8],
     ) -> Result<(), DiskError> {
-        let folder = self.at(name)?;
-        let path = folder.join(plain(file)?);
+        let folder = self.path_of(name)?;
+        let path = folder.join(checked_name(file)?);
         let appended = fs::create_dir_all(&folder).and_then(|()| {
             let mut file = OpenOptions::new().append(true).create(true).open(&path)?;
             if offset == 0 {
@@ -242,7 +242,7 @@ impl Directory for FileDirectory {
     }
 
     fn sync(&self, name: &str) -> Result<(), DiskError> {
-        let folder = self.at(name)?;
+        let folder = self.path_of(name)?;
         for file in self.files(name)? {
             let path = folder.join(&file.name);
             File::open(&path)

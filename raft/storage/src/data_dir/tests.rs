@@ -17,7 +17,7 @@ fn the_real_disks_keep_the_contract() {
 }
 
 #[test]
-fn nobody_but_the_owner_gets_in() {
+fn directory_is_restricted_to_its_owner() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("server-1");
     // A new folder, then an existing world-readable one.
@@ -32,7 +32,7 @@ fn nobody_but_the_owner_gets_in() {
 }
 
 #[test]
-fn a_directory_in_use_names_who_has_it() {
+fn locked_directory_names_the_holding_process() {
     let folder = tempfile::tempdir().unwrap();
     let held = FileDirectory::open(folder.path()).unwrap();
     let refused = FileDirectory::open(folder.path()).unwrap_err();
@@ -45,14 +45,14 @@ fn a_directory_in_use_names_who_has_it() {
 }
 
 #[test]
-fn there_is_room_and_less_of_it_free() {
+fn free_space_is_positive_and_within_the_total() {
     let folder = tempfile::tempdir().unwrap();
     let room = FileDirectory::open(folder.path()).unwrap().room().unwrap();
     assert!(room.free > 0 && room.free <= room.total, "{room:?}");
 }
 
 #[test]
-fn a_removal_cut_short_is_finished_at_the_next_start() {
+fn interrupted_removal_is_finished_at_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("state.removed")).unwrap();
     fs::write(folder.path().join("node.unfinished"), "half").unwrap();
@@ -112,7 +112,7 @@ fn every_synced_write_syncs_the_wal_and_no_other_does() {
 }
 
 #[test]
-fn who_flushes_comes_after_all_others() {
+fn flush_threads_have_the_lowest_cpu_priority() {
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();
     let disk = directory
@@ -136,7 +136,7 @@ fn who_flushes_comes_after_all_others() {
 }
 
 #[test]
-fn what_only_a_checkpoint_still_holds_is_told() {
+fn exclusive_bytes_counts_files_that_only_the_checkpoint_has() {
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();
     let options = DiskOptions::without_wal();
@@ -149,9 +149,11 @@ fn what_only_a_checkpoint_still_holds_is_told() {
     disk.checkpoint("before").unwrap();
     assert_eq!(directory.held_alone("before").unwrap(), 0);
     let files = directory.files("before").unwrap();
-    let shared = files
-        .iter()
-        .filter(|file| Path::new(&file.name).extension().is_some_and(is_shared));
+    let shared = files.iter().filter(|file| {
+        Path::new(&file.name)
+            .extension()
+            .is_some_and(is_hard_linked)
+    });
     let shared: u64 = shared.map(|file| file.len).sum();
     assert!(shared > 0);
 
@@ -222,7 +224,7 @@ fn a_damaged_file_is_an_error_that_names_it() {
 }
 
 #[test]
-fn the_room_of_what_is_deleted_is_given_back() {
+fn space_of_deleted_keys_is_reclaimed() {
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();
     let disk = directory
@@ -274,7 +276,7 @@ fn the_room_of_what_is_deleted_is_given_back() {
 }
 
 #[test]
-fn a_database_that_notes_damage_reads_and_writes_as_before() {
+fn corruption_tracking_does_not_change_reads_or_writes() {
     use seams::{Batch, Damages, Synced, noting};
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();

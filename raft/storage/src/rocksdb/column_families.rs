@@ -19,42 +19,42 @@ use super::error::translate;
 use super::options::bounded;
 
 const DEFAULT: &str = rocksdb::DEFAULT_COLUMN_FAMILY_NAME;
-const PREFIX: &str = "letter-";
+const NAME_PREFIX: &str = "letter-";
 
 /// A database's column families, other than the default one.
 #[derive(Clone)]
 pub(super) struct ColumnFamilies(Arc<[Family]>);
 
 struct Family {
-    letter: u8,
+    prefix: u8,
     name: String,
     /// The default family also has keys with this prefix.
     mixed: bool,
 }
 
-fn name_of(letter: u8) -> String {
-    format!("{PREFIX}{letter:02x}")
+fn name_of(prefix: u8) -> String {
+    format!("{NAME_PREFIX}{prefix:02x}")
 }
 
-fn letter_of(name: &str) -> Option<u8> {
-    u8::from_str_radix(name.strip_prefix(PREFIX)?, 16).ok()
+fn prefix_of(name: &str) -> Option<u8> {
+    u8::from_str_radix(name.strip_prefix(NAME_PREFIX)?, 16).ok()
 }
 
 /// Opens a database with its existing families and, unless it is read-only, one for each requested prefix. A database with unknown families
 /// is refused, because their data belongs to the state and only a newer release can interpret it.
 pub(super) fn open(
     path: &Path,
-    asked: &DiskOptions,
+    requested: &DiskOptions,
     options: &Options,
-    apart: &Options,
+    ordered: &Options,
 ) -> Result<(DB, ColumnFamilies), DiskError> {
     let opening = format!("opening {}", path.display());
     // Empty for a new database. Opening it reports any other error.
-    let there = DB::list_cf(options, path).unwrap_or_default();
+    let existing = DB::list_cf(options, path).unwrap_or_default();
     let known = |name: &str| {
-        name == DEFAULT || letter_of(name).is_some_and(|letter| name_of(letter) == name)
+        name == DEFAULT || prefix_of(name).is_some_and(|prefix| name_of(prefix) == name)
     };
-    let unknown: Vec<_> = there
+    let unknown: Vec<_> = existing
         .iter()
         .map(String::as_str)
         .filter(|name| !known(name))
@@ -70,37 +70,37 @@ pub(super) fn open(
         ));
     }
     let failed = |error| translate(&opening, error);
-    let letters: &[u8] = if asked.read_only {
+    let prefixes: &[u8] = if requested.read_only {
         &[]
     } else {
-        &asked.in_order
+        &requested.in_order
     };
-    let letters: BTreeSet<u8> = there
+    let prefixes: BTreeSet<u8> = existing
         .iter()
-        .filter_map(|name| letter_of(name))
-        .chain(letters.iter().copied())
+        .filter_map(|name| prefix_of(name))
+        .chain(prefixes.iter().copied())
         .collect();
-    let families = letters
+    let families = prefixes
         .iter()
-        .map(|letter| ColumnFamilyDescriptor::new(name_of(*letter), apart.clone()));
+        .map(|prefix| ColumnFamilyDescriptor::new(name_of(*prefix), ordered.clone()));
     let default = ColumnFamilyDescriptor::new(DEFAULT, options.clone());
     let families = once(default).chain(families);
-    let db = if asked.read_only {
+    let db = if requested.read_only {
         DB::open_cf_descriptors_read_only(options, path, families, false)
     } else {
         DB::open_cf_descriptors(options, path, families)
     };
     let db = db.map_err(failed)?;
-    let families = letters.into_iter().map(|letter| {
-        let range = Range::prefix([letter]);
-        let among = db
+    let families = prefixes.into_iter().map(|prefix| {
+        let range = Range::prefix([prefix]);
+        let in_default = db
             .iterator_opt(IteratorMode::Start, bounded(&range, None))
             .next()
             .transpose()?;
         Ok(Family {
-            letter,
-            name: name_of(letter),
-            mixed: among.is_some(),
+            prefix,
+            name: name_of(prefix),
+            mixed: in_default.is_some(),
         })
     });
     let families = families.collect::<Result<Vec<_>, _>>().map_err(failed)?;
@@ -108,7 +108,7 @@ pub(super) fn open(
 }
 
 impl ColumnFamilies {
-    pub fn of<'a>(&'a self, db: &'a DB) -> Handles<'a> {
+    pub fn handles<'a>(&'a self, db: &'a DB) -> Handles<'a> {
         let handle = |name: &str| {
             db.cf_handle(name)
                 .expect("column families are created when the database is opened")
@@ -136,63 +136,63 @@ impl<'a> Handles<'a> {
     }
 
     /// The family to which `key` is written.
-    pub fn put(&self, key: &[u8]) -> &'a ColumnFamily {
+    pub fn for_write(&self, key: &[u8]) -> &'a ColumnFamily {
         self.family(key).map_or(self.default, |(_, handle)| handle)
     }
 
     /// The families that may hold `key`. The first that has it has the newest value.
-    pub fn find(&self, key: &[u8]) -> impl Iterator<Item = &'a ColumnFamily> + use<'a> {
+    pub fn for_key(&self, key: &[u8]) -> impl Iterator<Item = &'a ColumnFamily> + use<'a> {
         let family = self.family(key);
-        let among = family.is_none_or(|(family, _)| family.mixed);
+        let in_default = family.is_none_or(|(family, _)| family.mixed);
         let family = family.map(|(_, handle)| handle);
-        family.into_iter().chain(among.then_some(self.default))
+        family.into_iter().chain(in_default.then_some(self.default))
     }
 
     /// The families that may hold keys of `range`, in the same order of precedence.
-    pub fn span(&self, range: &Range) -> Vec<&'a ColumnFamily> {
+    pub fn for_range(&self, range: &Range) -> Vec<&'a ColumnFamily> {
         let overlapping = self.families.iter().filter(|(family, _)| {
-            let letter = Range::prefix([family.letter]);
-            range.to.as_ref().is_none_or(|to| *to > letter.from)
-                && letter.to.is_none_or(|to| range.from < to)
+            let prefix = Range::prefix([family.prefix]);
+            range.to.as_ref().is_none_or(|to| *to > prefix.from)
+                && prefix.to.is_none_or(|to| range.from < to)
         });
         let overlapping: Vec<_> = overlapping.collect();
-        let among = match overlapping.as_slice() {
-            [(family, _)] => family.mixed || !family.has_all(range),
+        let in_default = match overlapping.as_slice() {
+            [(family, _)] => family.mixed || !family.covers(range),
             _ => true,
         };
         let families = overlapping.into_iter().map(|(_, handle)| *handle);
-        families.chain(among.then_some(self.default)).collect()
+        families.chain(in_default.then_some(self.default)).collect()
     }
 
     /// Locates a range for lazy deletion: the prefix of its own family, and the default family if that may hold some of its keys.
-    pub fn forget(&self, range: &Range) -> (Option<u8>, Option<&'a ColumnFamily>) {
+    pub fn for_lazy_delete(&self, range: &Range) -> (Option<u8>, Option<&'a ColumnFamily>) {
         match self.family(&range.from) {
-            Some((family, _)) if family.has_all(range) => {
-                let among = family.mixed.then_some(self.default);
-                (Some(family.letter), among)
+            Some((family, _)) if family.covers(range) => {
+                let in_default = family.mixed.then_some(self.default);
+                (Some(family.prefix), in_default)
             }
             _ => (None, Some(self.default)),
         }
     }
 
-    pub fn of_letter(&self, letter: u8) -> Option<(&'a str, &'a ColumnFamily)> {
-        let (family, handle) = self.family(&[letter])?;
+    pub fn for_prefix(&self, prefix: u8) -> Option<(&'a str, &'a ColumnFamily)> {
+        let (family, handle) = self.family(&[prefix])?;
         Some((&family.name, handle))
     }
 
     fn family(&self, key: &[u8]) -> Option<(&'a Family, &'a ColumnFamily)> {
-        let letter = key.first()?;
+        let prefix = key.first()?;
         let mut families = self.families.iter().copied();
-        families.find(|(family, _)| family.letter == *letter)
+        families.find(|(family, _)| family.prefix == *prefix)
     }
 }
 
 impl Family {
     /// Whether all keys of `range` have this family's prefix.
-    fn has_all(&self, range: &Range) -> bool {
-        let letter = Range::prefix([self.letter]);
-        range.from >= letter.from
-            && match (&range.to, &letter.to) {
+    fn covers(&self, range: &Range) -> bool {
+        let prefix = Range::prefix([self.prefix]);
+        range.from >= prefix.from
+            && match (&range.to, &prefix.to) {
                 (_, None) => true,
                 (Some(to), Some(end)) => to <= end,
                 (None, Some(_)) => false,
@@ -200,26 +200,26 @@ impl Family {
     }
 }
 
-/// Merges sorted iterators. For equal keys the first iterator wins. `moment` is kept alive while they are read.
+/// Merges sorted iterators. For equal keys the first iterator wins. `snapshot` is kept alive while they are read.
 pub(super) fn merged<'a>(
-    lists: Vec<Pairs<'a>>,
+    iterators: Vec<Pairs<'a>>,
     order: Order,
-    moment: Option<Snapshot<'a>>,
+    snapshot: Option<Snapshot<'a>>,
 ) -> Pairs<'a> {
-    match <[_; 1]>::try_from(lists) {
+    match <[_; 1]>::try_from(iterators) {
         Ok([only]) => only,
-        Err(lists) => Box::new(Merged {
-            lists: lists.into_iter().map(Iterator::peekable).collect(),
+        Err(iterators) => Box::new(Merged {
+            iterators: iterators.into_iter().map(Iterator::peekable).collect(),
             order,
-            _moment: moment,
+            _snapshot: snapshot,
         }),
     }
 }
 
 struct Merged<'a> {
-    lists: Vec<Peekable<Pairs<'a>>>,
+    iterators: Vec<Peekable<Pairs<'a>>>,
     order: Order,
-    _moment: Option<Snapshot<'a>>,
+    _snapshot: Option<Snapshot<'a>>,
 }
 
 impl Iterator for Merged<'_> {
@@ -227,11 +227,11 @@ impl Iterator for Merged<'_> {
 
     fn next(&mut self) -> Option<Self::Item> {
         let mut next: Option<(usize, Bytes)> = None;
-        for (number, list) in self.lists.iter_mut().enumerate() {
-            let key = match list.peek() {
+        for (number, iterator) in self.iterators.iter_mut().enumerate() {
+            let key = match iterator.peek() {
                 None => continue,
                 // The error is returned at once, because the order is unknown from here on.
-                Some(Err(_)) => return list.next(),
+                Some(Err(_)) => return iterator.next(),
                 Some(Ok((key, _))) => key.clone(),
             };
             let compared = next.as_ref().map(|(_, least)| match self.order {
@@ -240,11 +240,11 @@ impl Iterator for Merged<'_> {
             });
             match compared {
                 None | Some(Ordering::Less) => next = Some((number, key)),
-                Some(Ordering::Equal) => drop(list.next()),
+                Some(Ordering::Equal) => drop(iterator.next()),
                 Some(Ordering::Greater) => {}
             }
         }
-        self.lists[next?.0].next()
+        self.iterators[next?.0].next()
     }
 }
 
@@ -258,13 +258,13 @@ mod tests {
     use rocksdb::{DB, Options};
 
     use crate::rocksdb::RocksDb;
-    use crate::rocksdb::tests::rests;
+    use crate::rocksdb::tests::wait_for_background_work;
     use seams::contract::content;
     use seams::{Batch, Disk, DiskOptions, Order, Range, Reader, Synced};
 
     type Content = BTreeMap<Vec<u8>, Vec<u8>>;
 
-    fn asked(reader: &dyn Reader, model: &Content, from: &[u8], to: Option<&[u8]>) {
+    fn check_range(reader: &dyn Reader, model: &Content, from: &[u8], to: Option<&[u8]>) {
         let range = Range {
             from: from.to_vec(),
             to: to.map(<[u8]>::to_vec),
@@ -285,7 +285,7 @@ mod tests {
         }
     }
 
-    fn holds(reader: &dyn Reader, model: &Content) {
+    fn check_content(reader: &dyn Reader, model: &Content) {
         for (from, to) in [
             (&b""[..], None),
             (b"d", Some(&b"f"[..])),
@@ -296,11 +296,11 @@ mod tests {
             (b"\xff", None),
             (b"f", Some(b"f\x04")),
         ] {
-            asked(reader, model, from, to);
+            check_range(reader, model, from, to);
         }
         let keys: Vec<_> = [b'd', b'e', b'f', b'\xff']
             .into_iter()
-            .flat_map(|letter| (0..9).map(move |number| vec![letter, number]))
+            .flat_map(|prefix| (0..9).map(move |number| vec![prefix, number]))
             .collect();
         let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
         let values = reader.multi_get(&keys).unwrap();
@@ -323,23 +323,23 @@ mod tests {
                 .wrapping_add(1);
             (random >> 33) % limit
         };
-        for letters in [&b""[..], b"e", b"e", b"", b"e\xff", b"ef"] {
-            let options = DiskOptions::without_wal().in_order(letters);
+        for prefixes in [&b""[..], b"e", b"e", b"", b"e\xff", b"ef"] {
+            let options = DiskOptions::without_wal().in_order(prefixes);
             let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             assert_eq!(content(&disk), model);
             for step in 0..60 {
                 let before = (disk.view().unwrap(), model.clone());
                 let mut batch = Batch::new();
                 for _ in 0..=below(4) {
-                    let letter = [b'd', b'e', b'f', b'\xff'][below(4) as usize];
-                    let key = vec![letter, below(9) as u8];
+                    let prefix = [b'd', b'e', b'f', b'\xff'][below(4) as usize];
+                    let key = vec![prefix, below(9) as u8];
                     match below(8) {
                         0 | 1 => {
                             model.remove(&key);
                             batch.delete(key);
                         }
                         2 => {
-                            let to = [vec![letter, 9], vec![b'f', 3]][below(2) as usize].clone();
+                            let to = [vec![prefix, 9], vec![b'f', 3]][below(2) as usize].clone();
                             if key < to {
                                 model.retain(|other, _| *other < key || *other >= to);
                                 batch.delete_range(key, to);
@@ -353,11 +353,11 @@ mod tests {
                     }
                 }
                 disk.write(batch, Synced::No).unwrap();
-                holds(&disk, &model);
-                holds(&*before.0, &before.1);
+                check_content(&disk, &model);
+                check_content(&*before.0, &before.1);
                 if step % 20 == 7 {
                     disk.flush().unwrap();
-                    holds(&disk, &model);
+                    check_content(&disk, &model);
                 }
             }
             disk.flush().unwrap();
@@ -394,13 +394,13 @@ mod tests {
     }
 
     #[test]
-    fn a_database_of_before_is_read_as_it_is() {
+    fn read_only_open_adds_no_families() {
         let folder = tempfile::tempdir().unwrap();
         let before = DiskOptions::without_wal();
         let disk = RocksDb::open(folder.path(), "state", &before).unwrap();
         let mut batch = Batch::new();
-        for letter in [b'd', b'e', b'f'] {
-            (0..9).for_each(|number| batch.put(vec![letter, number], vec![number; 600]));
+        for prefix in [b'd', b'e', b'f'] {
+            (0..9).for_each(|number| batch.put(vec![prefix, number], vec![number; 600]));
         }
         disk.write(batch, Synced::Yes).unwrap();
         let want = content(&disk);
@@ -409,12 +409,12 @@ mod tests {
         for _ in 0..2 {
             let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             assert_eq!(content(&disk), want);
-            holds(&disk, &want);
-            holds(&*disk.view().unwrap(), &want);
+            check_content(&disk, &want);
+            check_content(&*disk.view().unwrap(), &want);
         }
         let path = folder.path().join("state");
-        let there = DB::list_cf(&Options::default(), path).unwrap();
-        assert_eq!(there, ["default"]);
+        let existing = DB::list_cf(&Options::default(), path).unwrap();
+        assert_eq!(existing, ["default"]);
         assert!(RocksDb::open(folder.path(), "none", &options).is_err());
     }
 
@@ -435,12 +435,12 @@ mod tests {
             batch.put([&b"v"[..], &number.to_be_bytes()].concat(), vec![1; 200]);
             disk.write(batch, Synced::No).unwrap();
             if number % 1_000 == 777 {
-                rests(&disk);
+                wait_for_background_work(&disk);
                 let copy = tempfile::tempdir().unwrap();
-                copied(&folder.path().join("state"), &copy.path().join("state"));
+                copy_files(&folder.path().join("state"), &copy.path().join("state"));
                 let crashed = RocksDb::open(copy.path(), "state", &options).unwrap();
-                let count = |letter: u8| {
-                    let range = Range::prefix([letter]);
+                let count = |prefix: u8| {
+                    let range = Range::prefix([prefix]);
                     let pairs = crashed.iterate(&range, Order::Ascending).unwrap();
                     pairs.map(Result::unwrap).count()
                 };
@@ -454,7 +454,7 @@ mod tests {
     }
 
     /// Copies the files as a process crash would leave them.
-    fn copied(from: &Path, to: &Path) {
+    fn copy_files(from: &Path, to: &Path) {
         fs::create_dir(to).unwrap();
         for file in fs::read_dir(from).unwrap() {
             let file = file.unwrap();
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn a_scan_is_of_one_moment() {
+    fn scan_across_families_is_consistent() {
         let folder = tempfile::tempdir().unwrap();
         let options = DiskOptions::without_wal().in_order(b"e");
         let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
@@ -471,8 +471,8 @@ mod tests {
             let writing = scope.spawn(|| {
                 for number in 0..20_000_u32 {
                     let mut batch = Batch::new();
-                    for letter in [b"e", b"v"] {
-                        batch.put([&letter[..], &number.to_be_bytes()].concat(), "");
+                    for prefix in [b"e", b"v"] {
+                        batch.put([&prefix[..], &number.to_be_bytes()].concat(), "");
                     }
                     disk.write(batch, Synced::No).unwrap();
                 }
@@ -488,10 +488,10 @@ mod tests {
     }
 
     #[test]
-    fn what_comes_in_order_is_written_once() {
-        let compacted = |letters: &[u8]| {
+    fn ordered_keys_are_not_rewritten() {
+        let compacted = |prefixes: &[u8]| {
             let folder = tempfile::tempdir().unwrap();
-            let options = DiskOptions::without_wal().in_order(letters);
+            let options = DiskOptions::without_wal().in_order(prefixes);
             let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
             let mut number = 0_u32;
             for _ in 0..40 {
@@ -507,14 +507,14 @@ mod tests {
                 }
                 disk.write(batch, Synced::Yes).unwrap();
             }
-            rests(&disk);
+            wait_for_background_work(&disk);
             disk.statistics().compaction_bytes
         };
-        let (among, apart) = (compacted(b""), compacted(b"e"));
-        assert!(apart > 0, "nothing was compacted");
+        let (in_default, ordered) = (compacted(b""), compacted(b"e"));
+        assert!(ordered > 0, "nothing was compacted");
         assert!(
-            3 * apart < among,
-            "{apart} bytes apart, {among} among others"
+            3 * ordered < in_default,
+            "{ordered} bytes with a prefix family, {in_default} without"
         );
     }
 }

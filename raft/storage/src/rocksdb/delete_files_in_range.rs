@@ -8,7 +8,7 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use bytes::Bytes;
 
-use super::{IN_MEMORY, RocksDb};
+use super::{MEMTABLE_BYTES, RocksDb};
 use seams::{Disk, DiskError};
 
 /// The latest deletable range of each prefix, with an exclusive end.
@@ -16,8 +16,8 @@ use seams::{Disk, DiskError};
 pub(super) struct DeletableRanges(Mutex<BTreeMap<u8, (Bytes, Bytes)>>);
 
 impl DeletableRanges {
-    pub fn put(&self, letter: u8, from: Bytes, to: Bytes) {
-        self.lock().insert(letter, (from, to));
+    pub fn put(&self, prefix: u8, from: Bytes, to: Bytes) {
+        self.lock().insert(prefix, (from, to));
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u8, (Bytes, Bytes)>> {
@@ -29,13 +29,13 @@ impl RocksDb {
     /// Deletes the files in the deletable ranges once they total a write buffer's size, because this costs a flush. Deletes nothing if
     /// `free` is too small for that flush, because a failed flush stops the server.
     pub(super) fn delete_files_in_ranges(&self, free: u64) -> Result<(), DiskError> {
-        let forgotten = self.forgotten.lock().clone();
-        let families = self.families.of(&self.db);
-        for (letter, (from, to)) in forgotten {
-            let Some((name, family)) = families.of_letter(letter) else {
+        let deletable = self.deletable.lock().clone();
+        let families = self.families.handles(&self.db);
+        for (prefix, (from, to)) in deletable {
+            let Some((name, family)) = families.for_prefix(prefix) else {
                 continue;
             };
-            let (bytes, last) = self.within(name, &from, &to)?;
+            let (bytes, last) = self.files_in_range(name, &from, &to)?;
             let Some(last) = last.filter(|_| bytes >= self.write_buffer_bytes) else {
                 continue;
             };
@@ -43,7 +43,7 @@ impl RocksDb {
             if self.views()? > 0 {
                 return Ok(());
             }
-            if self.sum(&[IN_MEMORY])? > free {
+            if self.sum(&[MEMTABLE_BYTES])? > free {
                 return Err(DiskError::Full {
                     what: format!(
                         "flushing {} before deleting pruned files",
@@ -62,7 +62,7 @@ impl RocksDb {
     }
 
     /// The total size and the last key of the files that lie entirely in a range. Excludes level 0, from which RocksDB deletes no files.
-    fn within(
+    fn files_in_range(
         &self,
         family: &str,
         from: &[u8],
@@ -75,8 +75,8 @@ impl RocksDb {
             let (Some(first), Some(end)) = (file.start_key, file.end_key) else {
                 continue;
             };
-            let is_of = file.column_family_name == family && file.level > 0;
-            if is_of && first.as_slice() >= from && end.as_slice() < to {
+            let eligible = file.column_family_name == family && file.level > 0;
+            if eligible && first.as_slice() >= from && end.as_slice() < to {
                 bytes += file.size as u64;
                 last = last.max(Some(end));
             }
@@ -98,16 +98,16 @@ mod tests {
     use std::path::Path;
 
     use crate::rocksdb::RocksDb;
-    use crate::rocksdb::options::FLUSHED_FILES;
-    use crate::rocksdb::tests::{numbered, rests};
+    use crate::rocksdb::options::L0_COMPACTION_TRIGGER;
+    use crate::rocksdb::tests::{hashed_key, wait_for_background_work};
     use seams::{Batch, Disk, DiskError, DiskOptions, Order, Range, Reader, Synced};
 
-    const EACH: u32 = 500;
+    const BATCH_RECORDS: u32 = 500;
     const BUFFER_BYTES: usize = 256 << 10;
     /// The size of one incompressible record.
     const RECORD_BYTES: u64 = 320;
     const EVENTS: u32 = 60_000;
-    const ALIVE: u32 = 12_000;
+    const RETAINED: u32 = 12_000;
     /// The key that stores the number of the first retained record.
     const FIRST: &[u8] = b"p";
 
@@ -129,31 +129,31 @@ mod tests {
 
     fn value(number: u32) -> Vec<u8> {
         (1..80)
-            .flat_map(|part| numbered(number ^ (part << 20)))
+            .flat_map(|part| hashed_key(number ^ (part << 20)))
             .collect()
     }
 
-    type Away = fn(&mut Batch, u32, u32);
+    type Prune = fn(&mut Batch, u32, u32);
 
-    fn forgotten(batch: &mut Batch, _: u32, to: u32) {
+    fn prune_lazily(batch: &mut Batch, _: u32, to: u32) {
         batch.forget(key(0), key(to));
         batch.put(FIRST, to.to_be_bytes().to_vec());
     }
 
-    fn deleted(batch: &mut Batch, from: u32, to: u32) {
+    fn prune_with_tombstone(batch: &mut Batch, from: u32, to: u32) {
         batch.delete_range(key(from), key(to));
         batch.put(FIRST, to.to_be_bytes().to_vec());
     }
 
     /// Appends records from `number` on, and prunes as many of the oldest.
-    fn step(disk: &RocksDb, number: u32, away: Away) {
+    fn step(disk: &RocksDb, number: u32, prune: Prune) {
         disk.reclaim().unwrap();
         let mut batch = Batch::new();
-        for number in number..number + EACH {
+        for number in number..number + BATCH_RECORDS {
             batch.put(key(number), value(number));
         }
-        if let Some(from) = number.checked_sub(ALIVE) {
-            away(&mut batch, from, from + EACH);
+        if let Some(from) = number.checked_sub(RETAINED) {
+            prune(&mut batch, from, from + BATCH_RECORDS);
         }
         disk.write(batch, Synced::No).unwrap();
     }
@@ -171,7 +171,7 @@ mod tests {
     }
 
     /// Asserts that the retained records have no gap, and returns the number after the last.
-    fn is_whole(disk: &RocksDb) -> u32 {
+    fn check_retained(disk: &RocksDb) -> u32 {
         let pairs = disk.iterate(&Range::prefix("e"), Order::Ascending).unwrap();
         let numbers = pairs.map(|pair| pair.unwrap());
         let left = numbers.filter(|(key, _)| number(key) >= first(disk));
@@ -199,84 +199,88 @@ mod tests {
     }
 
     #[test]
-    fn files_go_without_a_byte_written_again() {
+    fn lazy_deletion_drops_files_without_rewriting() {
         let mut compacted = BTreeMap::new();
-        let ways: [(&str, Away); 2] = [("forgotten", forgotten), ("deleted", deleted)];
-        for (way, away) in ways {
+        let ways: [(&str, Prune); 2] =
+            [("lazy", prune_lazily), ("tombstones", prune_with_tombstone)];
+        for (way, prune) in ways {
             let folder = tempfile::tempdir().unwrap();
             let disk = open(folder.path());
-            let mut most = 0;
-            for from in (0..EVENTS).step_by(EACH as usize) {
-                step(&disk, from, away);
-                rests(&disk);
-                most = most.max(table_bytes(&disk));
+            let mut peak = 0;
+            for from in (0..EVENTS).step_by(BATCH_RECORDS as usize) {
+                step(&disk, from, prune);
+                wait_for_background_work(&disk);
+                peak = peak.max(table_bytes(&disk));
             }
-            assert_eq!(is_whole(&disk), EVENTS);
+            assert_eq!(check_retained(&disk), EVENTS);
             let bytes = disk.statistics().compaction_bytes;
-            println!("{way}: {most} bytes at the most, {bytes} written again");
-            compacted.insert(way, (most, bytes));
+            println!("{way}: {peak} bytes at the most, {bytes} written again");
+            compacted.insert(way, (peak, bytes));
             drop(disk);
-            assert_eq!(is_whole(&open(folder.path())), EVENTS);
+            assert_eq!(check_retained(&open(folder.path())), EVENTS);
         }
-        let (most, bytes) = compacted["forgotten"];
+        let (peak, bytes) = compacted["lazy"];
         // Allows for the files in level 0, those below the deletion threshold, and one that is partly retained.
-        let few = (FLUSHED_FILES as u64 + 4) * BUFFER_BYTES as u64;
-        let alive = u64::from(ALIVE) * RECORD_BYTES;
-        assert!(most < alive + few, "{most} bytes of {alive} that are alive");
+        let slack = (L0_COMPACTION_TRIGGER as u64 + 4) * BUFFER_BYTES as u64;
+        let retained = u64::from(RETAINED) * RECORD_BYTES;
+        assert!(
+            peak < retained + slack,
+            "{peak} bytes of {retained} retained"
+        );
         // The default family is still compacted.
         assert!(
-            100 * bytes < compacted["deleted"].1,
+            100 * bytes < compacted["tombstones"].1,
             "{bytes} bytes were written again"
         );
     }
 
     fn filled(folder: &Path) -> RocksDb {
         let disk = open(folder);
-        for from in (0..EVENTS).step_by(EACH as usize) {
+        for from in (0..EVENTS).step_by(BATCH_RECORDS as usize) {
             step(&disk, from, |_, _, _| {});
         }
-        rests(&disk);
+        wait_for_background_work(&disk);
         disk
     }
 
     /// Prunes all records but the last.
-    fn forget_all(disk: &RocksDb) {
+    fn prune_all(disk: &RocksDb) {
         let mut batch = Batch::new();
-        forgotten(&mut batch, 0, EVENTS - 1);
+        prune_lazily(&mut batch, 0, EVENTS - 1);
         disk.write(batch, Synced::No).unwrap();
         disk.reclaim().unwrap();
     }
 
     #[test]
-    fn a_crash_leaves_what_is_not_known_to_be_forgotten() {
+    fn crash_after_file_deletion_loses_no_retained_record() {
         let folder = tempfile::tempdir().unwrap();
         let disk = filled(folder.path());
         let all = table_bytes(&disk);
-        forget_all(&disk);
-        assert!(table_bytes(&disk) < all / 3, "it is still there");
-        rests(&disk);
+        prune_all(&disk);
+        assert!(table_bytes(&disk) < all / 3, "no files were deleted");
+        wait_for_background_work(&disk);
         let copy = crashed(folder.path());
         let again = open(copy.path());
-        assert_eq!(is_whole(&again), EVENTS, "from {} on", first(&again));
+        assert_eq!(check_retained(&again), EVENTS, "from {} on", first(&again));
     }
 
     #[test]
-    fn nothing_is_flushed_where_there_is_no_room() {
+    fn nothing_is_flushed_on_a_full_disk() {
         let folder = tempfile::tempdir().unwrap();
         let disk = filled(folder.path());
         let mut batch = Batch::new();
-        forgotten(&mut batch, 0, EVENTS - 1);
+        prune_lazily(&mut batch, 0, EVENTS - 1);
         disk.write(batch, Synced::No).unwrap();
         let before = (table_bytes(&disk), disk.statistics().flush_bytes);
         let error = disk.delete_files_in_ranges(1 << 10).unwrap_err();
         assert!(matches!(error, DiskError::Full { .. }), "{error}");
         assert_eq!((table_bytes(&disk), disk.statistics().flush_bytes), before);
         disk.delete_files_in_ranges(1 << 30).unwrap();
-        assert!(table_bytes(&disk) < before.0 / 3, "it is still there");
+        assert!(table_bytes(&disk) < before.0 / 3, "no files were deleted");
     }
 
     #[test]
-    fn who_reads_reads_on() {
+    fn open_views_and_iterators_survive_pruning() {
         let folder = tempfile::tempdir().unwrap();
         let disk = filled(folder.path());
         let all = table_bytes(&disk);
@@ -285,19 +289,22 @@ mod tests {
             disk.iterate(&Range::prefix("e"), Order::Ascending).unwrap(),
         );
         assert!(pairs.next().is_some());
-        forget_all(&disk);
-        assert!(view.get(&key(1)).unwrap().is_some(), "a view stands still");
-        assert!(table_bytes(&disk) >= all, "it went under a view");
+        prune_all(&disk);
+        assert!(view.get(&key(1)).unwrap().is_some(), "the view changed");
+        assert!(
+            table_bytes(&disk) >= all,
+            "files were deleted while a view was open"
+        );
         drop(view);
         disk.reclaim().unwrap();
-        assert!(table_bytes(&disk) < all / 3, "it is still there");
+        assert!(table_bytes(&disk) < all / 3, "no files were deleted");
         assert_eq!(pairs.count() as u32, EVENTS - 1);
         assert!(disk.get(&key(EVENTS - 1)).unwrap().is_some());
     }
 
     /// In a database of an earlier release, the ordered keys are in the default family.
     #[test]
-    fn what_lies_among_others_is_deleted() {
+    fn lazy_deletion_covers_the_default_family() {
         let folder = tempfile::tempdir().unwrap();
         let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         let mut batch = Batch::new();

@@ -16,20 +16,20 @@ const HEADER: usize = 7;
 const KINDS: std::ops::RangeInclusive<u8> = 1..=4;
 
 /// Describes any corruption that RocksDB would miss, with the file's name.
-pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
+pub(super) fn find_corruption(database: &Path) -> io::Result<Option<String>> {
     let files = match fs::read_dir(database) {
         Ok(files) => files,
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         Err(error) => return Err(error),
     };
-    if let Some(damage) = current(database)? {
-        return Ok(Some(damage));
+    if let Some(corruption) = check_current(database)? {
+        return Ok(Some(corruption));
     }
     for file in files {
         let path = file?.path();
         let name = path.file_name().unwrap_or_default().to_string_lossy();
         if (name.starts_with("MANIFEST-") || name.ends_with(".log"))
-            && let Some(at) = damaged_at(&fs::read(&path)?)
+            && let Some(at) = corrupt_offset(&fs::read(&path)?)
         {
             return Ok(Some(format!(
                 "{}: the record at byte {at} is damaged",
@@ -42,9 +42,9 @@ pub(super) fn damage(database: &Path) -> io::Result<Option<String>> {
 
 /// Checks CURRENT, which names the MANIFEST and has no checksum. Without it RocksDB would create a new database and treat the existing
 /// files as obsolete.
-fn current(database: &Path) -> io::Result<Option<String>> {
+fn check_current(database: &Path) -> io::Result<Option<String>> {
     let path = database.join("CURRENT");
-    let says = match fs::read(&path) {
+    let text = match fs::read(&path) {
         Ok(content) => String::from_utf8(content).unwrap_or_default(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => {
             let has_tables = fs::read_dir(database)?.flatten().any(|file| {
@@ -55,14 +55,14 @@ fn current(database: &Path) -> io::Result<Option<String>> {
         }
         Err(error) => return Err(error),
     };
-    let named = says.strip_suffix('\n');
+    let named = text.strip_suffix('\n');
     let named = named.filter(|name| name.starts_with("MANIFEST-"));
-    let is_there = named.is_some_and(|name| database.join(name).is_file());
-    Ok((!is_there).then(|| format!("{} does not name an existing MANIFEST", path.display())))
+    let exists = named.is_some_and(|name| database.join(name).is_file());
+    Ok((!exists).then(|| format!("{} does not name an existing MANIFEST", path.display())))
 }
 
 /// The offset of the first record that is neither complete nor torn.
-fn damaged_at(content: &[u8]) -> Option<usize> {
+fn corrupt_offset(content: &[u8]) -> Option<usize> {
     let mut at = 0;
     while let Some(header) = header_at(content, at) {
         let left = BLOCK - at % BLOCK;
@@ -79,7 +79,7 @@ fn damaged_at(content: &[u8]) -> Option<usize> {
             return Some(at);
         }
         if end > content.len() {
-            let torn = !goes_on(content, at);
+            let torn = !has_corrupt_length(content, at);
             return (!torn).then_some(at);
         }
         if HEADER + header.len > left {
@@ -92,14 +92,14 @@ fn damaged_at(content: &[u8]) -> Option<usize> {
 
 /// Whether a record that extends past the end of the file has a corrupt length, rather than being torn: its checksum matches at another
 /// length, or valid records follow.
-fn goes_on(content: &[u8], at: usize) -> bool {
+fn has_corrupt_length(content: &[u8], at: usize) -> bool {
     let Some(header) = header_at(content, at) else {
         return false;
     };
-    let mut sum = header.begun();
+    let mut sum = header.start_checksum();
     let whole = content[at + HEADER..].iter().any(|byte| {
         sum.update(&[*byte]);
-        header.is(&sum)
+        header.matches(&sum)
     });
     // Tries every offset, because the next record's is unknown.
     whole
@@ -107,7 +107,7 @@ fn goes_on(content: &[u8], at: usize) -> bool {
             header_at(content, next).is_some_and(|header| {
                 let body = next + HEADER..next + HEADER + header.len;
                 let body = content.get(body);
-                header.len > 0 && body.is_some_and(|body| header.covers(body))
+                header.len > 0 && body.is_some_and(|body| header.verifies(body))
             })
         })
 }
@@ -121,20 +121,20 @@ struct Header {
 
 impl Header {
     /// Starts the checksum, which covers the record type and the body.
-    fn begun(&self) -> Digest {
+    fn start_checksum(&self) -> Digest {
         let mut sum = Digest::new(CrcAlgorithm::Crc32Iscsi);
         sum.update(&[self.kind]);
         sum
     }
 
-    fn is(&self, sum: &Digest) -> bool {
+    fn matches(&self, sum: &Digest) -> bool {
         mask(sum.finalize() as u32) == self.checksum
     }
 
-    fn covers(&self, body: &[u8]) -> bool {
-        let mut sum = self.begun();
+    fn verifies(&self, body: &[u8]) -> bool {
+        let mut sum = self.start_checksum();
         sum.update(body);
-        KINDS.contains(&self.kind) && self.is(&sum)
+        KINDS.contains(&self.kind) && self.matches(&sum)
     }
 }
 

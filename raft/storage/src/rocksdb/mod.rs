@@ -30,12 +30,12 @@ use crate::filesystem::{room, sync_folder};
 use column_families::ColumnFamilies;
 use delete_files_in_range::DeletableRanges;
 use error::translate;
-use options::{in_order_options, rocks_options, takes_direct_io};
+use options::{ordered_options, rocks_options, supports_direct_io};
 use read::View;
 use reclaim::Reclaim;
 
 /// The size of the active and the unflushed immutable memtables.
-const IN_MEMORY: &CStr = c"rocksdb.cur-size-all-mem-tables";
+const MEMTABLE_BYTES: &CStr = c"rocksdb.cur-size-all-mem-tables";
 
 /// An open RocksDB.
 pub(crate) struct RocksDb {
@@ -48,7 +48,7 @@ pub(crate) struct RocksDb {
     wal: bool,
     write_buffer_bytes: u64,
     reclaim: Reclaim,
-    forgotten: DeletableRanges,
+    deletable: DeletableRanges,
 }
 
 impl RocksDb {
@@ -59,16 +59,16 @@ impl RocksDb {
     ) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(options.cache_bytes);
         let mut rocks_options = rocks_options(options, &cache);
-        rocks_options.set_use_direct_io_for_flush_and_compaction(takes_direct_io(parent)?);
-        let apart = in_order_options(&rocks_options, &cache);
+        rocks_options.set_use_direct_io_for_flush_and_compaction(supports_direct_io(parent)?);
+        let ordered = ordered_options(&rocks_options, &cache);
         let path = parent.join(name);
         let opening = format!("opening {}", path.display());
-        match framing::damage(&path) {
+        match framing::find_corruption(&path) {
             Ok(None) => {}
-            Ok(Some(damage)) => return Err(DiskError::corrupt(opening, damage)),
+            Ok(Some(corruption)) => return Err(DiskError::corrupt(opening, corruption)),
             Err(error) => return Err(DiskError::io(opening, error)),
         }
-        let (db, families) = column_families::open(&path, options, &rocks_options, &apart)?;
+        let (db, families) = column_families::open(&path, options, &rocks_options, &ordered)?;
         // RocksDB syncs its files, but not the folder's entry in its parent.
         sync_folder(parent)?;
         Ok(Self {
@@ -80,7 +80,7 @@ impl RocksDb {
             wal: options.wal,
             write_buffer_bytes: options.write_buffer_bytes as u64,
             reclaim: Reclaim::default(),
-            forgotten: DeletableRanges::default(),
+            deletable: DeletableRanges::default(),
         })
     }
 
@@ -90,7 +90,7 @@ impl RocksDb {
 
     /// Sums integer properties over all column families.
     fn sum(&self, properties: &[&CStr]) -> Result<u64, DiskError> {
-        let families = self.families.of(&self.db).all();
+        let families = self.families.handles(&self.db).all();
         let mut sum = 0;
         for property in properties {
             for family in &families {
@@ -110,7 +110,7 @@ impl RocksDb {
 
 impl Drop for RocksDb {
     fn drop(&mut self) {
-        self.reclaim.end(&self.db);
+        self.reclaim.cancel(&self.db);
     }
 }
 
@@ -120,7 +120,7 @@ impl Disk for RocksDb {
     }
 
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
-        Ok(Box::new(View::of(self)))
+        Ok(Box::new(View::new(self)))
     }
 
     /// False as soon as one memtable awaits its flush, because filling the next could stall writes.
@@ -130,7 +130,7 @@ impl Disk for RocksDb {
             matches!(value, Ok(Some(0)))
         };
         !self.wal
-            && self.families.of(&self.db).all().iter().all(|family| {
+            && self.families.handles(&self.db).all().iter().all(|family| {
                 [
                     c"rocksdb.num-immutable-mem-table",
                     c"rocksdb.actual-delayed-write-rate",
@@ -145,7 +145,7 @@ impl Disk for RocksDb {
         let result = if self.wal {
             self.db.flush_wal(true)
         } else {
-            let families = self.families.of(&self.db).all();
+            let families = self.families.handles(&self.db).all();
             self.db.flush_cfs_opt(&families, &FlushOptions::default())
         };
         result.map_err(|error| self.failed("flushing", error))
@@ -164,13 +164,13 @@ impl Disk for RocksDb {
         let free = room(&self.parent)?.free;
         self.delete_files_in_ranges(free)?;
         self.reclaim
-            .begin(&self.db, &self.path(), free)
+            .start(&self.db, &self.path(), free)
             .map_err(|error| self.failed("reclaiming disk space in", error))
     }
 
     fn prefetch(&self, newest_bytes: u64) {
         prefetch::tables(&self.db, &self.path());
-        prefetch::values(&self.path(), newest_bytes);
+        prefetch::blobs(&self.path(), newest_bytes);
     }
 
     fn statistics(&self) -> Statistics {
@@ -188,7 +188,7 @@ impl Disk for RocksDb {
         self.sum(&[
             c"rocksdb.total-sst-files-size",
             c"rocksdb.total-blob-file-size",
-            IN_MEMORY,
+            MEMTABLE_BYTES,
         ])
     }
 }

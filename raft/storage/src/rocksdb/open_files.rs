@@ -7,12 +7,12 @@ use std::sync::OnceLock;
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 
 /// One database may use a quarter of the process's limit. The rest is for a snapshot that is being verified, and for connections.
-const PART: u64 = 4;
+const LIMIT_DIVISOR: u64 = 4;
 /// The upper bound for one database. Each open file takes memory, and reopening one is cheap.
-const MOST: u64 = 4_096;
+const OPEN_FILES_MAX: u64 = 4_096;
 
 /// Raises the soft limit to the hard limit, once, and returns the resulting limit.
-pub(crate) fn allowed() -> u64 {
+pub(crate) fn raise_limit() -> u64 {
     static ALLOWED: OnceLock<u64> = OnceLock::new();
     *ALLOWED.get_or_init(|| match getrlimit(Resource::RLIMIT_NOFILE) {
         Ok((soft, hard)) if soft < hard => match setrlimit(Resource::RLIMIT_NOFILE, hard, hard) {
@@ -24,8 +24,8 @@ pub(crate) fn allowed() -> u64 {
     })
 }
 
-pub(super) fn most() -> i32 {
-    i32::try_from((allowed() / PART).min(MOST)).unwrap_or(i32::MAX)
+pub(super) fn per_database_limit() -> i32 {
+    i32::try_from((raise_limit() / LIMIT_DIVISOR).min(OPEN_FILES_MAX)).unwrap_or(i32::MAX)
 }
 
 #[cfg(test)]
@@ -33,11 +33,11 @@ mod tests {
     use std::process::Command;
 
     use crate::rocksdb::RocksDb;
-    use crate::rocksdb::tests::{numbered, rests};
+    use crate::rocksdb::tests::{hashed_key, wait_for_background_work};
     use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
     /// The child process's limit on open files.
-    const MAY: &str = "100";
+    const FILE_LIMIT: &str = "100";
     const FLUSHES: u32 = 150;
 
     fn key(number: u32) -> Vec<u8> {
@@ -45,7 +45,7 @@ mod tests {
     }
 
     fn value(number: u32) -> Vec<u8> {
-        numbered(number).repeat(250)
+        hashed_key(number).repeat(250)
     }
 
     fn open(folder: &std::path::Path) -> RocksDb {
@@ -55,25 +55,25 @@ mod tests {
 
     /// The next test runs this one in a child process.
     #[test]
-    #[ignore = "it needs a process that may open few files"]
-    fn with_few() {
+    #[ignore = "needs a process with a low limit on open files"]
+    fn low_file_limit_child() {
         let folder = tempfile::tempdir().unwrap();
         let disk = open(folder.path());
         for number in 0..FLUSHES {
             let mut batch = Batch::new();
             batch.put(key(number), value(number));
-            batch.put(numbered(number), value(number));
+            batch.put(hashed_key(number), value(number));
             disk.write(batch, Synced::No).unwrap();
             disk.flush().unwrap();
         }
-        rests(&disk);
+        wait_for_background_work(&disk);
         let files = std::fs::read_dir(folder.path().join("state"));
         let files = files.unwrap().count();
-        assert!(files > FLUSHES as usize, "{files} are not many");
+        assert!(files > FLUSHES as usize, "only {files} files were created");
         drop(disk);
         let disk = open(folder.path());
         for number in 0..FLUSHES {
-            for key in [key(number), numbered(number)] {
+            for key in [key(number), hashed_key(number)] {
                 assert_eq!(disk.get(&key).unwrap().unwrap(), value(number));
             }
         }
@@ -82,22 +82,22 @@ mod tests {
     }
 
     #[test]
-    fn it_does_with_few() {
+    fn database_works_with_a_low_file_limit() {
         let name = module_path!().split_once("::").unwrap().1;
         let output = Command::new("sh")
             .args([
                 "-c",
                 r#"ulimit -n "$1" && exec "$2" --exact "$3" --ignored"#,
             ])
-            .args(["sh", MAY])
+            .args(["sh", FILE_LIMIT])
             .arg(std::env::current_exe().unwrap())
-            .arg(format!("{name}::with_few"))
+            .arg(format!("{name}::low_file_limit_child"))
             .output()
             .unwrap();
-        let said = String::from_utf8_lossy(&output.stdout);
+        let stdout = String::from_utf8_lossy(&output.stdout);
         assert!(
-            output.status.success() && said.contains("1 passed"),
-            "{said}{}",
+            output.status.success() && stdout.contains("1 passed"),
+            "{stdout}{}",
             String::from_utf8_lossy(&output.stderr)
         );
     }

@@ -19,7 +19,7 @@ const INFO_LOG_FILE_BYTES: usize = 1 << 20;
 /// writes would stall until that ends.
 const BACKGROUND_JOBS: i32 = 3;
 const SYNC_EVERY_BYTES: u64 = 1 << 20;
-const WRITTEN_AT_ONCE: u64 = 64 << 10;
+const FILE_BUFFER_BYTES: u64 = 64 << 10;
 /// The rate limiter's refill period, short enough to avoid bursts.
 const BACKGROUND_REFILL_US: i64 = 10_000;
 /// The rate limiter serves a compaction before a flush once in this many times, so that neither starves.
@@ -27,7 +27,7 @@ const BACKGROUND_FAIRNESS: i32 = 10;
 /// The most memtables, full or active. Beyond it, writes wait for a flush.
 const WRITE_BUFFERS_MAX: i32 = 4;
 /// The number of level 0 files that triggers a compaction. Three times as many slow writes down.
-pub(super) const FLUSHED_FILES: i32 = 12;
+pub(super) const L0_COMPACTION_TRIGGER: i32 = 12;
 /// Values of at least this size are stored in blob files.
 const BLOB_BYTES_MIN: u64 = 512;
 /// Bloom filter bits per key; 10 give about 1 % false positives.
@@ -48,7 +48,7 @@ fn background() -> Option<&'static Env> {
 
 /// Options for keys that are written once, in ascending order. The same compression on all levels lets RocksDB move files without rewriting
 /// them. The files do not overlap, so a Bloom filter would not help.
-pub(super) fn in_order_options(others: &Options, cache: &Cache) -> Options {
+pub(super) fn ordered_options(others: &Options, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
     let mut options = others.clone();
@@ -82,20 +82,20 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     rocks.set_enable_blob_files(true);
     rocks.set_min_blob_size(BLOB_BYTES_MIN);
     // Each family has its own memtable, and the ordered keys are the smaller share of the writes.
-    let of_each = match options.in_order.as_slice() {
+    let per_family = match options.in_order.as_slice() {
         [] => options.write_buffer_bytes,
         _ => options.write_buffer_bytes / 4 * 3,
     };
-    rocks.set_write_buffer_size(of_each);
+    rocks.set_write_buffer_size(per_family);
     rocks.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
     // Universal compaction merges files of similar size, so a record is rewritten only each time the database has grown severalfold.
     // Levelled compaction would merge every dozen flushes into all existing data, up to hundreds of MiB of small records.
     rocks.set_compaction_style(DBCompactionStyle::Universal);
-    rocks.set_level_zero_file_num_compaction_trigger(FLUSHED_FILES);
-    rocks.set_level_zero_slowdown_writes_trigger(3 * FLUSHED_FILES);
-    rocks.set_level_zero_stop_writes_trigger(5 * FLUSHED_FILES);
+    rocks.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
+    rocks.set_level_zero_slowdown_writes_trigger(3 * L0_COMPACTION_TRIGGER);
+    rocks.set_level_zero_stop_writes_trigger(5 * L0_COMPACTION_TRIGGER);
     rocks.set_max_background_jobs(BACKGROUND_JOBS);
-    rocks.set_max_open_files(open_files::most());
+    rocks.set_max_open_files(open_files::per_database_limit());
     rocks.set_ratelimiter(
         i64::try_from(options.background_bytes_per_s).unwrap_or(i64::MAX),
         BACKGROUND_REFILL_US,
@@ -103,7 +103,7 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     );
     // Flushes and compactions write to the disk in small pieces, so that the Raft log's next sync does not queue behind them for long.
     rocks.set_bytes_per_sync(SYNC_EVERY_BYTES);
-    rocks.set_writable_file_max_buffer_size(WRITTEN_AT_ONCE);
+    rocks.set_writable_file_max_buffer_size(FILE_BUFFER_BYTES);
     rocks.set_keep_log_file_num(INFO_LOG_FILES_MAX);
     rocks.set_max_log_file_size(INFO_LOG_FILE_BYTES);
     if options.wal {
@@ -120,7 +120,7 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
 
 /// Whether the file system supports `O_DIRECT`; tmpfs, for example, may not. The output of flushes and compactions is rarely read again,
 /// and copying it into the page cache costs more than producing it.
-pub(super) fn takes_direct_io(folder: &Path) -> Result<bool, DiskError> {
+pub(super) fn supports_direct_io(folder: &Path) -> Result<bool, DiskError> {
     use std::os::unix::fs::OpenOptionsExt;
     let probe = folder.join(".direct-io");
     let opened = std::fs::OpenOptions::new()
@@ -142,16 +142,16 @@ pub(super) fn takes_direct_io(folder: &Path) -> Result<bool, DiskError> {
     Ok(opened.is_ok())
 }
 
-pub(super) fn as_of(moment: Option<&Snapshot<'_>>) -> ReadOptions {
+pub(super) fn as_of(snapshot: Option<&Snapshot<'_>>) -> ReadOptions {
     let mut options = ReadOptions::default();
-    if let Some(moment) = moment {
-        options.set_snapshot(moment);
+    if let Some(snapshot) = snapshot {
+        options.set_snapshot(snapshot);
     }
     options
 }
 
-pub(super) fn bounded(range: &Range, moment: Option<&Snapshot<'_>>) -> ReadOptions {
-    let mut options = as_of(moment);
+pub(super) fn bounded(range: &Range, snapshot: Option<&Snapshot<'_>>) -> ReadOptions {
+    let mut options = as_of(snapshot);
     options.set_verify_checksums(true);
     options.set_iterate_lower_bound(range.from.clone());
     if let Some(to) = &range.to {

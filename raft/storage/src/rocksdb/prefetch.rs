@@ -10,9 +10,9 @@ use rocksdb::{DB, DEFAULT_COLUMN_FAMILY_NAME};
 /// The prefetch limit for SST files, which hold the references to values.
 const TABLE_BYTES_MAX: u64 = 32 << 20;
 /// The prefetch limit for blob files.
-const VALUE_BYTES_MAX: u64 = 128 << 20;
+const BLOB_BYTES_MAX: u64 = 128 << 20;
 /// Linux reads at most its readahead size per call.
-const AT_ONCE: usize = 128 << 10;
+const ADVICE_BYTES: usize = 128 << 10;
 
 /// Prefetches the default family's newest SST files. The ordered families are read sequentially, and need no hint.
 pub(super) fn tables(db: &DB, database: &Path) {
@@ -25,12 +25,12 @@ pub(super) fn tables(db: &DB, database: &Path) {
 }
 
 /// Prefetches about `bytes` of the newest blob files.
-pub(super) fn values(database: &Path, bytes: u64) {
+pub(super) fn blobs(database: &Path, bytes: u64) {
     let files = fs::read_dir(database).into_iter().flatten().flatten();
-    let values = files
+    let blobs = files
         .map(|file| file.path())
         .filter(|path| path.extension().is_some_and(|kind| kind == "blob"));
-    newest(values.collect(), bytes.min(VALUE_BYTES_MAX));
+    newest(blobs.collect(), bytes.min(BLOB_BYTES_MAX));
 }
 
 fn newest(mut files: Vec<PathBuf>, bytes: u64) {
@@ -54,8 +54,8 @@ fn fetch(path: &Path) -> u64 {
     let Ok(file) = File::open(path) else { return 0 };
     let len = file.metadata().map_or(0, |metadata| metadata.len());
     let ahead = PosixFadviseAdvice::POSIX_FADV_WILLNEED;
-    for at in (0..len).step_by(AT_ONCE) {
-        let _ = posix_fadvise(&file, at as i64, AT_ONCE as i64, ahead);
+    for at in (0..len).step_by(ADVICE_BYTES) {
+        let _ = posix_fadvise(&file, at as i64, ADVICE_BYTES as i64, ahead);
     }
     len
 }

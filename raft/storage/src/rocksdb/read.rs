@@ -17,14 +17,14 @@ use super::options::{as_of, bounded};
 /// The most threads for one multi-get. Concurrent requests multiply a disk's throughput.
 const READERS: usize = 8;
 /// The fewest keys that justify another thread.
-const KEYS_OF_A_READER: usize = 64;
+const KEYS_PER_READER_MIN: usize = 64;
 
 impl RocksDb {
-    pub(super) fn now(&self) -> Reading<'_> {
-        Reading {
+    pub(super) fn reader(&self) -> ReadContext<'_> {
+        ReadContext {
             db: &self.db,
-            moment: None,
-            families: self.families.of(&self.db),
+            snapshot: None,
+            families: self.families.handles(&self.db),
             path: self.path(),
         }
     }
@@ -32,17 +32,17 @@ impl RocksDb {
 
 impl Reader for RocksDb {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        self.now().get(key)
+        self.reader().get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        let each = keys.len().div_ceil(READERS).max(KEYS_OF_A_READER);
-        if keys.len() <= each {
-            return self.now().multi_get(keys);
+        let per_reader = keys.len().div_ceil(READERS).max(KEYS_PER_READER_MIN);
+        if keys.len() <= per_reader {
+            return self.reader().multi_get(keys);
         }
         let read = std::thread::scope(|threads| {
-            let readers = keys.chunks(each).map(|part| {
-                let read = move || self.now().multi_get(part);
+            let readers = keys.chunks(per_reader).map(|part| {
+                let read = move || self.reader().multi_get(part);
                 let reader = std::thread::Builder::new().name("read".to_owned());
                 // If no thread can be spawned, read on this one.
                 reader.spawn_scoped(threads, read).map_err(|_| read())
@@ -58,27 +58,27 @@ impl Reader for RocksDb {
     }
 
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        Ok(self.now().iterate(range, order))
+        Ok(self.reader().iterate(range, order))
     }
 
     fn last_of_each(&self, ranges: &[Range]) -> Result<Vec<Option<Pair>>, DiskError> {
-        self.now().last_of_each(ranges)
+        self.reader().last_of_each(ranges)
     }
 }
 
 /// Reads the live database, or a RocksDB snapshot of it.
-pub(super) struct Reading<'a> {
+pub(super) struct ReadContext<'a> {
     db: &'a DB,
-    moment: Option<&'a Snapshot<'a>>,
+    snapshot: Option<&'a Snapshot<'a>>,
     families: Handles<'a>,
     path: PathBuf,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> ReadContext<'a> {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        for family in self.families.find(key) {
-            let value = self.db.get_cf_opt(family, key, &as_of(self.moment));
-            if let Some(value) = value.map_err(|error| self.unread(key, error))? {
+        for family in self.families.for_key(key) {
+            let value = self.db.get_cf_opt(family, key, &as_of(self.snapshot));
+            if let Some(value) = value.map_err(|error| self.read_error(key, error))? {
                 return Ok(Some(value.into()));
             }
         }
@@ -86,14 +86,14 @@ impl<'a> Reading<'a> {
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        let first = keys.iter().map(|key| (self.families.put(key), *key));
-        let values = self.db.multi_get_cf_opt(first, &as_of(self.moment));
+        let first = keys.iter().map(|key| (self.families.for_write(key), *key));
+        let values = self.db.multi_get_cf_opt(first, &as_of(self.snapshot));
         keys.iter()
             .zip(values)
             .map(
-                |(key, value)| match value.map_err(|error| self.unread(key, error))? {
+                |(key, value)| match value.map_err(|error| self.read_error(key, error))? {
                     Some(value) => Ok(Some(value.into())),
-                    None if self.families.find(key).count() > 1 => self.get(key),
+                    None if self.families.for_key(key).count() > 1 => self.get(key),
                     None => Ok(None),
                 },
             )
@@ -101,13 +101,13 @@ impl<'a> Reading<'a> {
     }
 
     fn iterate(&self, range: &Range, order: Order) -> Pairs<'a> {
-        let families = self.families.span(range);
+        let families = self.families.for_range(range);
         // A scan of several families needs a snapshot to be consistent.
-        let now = (self.moment.is_none() && families.len() > 1).then(|| self.db.snapshot());
-        let moment = self.moment.or(now.as_ref());
+        let now = (self.snapshot.is_none() && families.len() > 1).then(|| self.db.snapshot());
+        let snapshot = self.snapshot.or(now.as_ref());
         let lists = families
             .into_iter()
-            .map(|family| self.pairs(family, range, order, moment));
+            .map(|family| self.pairs(family, range, order, snapshot));
         column_families::merged(lists.collect(), order, now)
     }
 
@@ -119,14 +119,14 @@ impl<'a> Reading<'a> {
         let all = from
             .zip(to)
             .map(|(from, to)| Range::new(from.clone(), to.to_vec()));
-        let families = all.iter().flat_map(|all| self.families.span(all));
+        let families = all.iter().flat_map(|all| self.families.for_range(all));
         let (Some(all), Some(ends), [family]) = (&all, &ends, &Vec::from_iter(families)[..]) else {
             let last = |range| self.iterate(range, Order::Descending).next().transpose();
             return ranges.iter().map(last).collect();
         };
         let mut cursor = self
             .db
-            .raw_iterator_cf_opt(*family, bounded(all, self.moment));
+            .raw_iterator_cf_opt(*family, bounded(all, self.snapshot));
         let mut found = Vec::with_capacity(ranges.len());
         for (range, end) in ranges.iter().zip(ends) {
             cursor.seek_for_prev(end);
@@ -135,7 +135,7 @@ impl<'a> Reading<'a> {
             }
             cursor
                 .status()
-                .map_err(|error| self.unread(&range.from, error))?;
+                .map_err(|error| self.read_error(&range.from, error))?;
             let pair = cursor.item().filter(|(key, _)| **key >= *range.from);
             let copy = Bytes::copy_from_slice;
             found.push(pair.map(|(key, value)| (copy(key), copy(value))));
@@ -149,9 +149,9 @@ impl<'a> Reading<'a> {
         family: &ColumnFamily,
         range: &Range,
         order: Order,
-        moment: Option<&Snapshot<'_>>,
+        snapshot: Option<&Snapshot<'_>>,
     ) -> Pairs<'a> {
-        let options = bounded(range, moment);
+        let options = bounded(range, snapshot);
         let pairs = self.db.iterator_cf_opt(family, options, mode(order));
         let path = self.path.clone();
         Box::new(pairs.map(move |pair| pair_of(pair, &path)))
@@ -162,11 +162,11 @@ impl<'a> Reading<'a> {
         family: &ColumnFamily,
         range: &Range,
     ) -> Result<Option<Pair>, DiskError> {
-        let mut pairs = self.pairs(family, range, Order::Ascending, self.moment);
+        let mut pairs = self.pairs(family, range, Order::Ascending, self.snapshot);
         pairs.next().transpose()
     }
 
-    fn unread(&self, key: &[u8], error: rocksdb::Error) -> DiskError {
+    fn read_error(&self, key: &[u8], error: rocksdb::Error) -> DiskError {
         let what = format!(
             "reading key {} of {}",
             key.escape_ascii(),
@@ -178,7 +178,7 @@ impl<'a> Reading<'a> {
 
 self_cell! {
     /// A snapshot together with the database that it borrows from.
-    struct Moment {
+    struct OwnedSnapshot {
         owner: Arc<DB>,
         #[covariant]
         dependent: Snapshot,
@@ -187,25 +187,25 @@ self_cell! {
 
 /// A point-in-time view of the database.
 pub(super) struct View {
-    moment: Moment,
+    snapshot: OwnedSnapshot,
     families: ColumnFamilies,
     path: PathBuf,
 }
 
 impl View {
-    pub(super) fn of(rocks: &RocksDb) -> Self {
+    pub(super) fn new(rocks: &RocksDb) -> Self {
         Self {
-            moment: Moment::new(rocks.db.clone(), |db| db.snapshot()),
+            snapshot: OwnedSnapshot::new(rocks.db.clone(), |db| db.snapshot()),
             families: rocks.families.clone(),
             path: rocks.path(),
         }
     }
 
-    fn then(&self) -> Reading<'_> {
-        Reading {
-            db: self.moment.borrow_owner(),
-            moment: Some(self.moment.borrow_dependent()),
-            families: self.families.of(self.moment.borrow_owner()),
+    fn reader(&self) -> ReadContext<'_> {
+        ReadContext {
+            db: self.snapshot.borrow_owner(),
+            snapshot: Some(self.snapshot.borrow_dependent()),
+            families: self.families.handles(self.snapshot.borrow_owner()),
             path: self.path.clone(),
         }
     }
@@ -213,15 +213,15 @@ impl View {
 
 impl Reader for View {
     fn get(&self, key: &[u8]) -> Result<Option<Bytes>, DiskError> {
-        self.then().get(key)
+        self.reader().get(key)
     }
 
     fn multi_get(&self, keys: &[&[u8]]) -> Result<Vec<Option<Bytes>>, DiskError> {
-        self.then().multi_get(keys)
+        self.reader().multi_get(keys)
     }
 
     fn iterate(&self, range: &Range, order: Order) -> Result<Pairs<'_>, DiskError> {
-        Ok(self.then().iterate(range, order))
+        Ok(self.reader().iterate(range, order))
     }
 }
 

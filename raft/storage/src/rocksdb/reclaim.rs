@@ -13,12 +13,12 @@ use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Error};
 use super::prefetch::number;
 
 /// The thresholds for a compaction: the share of garbage in the blob files, and the share of tombstones among the records.
-const HOLES_MAX: f64 = 0.5;
-const DELETIONS_MAX: f64 = 0.25;
+const GARBAGE_RATIO_MAX: f64 = 0.5;
+const TOMBSTONE_RATIO_MAX: f64 = 0.25;
 /// The compaction writes at most half of the free space, which leaves the rest for concurrent writes.
-const FREE_PART: u64 = 2;
+const FREE_SPACE_DIVISOR: u64 = 2;
 /// One compaction rewrites at most the oldest quarter of the blob files.
-const MOVED_PART: usize = 4;
+const BLOB_FILES_DIVISOR: usize = 4;
 
 /// The thread of the current manual compaction, if any.
 #[derive(Default)]
@@ -26,18 +26,18 @@ pub(super) struct Reclaim(Mutex<Option<JoinHandle<()>>>);
 
 impl Reclaim {
     /// Starts a compaction on its own thread, if none is running, a threshold is reached, and `free` bytes are enough.
-    pub fn begin(&self, db: &Arc<DB>, folder: &Path, free: u64) -> Result<(), Error> {
+    pub fn start(&self, db: &Arc<DB>, folder: &Path, free: u64) -> Result<(), Error> {
         let mut running = self.running();
-        if running.as_ref().is_some_and(|one| !one.is_finished()) {
+        if running.as_ref().is_some_and(|handle| !handle.is_finished()) {
             return Ok(());
         }
         let many_deletions = has_many_deletions(db)?;
-        if !many_deletions && !has_many_holes(db)? {
+        if !many_deletions && !has_much_blob_garbage(db)? {
             return Ok(());
         }
         let tables = db.property_int_value(c"rocksdb.live-sst-files-size")?;
         let tables = tables.unwrap_or(0);
-        let Some(part) = movable(free, tables, &values(folder), many_deletions) else {
+        let Some(part) = blob_age_cutoff(free, tables, &blob_sizes(folder), many_deletions) else {
             tracing::debug!(free, "skipping compaction: not enough free disk space");
             return Ok(());
         };
@@ -48,10 +48,10 @@ impl Reclaim {
         ])?;
         let db = db.clone();
         let compact = move || {
-            let mut how = CompactOptions::default();
-            how.set_exclusive_manual_compaction(false);
-            how.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-            db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &how);
+            let mut options = CompactOptions::default();
+            options.set_exclusive_manual_compaction(false);
+            options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
+            db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
             // Otherwise later compactions would rewrite blob files too, regardless of free space.
             if let Err(error) = db.set_options(&[("enable_blob_garbage_collection", "false")]) {
                 tracing::warn!(%error, "failed to disable blob garbage collection");
@@ -70,7 +70,7 @@ impl Reclaim {
     }
 
     /// Cancels the compaction and waits for it, before the database is closed.
-    pub fn end(&self, db: &DB) {
+    pub fn cancel(&self, db: &DB) {
         if let Some(thread) = self.running().take() {
             if !thread.is_finished() {
                 db.cancel_all_background_work(false);
@@ -86,7 +86,7 @@ impl Reclaim {
 }
 
 /// The sizes of the blob files, oldest first.
-fn values(folder: &Path) -> Vec<u64> {
+fn blob_sizes(folder: &Path) -> Vec<u64> {
     let files = fs::read_dir(folder).into_iter().flatten().flatten();
     let files = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "blob"));
     let mut files: Vec<_> = files
@@ -99,10 +99,10 @@ fn values(folder: &Path) -> Vec<u64> {
 /// The fraction of the blob files that can be rewritten with `free` bytes, besides all SST files (`tables` bytes). `None` if the SST files
 /// do not fit, or if too few blob files fit to justify rewriting them. `always` skips the second check, for when rewriting the SST files
 /// frees space by itself.
-fn movable(free: u64, tables: u64, values: &[u64], always: bool) -> Option<f64> {
-    let most = free / FREE_PART;
-    let mut left = most.checked_sub(tables)?;
-    let oldest = &values[..values.len() / MOVED_PART];
+fn blob_age_cutoff(free: u64, tables: u64, blob_sizes: &[u64], always: bool) -> Option<f64> {
+    let budget = free / FREE_SPACE_DIVISOR;
+    let mut left = budget.checked_sub(tables)?;
+    let oldest = &blob_sizes[..blob_sizes.len() / BLOB_FILES_DIVISOR];
     let fits = oldest.iter().take_while(|bytes| {
         let rest = left.checked_sub(**bytes);
         left = rest.unwrap_or(left);
@@ -110,17 +110,17 @@ fn movable(free: u64, tables: u64, values: &[u64], always: bool) -> Option<f64> 
     });
     let moved = fits.count();
     if moved == oldest.len() {
-        return Some(1.0 / MOVED_PART as f64);
+        return Some(1.0 / BLOB_FILES_DIVISOR as f64);
     }
     // Adds half a file, because RocksDB rounds the file count down.
-    let part = (moved as f64 + 0.5) / values.len() as f64;
-    (always || most - left >= 2 * tables).then_some(part)
+    let part = (moved as f64 + 0.5) / blob_sizes.len() as f64;
+    (always || budget - left >= 2 * tables).then_some(part)
 }
 
-fn has_many_holes(db: &DB) -> Result<bool, Error> {
+fn has_much_blob_garbage(db: &DB) -> Result<bool, Error> {
     let bytes = |property| Ok::<_, Error>(db.property_int_value(property)?.unwrap_or(0) as f64);
-    let holes = bytes(c"rocksdb.live-blob-file-garbage-size")?;
-    Ok(holes > 0.0 && holes >= HOLES_MAX * bytes(c"rocksdb.live-blob-file-size")?)
+    let garbage = bytes(c"rocksdb.live-blob-file-garbage-size")?;
+    Ok(garbage > 0.0 && garbage >= GARBAGE_RATIO_MAX * bytes(c"rocksdb.live-blob-file-size")?)
 }
 
 /// Includes the memtable, which may not be flushed for a long time if there are few writes.
@@ -134,7 +134,7 @@ fn has_many_deletions(db: &DB) -> Result<bool, Error> {
             deletions += file.num_deletions;
         }
     }
-    Ok(deletions > 0 && deletions as f64 >= DELETIONS_MAX * records as f64)
+    Ok(deletions > 0 && deletions as f64 >= TOMBSTONE_RATIO_MAX * records as f64)
 }
 
 #[cfg(test)]
@@ -143,18 +143,18 @@ mod tests {
 
     use super::*;
     use crate::rocksdb::RocksDb;
-    use crate::rocksdb::tests::{numbered, rests};
+    use crate::rocksdb::tests::{hashed_key, wait_for_background_work};
     use seams::{Batch, Disk, DiskOptions, Reader, Synced};
 
-    fn has_much_deleted(db: &DB) -> Result<bool, Error> {
-        Ok(has_many_holes(db)? || has_many_deletions(db)?)
+    fn needs_compaction(db: &DB) -> Result<bool, Error> {
+        Ok(has_much_blob_garbage(db)? || has_many_deletions(db)?)
     }
 
     #[test]
-    fn no_more_is_moved_than_there_is_room_for() {
+    fn blob_cutoff_respects_free_space() {
         // Of eight files of 100 bytes, at most two are rewritten. `moved` is the expected number, or `None` for no compaction.
         let check = |free: u64, tables: u64, always: bool, moved: Option<usize>| {
-            let part = movable(free, tables, &[100; 8], always);
+            let part = blob_age_cutoff(free, tables, &[100; 8], always);
             let found = part.map(|part| (part * 8.0) as usize);
             assert_eq!(found, moved, "{free} {tables} {always}");
         };
@@ -169,20 +169,20 @@ mod tests {
         // One blob file does not justify rewriting SST files that are larger than it.
         check(450, 101, false, None);
         check(450, 101, true, Some(1));
-        assert_eq!(movable(10, 5, &[], false), Some(0.25));
+        assert_eq!(blob_age_cutoff(10, 5, &[], false), Some(0.25));
     }
 
     #[test]
-    fn on_a_disk_that_is_nearly_full_it_writes_a_part_of_what_is_free() {
+    fn compaction_uses_at_most_half_of_the_free_space() {
         const RECORDS: u32 = 20_000;
         let folder = tempfile::tempdir().unwrap();
         let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         for round in 0..20_u32 {
             let mut batch = Batch::new();
             for number in (round..RECORDS).step_by(20) {
-                let part = |part: u32| numbered(number ^ (part << 20));
+                let part = |part: u32| hashed_key(number ^ (part << 20));
                 batch.put(
-                    numbered(number),
+                    hashed_key(number),
                     (1..250).flat_map(part).collect::<Vec<_>>(),
                 );
             }
@@ -191,13 +191,13 @@ mod tests {
         let mut batch = Batch::new();
         (0..RECORDS)
             .filter(|number| number % 5 > 0)
-            .for_each(|number| batch.delete(numbered(number)));
+            .for_each(|number| batch.delete(hashed_key(number)));
         disk.write(batch, Synced::Yes).unwrap();
-        rests(&disk);
+        wait_for_background_work(&disk);
         let reclaimed = |free: u64| {
             let before = disk.statistics().compaction_bytes;
-            disk.reclaim.begin(&disk.db, &disk.path(), free).unwrap();
-            while is_at_it(&disk) {
+            disk.reclaim.start(&disk.db, &disk.path(), free).unwrap();
+            while is_compacting(&disk) {
                 thread::sleep(Duration::from_millis(5));
             }
             disk.statistics().compaction_bytes - before
@@ -208,55 +208,61 @@ mod tests {
         for _ in 0..40 {
             let free = 4 << 20;
             let written = reclaimed(free);
-            assert!(written <= free / FREE_PART, "{written} bytes of {free}");
+            assert!(
+                written <= free / FREE_SPACE_DIVISOR,
+                "{written} bytes of {free}"
+            );
         }
         let left = disk.size().unwrap();
         assert!(left < full / 2, "{left} of {full} bytes are left");
     }
 
     #[test]
-    fn a_close_cuts_it_short_and_it_is_done_later() {
+    fn close_cancels_the_compaction_and_a_later_one_completes() {
         let folder = tempfile::tempdir().unwrap();
         let open = || RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
         let disk = open();
         for round in 0..100_u32 {
             let mut batch = Batch::new();
             for number in round * 1_000..(round + 1) * 1_000 {
-                batch.put(numbered(number), vec![round as u8; 600]);
+                batch.put(hashed_key(number), vec![round as u8; 600]);
             }
             disk.write(batch, Synced::No).unwrap();
         }
         let mut batch = Batch::new();
         for number in 0..99_999 {
-            batch.delete(numbered(number));
+            batch.delete(hashed_key(number));
         }
         disk.write(batch, Synced::No).unwrap();
         disk.flush().unwrap();
         disk.reclaim().unwrap();
-        assert!(disk.reclaim.running().is_some(), "there was much");
+        assert!(disk.reclaim.running().is_some(), "no compaction started");
         drop(disk);
         let disk = open();
-        assert!(has_much_deleted(&disk.db).unwrap(), "it went on to its end");
+        assert!(
+            needs_compaction(&disk.db).unwrap(),
+            "the compaction was not cancelled"
+        );
         disk.reclaim().unwrap();
         while disk
             .reclaim
             .running()
             .as_ref()
-            .is_some_and(|one| !one.is_finished())
+            .is_some_and(|handle| !handle.is_finished())
         {
             thread::sleep(Duration::from_millis(5));
         }
         assert!(
-            !has_much_deleted(&disk.db).unwrap(),
-            "it was not done later"
+            !needs_compaction(&disk.db).unwrap(),
+            "the second compaction did not complete"
         );
-        assert!(disk.get(&numbered(99_999)).unwrap().is_some());
-        assert!(disk.get(&numbered(99_998)).unwrap().is_none());
+        assert!(disk.get(&hashed_key(99_999)).unwrap().is_some());
+        assert!(disk.get(&hashed_key(99_998)).unwrap().is_none());
     }
 
-    fn is_at_it(disk: &RocksDb) -> bool {
+    fn is_compacting(disk: &RocksDb) -> bool {
         let running = disk.reclaim.running();
-        running.as_ref().is_some_and(|one| !one.is_finished())
+        running.as_ref().is_some_and(|handle| !handle.is_finished())
     }
 
     /// Writes incompressible records that are too small for blob files.
@@ -264,9 +270,9 @@ mod tests {
         for round in numbers.step_by(1_000) {
             let mut batch = Batch::new();
             for number in round..round + 1_000 {
-                let part = |part: u32| numbered(number ^ (part << 20));
+                let part = |part: u32| hashed_key(number ^ (part << 20));
                 batch.put(
-                    numbered(number),
+                    hashed_key(number),
                     (1..100).flat_map(part).collect::<Vec<_>>(),
                 );
             }
@@ -276,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn it_takes_its_time_and_flushes_go_first() {
+    fn compaction_is_rate_limited_and_yields_to_flushes() {
         const BYTES_PER_S: u64 = 1 << 20;
         /// Allows for the rate limiter's first burst, and for bytes that RocksDB has counted but not yet written.
         const SLACK: f64 = 1.5 * (1 << 20) as f64;
@@ -287,7 +293,7 @@ mod tests {
         let mut batch = Batch::new();
         (0..60_000)
             .filter(|number| number % 3 == 0)
-            .for_each(|number| batch.delete(numbered(number)));
+            .for_each(|number| batch.delete(hashed_key(number)));
         disk.write(batch, Synced::No).unwrap();
         disk.flush().unwrap();
         drop(disk);
@@ -297,30 +303,30 @@ mod tests {
             ..DiskOptions::without_wal()
         });
         disk.reclaim().unwrap();
-        assert!(is_at_it(&disk), "there was much");
-        let begun = Instant::now();
+        assert!(is_compacting(&disk), "no compaction started");
+        let started = Instant::now();
         let (mut written, mut longest) = (0.0, Duration::ZERO);
         for number in 0.. {
-            let took = begun.elapsed().as_secs_f64();
+            let took = started.elapsed().as_secs_f64();
             written = disk.statistics().compaction_bytes as f64;
-            if !is_at_it(&disk) {
+            if !is_compacting(&disk) {
                 break;
             }
-            let most = took * BYTES_PER_S as f64 + SLACK;
-            assert!(written <= most, "{written} bytes after {took} s");
+            let budget = took * BYTES_PER_S as f64 + SLACK;
+            assert!(written <= budget, "{written} bytes after {took} s");
             // A concurrent write and its flush wait only for the I/O in progress.
-            let asked = Instant::now();
+            let write_started = Instant::now();
             let mut batch = Batch::new();
             batch.put(format!("new-{number}").into_bytes(), vec![7; 1_000]);
             disk.write(batch, Synced::Yes).unwrap();
-            longest = longest.max(asked.elapsed());
+            longest = longest.max(write_started.elapsed());
             // The flushes add up to more level 0 files than are allowed, so a second compaction must run concurrently.
             thread::sleep(Duration::from_millis(150));
         }
-        let took = begun.elapsed();
+        let took = started.elapsed();
         println!("{written} bytes in {took:?}; the longest flush meanwhile {longest:?}");
         assert!(took > Duration::from_secs(2), "{written} bytes in {took:?}");
         assert!(longest < took / 4, "a flush took {longest:?} of {took:?}");
-        assert!(!has_much_deleted(&disk.db).unwrap());
+        assert!(!needs_compaction(&disk.db).unwrap());
     }
 }

@@ -9,14 +9,14 @@ use seams::Reader;
 use super::*;
 
 /// Waits until no flush or compaction is pending or running.
-pub(super) fn rests(disk: &RocksDb) {
+pub(super) fn wait_for_background_work(disk: &RocksDb) {
     let busy = [
         "rocksdb.mem-table-flush-pending",
         "rocksdb.num-running-flushes",
         "rocksdb.compaction-pending",
         "rocksdb.num-running-compactions",
     ];
-    let families = disk.families.of(&disk.db).all();
+    let families = disk.families.handles(&disk.db).all();
     let is_busy = |property: &&str| {
         families.iter().any(|family| {
             let value = disk.db.property_int_value_cf(*family, *property);
@@ -29,21 +29,21 @@ pub(super) fn rests(disk: &RocksDb) {
 }
 
 /// A unique pseudo-random key for each number.
-pub(super) fn numbered(number: u32) -> Vec<u8> {
+pub(super) fn hashed_key(number: u32) -> Vec<u8> {
     number.wrapping_mul(2_654_435_761).to_be_bytes().to_vec()
 }
 
 #[test]
-fn many_keys_are_read_in_the_order_in_which_they_are_asked_for() {
+fn multi_get_keeps_the_order_of_its_keys() {
     let folder = tempfile::tempdir().unwrap();
     let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
     let mut batch = Batch::new();
     for number in (0..2_000_u32).filter(|number| !number.is_multiple_of(3)) {
-        batch.put(numbered(number), number.to_be_bytes().to_vec());
+        batch.put(hashed_key(number), number.to_be_bytes().to_vec());
     }
     disk.write(batch, Synced::No).unwrap();
     for count in [0, 1, 63, 64, 65, 512, 2_000] {
-        let keys: Vec<_> = (0..count).map(numbered).collect();
+        let keys: Vec<_> = (0..count).map(hashed_key).collect();
         let keys: Vec<_> = keys.iter().map(Vec::as_slice).collect();
         let expected = (0..count).map(|number: u32| {
             let value = Bytes::from(number.to_be_bytes().to_vec());
@@ -55,7 +55,7 @@ fn many_keys_are_read_in_the_order_in_which_they_are_asked_for() {
 }
 
 #[test]
-fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
+fn write_amplification_of_random_keys_is_bounded() {
     const FLUSHES: u32 = 144;
     const EACH: u32 = 200;
     let folder = tempfile::tempdir().unwrap();
@@ -63,16 +63,16 @@ fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
     for flush in 0..FLUSHES {
         let mut batch = Batch::new();
         for number in flush * EACH..(flush + 1) * EACH {
-            let key = numbered(number);
+            let key = hashed_key(number);
             // Incompressible values, so that bytes are proportional to records.
             let value: Vec<u8> = (1..12)
-                .flat_map(|part| numbered(number + (part << 20)))
+                .flat_map(|part| hashed_key(number + (part << 20)))
                 .collect();
             batch.put(key, value);
         }
         disk.write(batch, Synced::No).unwrap();
         disk.flush().unwrap();
-        rests(&disk);
+        wait_for_background_work(&disk);
     }
     let written = disk.statistics();
     let times = written.compaction_bytes as f64 / written.flush_bytes as f64;
@@ -80,14 +80,14 @@ fn what_comes_in_no_order_is_written_again_as_often_as_it_grows_and_no_more() {
     assert!(times > 0.5 && times < 3.0, "{times} times");
     for number in 0..FLUSHES * EACH {
         assert!(
-            disk.get(&numbered(number)).unwrap().is_some(),
+            disk.get(&hashed_key(number)).unwrap().is_some(),
             "{number} is gone"
         );
     }
 }
 
 #[test]
-fn it_takes_at_once_what_no_buffer_waits_before() {
+fn writes_are_nonblocking_unless_a_flush_is_pending() {
     let folder = tempfile::tempdir().unwrap();
     let options = DiskOptions {
         write_buffer_bytes: 256 << 10,
@@ -97,14 +97,14 @@ fn it_takes_at_once_what_no_buffer_waits_before() {
     };
     let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
     assert!(disk.takes_at_once());
-    let mut at_once = 0;
+    let mut nonblocking = 0;
     for number in 0..300_u32 {
         let mut batch = Batch::new();
         batch.put(number.to_be_bytes().to_vec(), vec![number as u8; 1_024]);
         disk.write(batch, Synced::No).unwrap();
-        at_once += u32::from(disk.takes_at_once());
+        nonblocking += u32::from(disk.takes_at_once());
     }
-    assert!((100..300).contains(&at_once), "{at_once} of 300");
+    assert!((100..300).contains(&nonblocking), "{nonblocking} of 300");
     disk.flush().unwrap();
     assert!(disk.takes_at_once());
     // With a write-ahead log, every write goes to the file system.

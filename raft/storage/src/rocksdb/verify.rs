@@ -17,9 +17,9 @@ const READ_AHEAD_BYTES: usize = 2 << 20;
 /// Verifies the database at `path`. An error names the corrupt file, if RocksDB reports it.
 pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
     let doing = format!("verifying {}", path.display());
-    match framing::damage(path) {
+    match framing::find_corruption(path) {
         Ok(None) => {}
-        Ok(Some(damage)) => return Err(DiskError::corrupt(doing, damage)),
+        Ok(Some(corruption)) => return Err(DiskError::corrupt(doing, corruption)),
         Err(error) => return Err(DiskError::io(doing, error)),
     }
     let failed = |error: rocksdb::Error| {
@@ -31,7 +31,7 @@ pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
     };
     let mut options = Options::default();
     options.set_paranoid_checks(true);
-    options.set_max_open_files(open_files::most());
+    options.set_max_open_files(open_files::per_database_limit());
     // Blob files are in key order, so this scan reads them sequentially. RocksDB's default disables the kernel's readahead, and reading 100
     // GiB a page at a time takes hours.
     options.set_advise_random_on_open(false);

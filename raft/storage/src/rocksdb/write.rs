@@ -12,44 +12,44 @@ const OPERATION_BYTES: usize = 16;
 impl RocksDb {
     pub(super) fn write_batch(&self, batch: &Batch, synced: Synced) -> Result<(), DiskError> {
         let bytes = batch.bytes() + OPERATION_BYTES * (1 + batch.operations().len());
-        let families = self.families.of(&self.db);
+        let families = self.families.handles(&self.db);
         let mut writes = WriteBatch::with_capacity_bytes(bytes);
-        let mut forgotten = Vec::new();
-        for operation in in_order(batch) {
+        let mut deletable = Vec::new();
+        for operation in sorted_operations(batch) {
             match operation {
-                Operation::Put { key, value } => writes.put_cf(families.put(key), key, value),
+                Operation::Put { key, value } => writes.put_cf(families.for_write(key), key, value),
                 Operation::Delete { key } => {
-                    for family in families.find(key) {
+                    for family in families.for_key(key) {
                         writes.delete_cf(family, key);
                     }
                 }
                 Operation::DeleteRange { from, to } => {
                     let range = Range::new(from.clone(), to.clone());
-                    for family in families.span(&range) {
+                    for family in families.for_range(&range) {
                         writes.delete_range_cf(family, from, to);
                     }
                 }
                 Operation::Forget { from, to } => {
                     let range = Range::new(from.clone(), to.clone());
-                    let (apart, among) = families.forget(&range);
-                    forgotten.extend(apart.map(|letter| (letter, from, to)));
+                    let (ordered, in_default) = families.for_lazy_delete(&range);
+                    deletable.extend(ordered.map(|prefix| (prefix, from, to)));
                     // Starts at the first existing key, so that no tombstone covers the same keys again.
-                    if let Some(family) = among
-                        && let Some((first, _)) = self.now().first(family, &range)?
+                    if let Some(family) = in_default
+                        && let Some((first, _)) = self.reader().first(family, &range)?
                     {
                         writes.delete_range_cf(family, &*first, &**to);
                     }
                 }
             }
         }
-        let mut how = WriteOptions::default();
-        how.disable_wal(!self.wal);
-        how.set_sync(self.wal && synced == Synced::Yes);
+        let mut options = WriteOptions::default();
+        options.disable_wal(!self.wal);
+        options.set_sync(self.wal && synced == Synced::Yes);
         self.db
-            .write_opt(writes, &how)
+            .write_opt(writes, &options)
             .map_err(|error| self.failed("writing to", error))?;
-        for (letter, from, to) in forgotten {
-            self.forgotten.put(letter, from.clone(), to.clone());
+        for (prefix, from, to) in deletable {
+            self.deletable.put(prefix, from.clone(), to.clone());
         }
         if !self.wal && synced == Synced::Yes {
             self.flush()?;
@@ -60,7 +60,7 @@ impl RocksDb {
 
 /// Sorts the operations by key, because RocksDB inserts ascending keys without a search. The sort is stable. A batch with a range deletion
 /// is left unsorted, because that must affect only the operations before it.
-fn in_order(batch: &Batch) -> Vec<&Operation> {
+fn sorted_operations(batch: &Batch) -> Vec<&Operation> {
     fn key(operation: &Operation) -> Option<&Bytes> {
         match operation {
             Operation::Put { key, .. } | Operation::Delete { key } => Some(key),

@@ -8,22 +8,22 @@ use std::sync::Arc;
 use bytes::Bytes;
 use seams::{DiskError, Operation, Range};
 
-use super::record::{Within, checksum};
+use super::record::{Extent, checksum};
 use super::segment::Segment;
 
 /// Values up to this size are stored inline in the index.
-const SMALL_BYTES: usize = 64;
+const INLINE_BYTES_MAX: usize = 64;
 
 /// The location of every live key.
 #[derive(Default, Clone)]
 pub(super) struct Index {
     pub(super) values: BTreeMap<Bytes, Stored>,
     /// The live data by segment number. Segments with none are absent.
-    pub(super) alive: BTreeMap<u64, Alive>,
+    pub(super) live: BTreeMap<u64, LiveData>,
 }
 
 #[derive(Default, Clone, Copy)]
-pub(super) struct Alive {
+pub(super) struct LiveData {
     keys: u64,
     pub(super) bytes: u64,
 }
@@ -36,37 +36,37 @@ pub(super) struct Stored {
 
 #[derive(Clone)]
 enum Value {
-    Here(Bytes),
-    There {
+    Inline(Bytes),
+    OnDisk {
         record: u64,
-        within: Within,
+        extent: Extent,
         sum: u32,
     },
 }
 
 impl Index {
-    pub(super) fn publish(
+    pub(super) fn apply(
         &mut self,
         segment: &Arc<Segment>,
         record: u64,
         operation: &Operation,
-        within: Within,
+        extent: Extent,
     ) {
         match operation {
             Operation::Put { key, value } => {
-                let value = if value.len() <= SMALL_BYTES {
-                    Value::Here(Bytes::copy_from_slice(value))
+                let value = if value.len() <= INLINE_BYTES_MAX {
+                    Value::Inline(Bytes::copy_from_slice(value))
                 } else {
                     let sum = checksum(&[value]);
-                    Value::There {
+                    Value::OnDisk {
                         record,
-                        within,
+                        extent,
                         sum,
                     }
                 };
-                let alive = self.alive.entry(segment.number).or_default();
-                alive.keys += 1;
-                alive.bytes += (key.len() + within.len) as u64;
+                let live = self.live.entry(segment.number).or_default();
+                live.keys += 1;
+                live.bytes += (key.len() + extent.len) as u64;
                 let stored = Stored {
                     segment: segment.clone(),
                     value,
@@ -74,31 +74,31 @@ impl Index {
                 // Copied, because a slice would keep the whole record in memory.
                 let kept = Bytes::copy_from_slice(key);
                 if let Some(before) = self.values.insert(kept, stored) {
-                    self.forget(key, &before);
+                    self.subtract_live(key, &before);
                 }
             }
             Operation::Delete { key } => {
                 if let Some(before) = self.values.remove(key) {
-                    self.forget(key, &before);
+                    self.subtract_live(key, &before);
                 }
             }
             Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
-                let gone = self.range(&Range::new(from.as_ref(), to.as_ref()));
-                for (key, before) in gone {
+                let deleted = self.range(&Range::new(from.as_ref(), to.as_ref()));
+                for (key, before) in deleted {
                     self.values.remove(&key);
-                    self.forget(&key, &before);
+                    self.subtract_live(&key, &before);
                 }
             }
         }
     }
 
-    fn forget(&mut self, key: &[u8], stored: &Stored) {
+    fn subtract_live(&mut self, key: &[u8], stored: &Stored) {
         let number = stored.segment.number;
-        if let Some(alive) = self.alive.get_mut(&number) {
-            alive.keys -= 1;
-            alive.bytes -= (key.len() + stored.value.len()) as u64;
-            if alive.keys == 0 {
-                self.alive.remove(&number);
+        if let Some(live) = self.live.get_mut(&number) {
+            live.keys -= 1;
+            live.bytes -= (key.len() + stored.value.len()) as u64;
+            if live.keys == 0 {
+                self.live.remove(&number);
             }
         }
     }
@@ -123,8 +123,8 @@ impl Index {
 impl Value {
     fn len(&self) -> usize {
         match self {
-            Self::Here(value) => value.len(),
-            Self::There { within, .. } => within.len,
+            Self::Inline(value) => value.len(),
+            Self::OnDisk { extent, .. } => extent.len,
         }
     }
 }
@@ -132,13 +132,13 @@ impl Value {
 impl Stored {
     pub(super) fn read(&self, folder: &Path, key: &[u8]) -> Result<Bytes, DiskError> {
         match &self.value {
-            Value::Here(value) => Ok(value.clone()),
-            Value::There {
+            Value::Inline(value) => Ok(value.clone()),
+            Value::OnDisk {
                 record,
-                within,
+                extent,
                 sum,
             } => {
-                let value = self.segment.read(*record, *within)?;
+                let value = self.segment.read(*record, *extent)?;
                 if checksum(&[&value]) != *sum {
                     return Err(DiskError::corrupt(
                         format!("reading key {} of {}", key.escape_ascii(), folder.display()),

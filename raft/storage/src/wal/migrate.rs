@@ -6,25 +6,25 @@
 use std::fs;
 use std::path::Path;
 
-use super::record::Image;
+use super::record::RecordBuffer;
 use super::segment::{self, SEGMENT_BYTES, Segment};
 use crate::filesystem::sync_folder;
 use crate::rocksdb::RocksDb;
 use seams::{Batch, DiskError, DiskOptions, Order, Range, Reader};
 
 /// The file that identifies a RocksDB.
-const MARK: &str = "CURRENT";
+const ROCKSDB_MARKER: &str = "CURRENT";
 /// The temporary subfolder for the new segment. A crash can leave it behind.
-const BESIDE: &str = "migrating";
+const STAGING: &str = "migrating";
 /// The approximate size of each migrated record.
 const RECORD_BYTES: usize = 4 << 20;
 
 pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
     let folder = parent.join(name);
-    if !folder.join(MARK).exists() {
+    if !folder.join(ROCKSDB_MARKER).exists() {
         return Ok(());
     }
-    if is_due(&folder)? {
+    if is_needed(&folder)? {
         tracing::info!(log = %folder.display(), "migrating the Raft log from RocksDB to segment files");
         copy(parent, name)?;
     }
@@ -32,24 +32,24 @@ pub(super) fn from_rocksdb(parent: &Path, name: &str) -> Result<(), DiskError> {
 }
 
 /// Whether the folder has a RocksDB and no segment yet.
-pub(super) fn is_due(folder: &Path) -> Result<bool, DiskError> {
-    Ok(folder.join(MARK).exists() && !segment::any(folder)?)
+pub(super) fn is_needed(folder: &Path) -> Result<bool, DiskError> {
+    Ok(folder.join(ROCKSDB_MARKER).exists() && !segment::any(folder)?)
 }
 
 fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     // Opened first, so that a corrupt log is refused and left unchanged.
     let rocks = RocksDb::open(parent, name, &DiskOptions::with_wal())?;
     let folder = parent.join(name);
-    let beside = folder.join(BESIDE);
-    let failed = |error| segment::failed("creating", &beside, error);
-    if beside.exists() {
-        fs::remove_dir_all(&beside).map_err(failed)?;
+    let staging = folder.join(STAGING);
+    let failed = |error| segment::failed("creating", &staging, error);
+    if staging.exists() {
+        fs::remove_dir_all(&staging).map_err(failed)?;
     }
-    fs::create_dir(&beside).map_err(failed)?;
-    let segment = Segment::create(&beside, 1, SEGMENT_BYTES)?;
-    let (mut image, mut at, mut sequence) = (Image::default(), 0, 1);
+    fs::create_dir(&staging).map_err(failed)?;
+    let segment = Segment::create(&staging, 1, SEGMENT_BYTES)?;
+    let (mut buffer, mut at, mut sequence) = (RecordBuffer::default(), 0, 1);
     let mut put = |batch: &Batch| -> Result<(), DiskError> {
-        let (record, _) = image.record(&segment.stamps, sequence, sequence, batch);
+        let (record, _) = buffer.encode(&segment.stamps, sequence, sequence, batch);
         segment.write(record, at)?;
         at += record.len() as u64;
         sequence += 1;
@@ -67,16 +67,16 @@ fn copy(parent: &Path, name: &str) -> Result<(), DiskError> {
     put(&batch)?;
     segment.sync()?;
     drop(rocks);
-    let place = folder.join(segment.path.file_name().unwrap_or_default());
-    fs::rename(&segment.path, &place)
-        .map_err(|error| segment::failed("renaming to", &place, error))?;
+    let target = folder.join(segment.path.file_name().unwrap_or_default());
+    fs::rename(&segment.path, &target)
+        .map_err(|error| segment::failed("renaming to", &target, error))?;
     sync_folder(&folder)
 }
 
 /// Removes everything but segments and spares.
 fn remove(folder: &Path) -> Result<(), DiskError> {
-    let gone = || -> std::io::Result<()> {
-        let mut marks = Vec::new();
+    let remove_files = || -> std::io::Result<()> {
+        let mut markers = Vec::new();
         for file in fs::read_dir(folder)? {
             let path = file?.path();
             let own = path
@@ -86,16 +86,17 @@ fn remove(folder: &Path) -> Result<(), DiskError> {
                 continue;
             }
             // CURRENT is removed last, so that the next start resumes an interrupted removal.
-            if path.ends_with(MARK) {
-                marks.push(path);
+            if path.ends_with(ROCKSDB_MARKER) {
+                markers.push(path);
             } else if path.is_dir() {
                 fs::remove_dir_all(path)?;
             } else {
                 fs::remove_file(path)?;
             }
         }
-        marks.into_iter().try_for_each(fs::remove_file)
+        markers.into_iter().try_for_each(fs::remove_file)
     };
-    gone().map_err(|error| segment::failed("removing RocksDB's files from", folder, error))?;
+    remove_files()
+        .map_err(|error| segment::failed("removing RocksDB's files from", folder, error))?;
     sync_folder(folder)
 }

@@ -26,11 +26,11 @@ use seams::{Batch, Disk, DiskError, Order, Range, Reader, Statistics, Synced};
 use crate::filesystem::sync_folder;
 use index::Index;
 use read::View;
-use record::Image;
+use record::RecordBuffer;
 use segment::{SEGMENT_BYTES, Segment, Spare};
 
 /// The batch size for writing a checkpoint.
-const COPIED_AT_ONCE: usize = 4 << 20;
+const CHECKPOINT_BATCH_BYTES: usize = 4 << 20;
 
 /// An open log.
 pub(crate) struct Wal {
@@ -54,7 +54,7 @@ struct Writer {
     sequence: u64,
     /// All records with a lower sequence number are synced.
     durable: u64,
-    image: Image,
+    buffer: RecordBuffer,
     failed: bool,
 }
 
@@ -84,8 +84,8 @@ impl Wal {
                 next.is_none(),
                 &mut sequence,
                 |record, operations| {
-                    for (operation, within) in &operations {
-                        index.publish(segment, record, operation, *within);
+                    for (operation, extent) in &operations {
+                        index.apply(segment, record, operation, *extent);
                     }
                 },
             )?;
@@ -122,7 +122,7 @@ impl Wal {
                 at,
                 sequence,
                 durable: sequence,
-                image: Image::default(),
+                buffer: RecordBuffer::default(),
                 failed: false,
             }),
             spares: Arc::new(Spares {
@@ -141,7 +141,7 @@ impl Wal {
 
     /// Whether opening the log would migrate it from RocksDB to segments.
     pub(crate) fn needs_migration(parent: &Path, name: &str) -> Result<bool, DiskError> {
-        migrate::is_due(&parent.join(name))
+        migrate::is_needed(&parent.join(name))
     }
 
     fn read_index(&self) -> RwLockReadGuard<'_, Index> {
@@ -149,7 +149,7 @@ impl Wal {
         self.index.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn change_index(&self) -> RwLockWriteGuard<'_, Index> {
+    fn write_index(&self) -> RwLockWriteGuard<'_, Index> {
         self.index.write().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -185,7 +185,7 @@ impl Disk for Wal {
 
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
         let mut writer = self.writer()?;
-        let written = self.write_in_turn(&mut writer, &batch, synced);
+        let written = self.write_locked(&mut writer, &batch, synced);
         writer.failed = written.is_err();
         self.batch_bytes
             .fetch_add(batch.bytes() as u64, Ordering::Relaxed);
@@ -213,7 +213,7 @@ impl Disk for Wal {
         for pair in view.iterate(&Range::all(), Order::Ascending)? {
             let (key, value) = pair?;
             batch.put(key, value);
-            if batch.bytes() > COPIED_AT_ONCE {
+            if batch.bytes() > CHECKPOINT_BATCH_BYTES {
                 copy.write(std::mem::take(&mut batch), Synced::No)?;
             }
         }

@@ -14,16 +14,16 @@ fn get(index: &Index, folder: &Path, key: &[u8]) -> Result<Option<Bytes>, DiskEr
 }
 
 fn pairs(index: &Index, folder: &Path, range: &Range, order: Order) -> Pairs<'static> {
-    let mut places = index.range(range);
+    let mut locations = index.range(range);
     if order == Order::Descending {
-        places.reverse();
+        locations.reverse();
     }
     let folder = folder.to_owned();
     let read = move |(key, stored): (Bytes, Stored)| -> Result<Pair, DiskError> {
         let value = stored.read(&folder, &key)?;
         Ok((key, value))
     };
-    Box::new(places.into_iter().map(read))
+    Box::new(locations.into_iter().map(read))
 }
 
 impl Reader for Wal {

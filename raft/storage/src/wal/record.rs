@@ -22,7 +22,7 @@ use seams::{Batch, Operation};
 pub(super) const SECTOR: usize = 512;
 const STAMP: usize = 8;
 /// A sector's size without its stamp.
-const ROOM: usize = SECTOR - STAMP;
+const SECTOR_PAYLOAD: usize = SECTOR - STAMP;
 const HEADER: usize = 28;
 /// The header's size without its own checksum.
 const HEADER_FIELDS: usize = HEADER - 4;
@@ -32,14 +32,14 @@ const PUT: u8 = 1;
 const DELETE: u8 = 2;
 const DELETE_RANGE: u8 = 3;
 
-/// A sector's state according to its stamp. The discriminants of `First` and `Rest` are part of the stamp's checksum.
+/// A sector's state according to its stamp. The discriminants of `First` and `Continuation` are part of the stamp's checksum.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Written {
+pub(super) enum SectorState {
     First,
-    Rest,
+    Continuation,
     /// Not written since the file became this segment.
-    No,
-    Damaged,
+    Unwritten,
+    Corrupt,
 }
 
 /// The stamps of a segment.
@@ -50,38 +50,38 @@ pub(super) struct Stamps {
 }
 
 impl Stamps {
-    pub(super) fn of(number: u64) -> Self {
+    pub(super) fn new(number: u64) -> Self {
         // Truncation is safe, because segment numbers on disk are never 2^32 apart.
         let number = number as u32;
         Self {
-            first: stamp(number, Written::First),
-            rest: stamp(number, Written::Rest),
+            first: stamp(number, SectorState::First),
+            rest: stamp(number, SectorState::Continuation),
         }
     }
 
-    pub(super) fn read(&self, sector: &[u8]) -> Written {
+    pub(super) fn read(&self, sector: &[u8]) -> SectorState {
         let Some(found) = sector.first_chunk::<STAMP>() else {
-            return Written::No;
+            return SectorState::Unwritten;
         };
         if *found == self.first {
-            return Written::First;
+            return SectorState::First;
         }
         if *found == self.rest {
-            return Written::Rest;
+            return SectorState::Continuation;
         }
         let number = u32::from_le_bytes(std::array::from_fn(|byte| found[byte]));
-        let of_another = [Written::First, Written::Rest]
+        let is_stale = [SectorState::First, SectorState::Continuation]
             .iter()
             .any(|kind| *found == stamp(number, *kind));
-        if of_another || *found == [0; STAMP] {
-            Written::No
+        if is_stale || *found == [0; STAMP] {
+            SectorState::Unwritten
         } else {
-            Written::Damaged
+            SectorState::Corrupt
         }
     }
 }
 
-fn stamp(number: u32, kind: Written) -> [u8; STAMP] {
+fn stamp(number: u32, kind: SectorState) -> [u8; STAMP] {
     let number = number.to_le_bytes();
     let sum = checksum(&[&number, &[kind as u8]]).to_le_bytes();
     let mut stamp = [0; STAMP];
@@ -92,12 +92,12 @@ fn stamp(number: u32, kind: Written) -> [u8; STAMP] {
 
 /// A value's offset and length in its record, not counting stamps.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Within {
+pub(super) struct Extent {
     pub(super) at: usize,
     pub(super) len: usize,
 }
 
-impl Within {
+impl Extent {
     /// The record's bytes that hold the value, including any stamps in between.
     pub(super) fn range(self) -> std::ops::Range<usize> {
         let end = self.at + self.len;
@@ -113,29 +113,29 @@ impl Within {
     pub(super) fn strip(self, bytes: &[u8]) -> Vec<u8> {
         let mut value = Vec::with_capacity(self.len);
         let mut left = bytes;
-        let mut room = ROOM - self.at % ROOM;
+        let mut available = SECTOR_PAYLOAD - self.at % SECTOR_PAYLOAD;
         while !left.is_empty() {
-            let (part, rest) = left.split_at(room.min(left.len()));
+            let (part, rest) = left.split_at(available.min(left.len()));
             value.extend_from_slice(part);
             left = rest.get(STAMP..).unwrap_or_default();
-            room = ROOM;
+            available = SECTOR_PAYLOAD;
         }
         value
     }
 }
 
 fn physical(at: usize) -> usize {
-    at / ROOM * SECTOR + STAMP + at % ROOM
+    at / SECTOR_PAYLOAD * SECTOR + STAMP + at % SECTOR_PAYLOAD
 }
 
 /// The size of a record with `content` bytes of operations.
-fn sectors(content: usize) -> usize {
-    (HEADER + content).div_ceil(ROOM) * SECTOR
+fn record_size(content: usize) -> usize {
+    (HEADER + content).div_ceil(SECTOR_PAYLOAD) * SECTOR
 }
 
 /// The size of a batch's record.
 pub(super) fn len(batch: &Batch) -> usize {
-    sectors(batch.bytes() + OPERATION * batch.operations().len())
+    record_size(batch.bytes() + OPERATION * batch.operations().len())
 }
 
 /// A memory alignment that satisfies `O_DIRECT` on any disk.
@@ -143,31 +143,31 @@ const ALIGNMENT: usize = 4 << 10;
 
 /// A reusable buffer for encoding records.
 #[derive(Default)]
-pub(super) struct Image {
+pub(super) struct RecordBuffer {
     /// Alignment padding, and then the record from offset `begin`.
     bytes: Vec<u8>,
     begin: usize,
 }
 
-impl Image {
+impl RecordBuffer {
     /// Encodes a batch. Returns the aligned record, and the location of each operation's value.
-    pub(super) fn record(
+    pub(super) fn encode(
         &mut self,
         stamps: &Stamps,
         sequence: u64,
         durable: u64,
         batch: &Batch,
-    ) -> (&[u8], Vec<Within>) {
+    ) -> (&[u8], Vec<Extent>) {
         let content = batch.bytes() + OPERATION * batch.operations().len();
         self.bytes.clear();
         // Reserves everything first, because a reallocation would break the alignment.
-        self.bytes.reserve(ALIGNMENT + sectors(content));
+        self.bytes.reserve(ALIGNMENT + record_size(content));
         self.begin = self.bytes.as_ptr().align_offset(ALIGNMENT) % ALIGNMENT;
         self.bytes.resize(self.begin, 0);
         self.bytes.extend_from_slice(&stamps.first);
         self.bytes.extend_from_slice(&[0; HEADER]);
         let mut at = HEADER;
-        let mut places = Vec::with_capacity(batch.operations().len());
+        let mut locations = Vec::with_capacity(batch.operations().len());
         for operation in batch.operations() {
             let (kind, key, value): (_, &[u8], &[u8]) = match operation {
                 Operation::Put { key, value } => (PUT, key, value),
@@ -184,7 +184,7 @@ impl Image {
             }
             at += OPERATION + key.len() + value.len();
             let len = value.len();
-            places.push(Within { at: at - len, len });
+            locations.push(Extent { at: at - len, len });
         }
         let len = (self.bytes.len() - self.begin).next_multiple_of(SECTOR);
         self.bytes.resize(self.begin + len, 0);
@@ -197,7 +197,7 @@ impl Image {
         header[20..24].copy_from_slice(&body.to_le_bytes());
         let sum = checksum(&[&stamps.first, &header[..HEADER_FIELDS]]);
         header[HEADER_FIELDS..].copy_from_slice(&sum.to_le_bytes());
-        (record, places)
+        (record, locations)
     }
 
     fn push(&mut self, stamps: &Stamps, mut part: &[u8]) {
@@ -225,7 +225,7 @@ pub(super) struct Header {
 
 impl Header {
     /// Parses a record's first sector. `None` if the header's checksum does not match.
-    pub(super) fn of(sector: &[u8]) -> Option<Self> {
+    pub(super) fn parse(sector: &[u8]) -> Option<Self> {
         let (stamp, rest) = sector.split_first_chunk::<STAMP>()?;
         let header = rest.first_chunk::<HEADER>()?;
         let sum = checksum(&[stamp, &header[..HEADER_FIELDS]]);
@@ -241,17 +241,17 @@ impl Header {
 
     /// The record's size on disk.
     pub(super) fn len(&self) -> usize {
-        sectors(self.content)
+        record_size(self.content)
     }
 
     /// Decodes the operations and their values' locations. `None` if the record is torn or corrupt.
-    pub(super) fn operations(&self, record: &[u8]) -> Option<Vec<(Operation, Within)>> {
+    pub(super) fn operations(&self, record: &[u8]) -> Option<Vec<(Operation, Extent)>> {
         let body = record.get(STAMP + HEADER..)?;
         if record.len() != self.len() || checksum(&[body]) != self.body {
             return None;
         }
         let (at, len) = (HEADER, self.content);
-        let content = Within { at, len };
+        let content = Extent { at, len };
         let content = Bytes::from(content.strip(record.get(content.range())?));
         let mut operations = Vec::new();
         let mut at = 0;
@@ -275,11 +275,11 @@ impl Header {
                 },
                 _ => return None,
             };
-            let within = Within {
+            let extent = Extent {
                 at: HEADER + at - len,
                 len,
             };
-            operations.push((operation, within));
+            operations.push((operation, extent));
         }
         Some(operations)
     }

@@ -2,7 +2,7 @@
 
 use seams::Operation;
 
-use super::record::{Header, SECTOR, Stamps, Within, Written};
+use super::record::{Extent, Header, SECTOR, SectorState, Stamps};
 
 /// The content of a segment file.
 pub(super) struct Records<'a> {
@@ -16,25 +16,25 @@ impl<'a> Records<'a> {
         self.content.get(at..at + SECTOR)
     }
 
-    fn written(&self, at: usize) -> Written {
+    fn sector_state(&self, at: usize) -> SectorState {
         self.sector(at)
-            .map_or(Written::No, |sector| self.stamps.read(sector))
+            .map_or(SectorState::Unwritten, |sector| self.stamps.read(sector))
     }
 
     /// Calls `each` for every complete record, and returns the offset after the last. The error is the offset of the corruption.
-    pub(super) fn whole(
+    pub(super) fn replay(
         &self,
         sequence: &mut Option<u64>,
-        mut each: impl FnMut(usize, Vec<(Operation, Within)>),
+        mut each: impl FnMut(usize, Vec<(Operation, Extent)>),
     ) -> Result<usize, usize> {
         let mut at = 0;
         loop {
-            match self.written(at) {
-                Written::First => {}
-                Written::No => return Ok(at),
-                Written::Rest | Written::Damaged => return Err(at),
+            match self.sector_state(at) {
+                SectorState::First => {}
+                SectorState::Unwritten => return Ok(at),
+                SectorState::Continuation | SectorState::Corrupt => return Err(at),
             }
-            let header = self.sector(at).and_then(Header::of).ok_or(at)?;
+            let header = self.sector(at).and_then(Header::parse).ok_or(at)?;
             if sequence.is_some_and(|expected| expected != header.sequence) {
                 return Err(at);
             }
@@ -44,7 +44,7 @@ impl<'a> Records<'a> {
                 let sectors = (at..end).step_by(SECTOR).skip(1);
                 let torn = sectors
                     .into_iter()
-                    .any(|at| self.written(at) == Written::No);
+                    .any(|at| self.sector_state(at) == SectorState::Unwritten);
                 return if torn { Ok(at) } else { Err(at) };
             };
             each(at, operations);
@@ -55,14 +55,14 @@ impl<'a> Records<'a> {
 
     /// The offsets of the written sectors after `end`, which a torn write left. Fails with an offset if a sector is corrupt, or if a later
     /// record proves that the record with sequence `missing` was synced.
-    pub(super) fn torn(&self, end: usize, missing: u64) -> Result<Vec<usize>, usize> {
+    pub(super) fn torn_sectors(&self, end: usize, missing: u64) -> Result<Vec<usize>, usize> {
         let mut torn = Vec::new();
         for at in (end..self.content.len()).step_by(SECTOR) {
-            match self.written(at) {
-                Written::No => continue,
-                Written::Damaged => return Err(at),
-                Written::Rest => {}
-                Written::First => match self.sector(at).and_then(Header::of) {
+            match self.sector_state(at) {
+                SectorState::Unwritten => continue,
+                SectorState::Corrupt => return Err(at),
+                SectorState::Continuation => {}
+                SectorState::First => match self.sector(at).and_then(Header::parse) {
                     None => return Err(at),
                     Some(header) if header.durable > missing => return Err(end),
                     Some(_) => {}

@@ -14,7 +14,7 @@ use nix::errno::Errno;
 use nix::fcntl::{FallocateFlags, OFlag, fallocate};
 use seams::{DiskError, Operation};
 
-use super::record::{SECTOR, Stamps, Within};
+use super::record::{Extent, SECTOR, Stamps};
 use super::recovery::Records;
 use crate::filesystem::sync_folder;
 
@@ -25,10 +25,10 @@ const SPARE: &str = "spare";
 /// The name of a spare that is being filled.
 const UNFINISHED: &str = "unfinished";
 /// A new file is zeroed and synced in chunks of this size, so that a record's sync never queues behind it for long.
-const FILLED_AT_ONCE: u64 = 256 << 10;
+const ZERO_CHUNK_BYTES: u64 = 256 << 10;
 /// After each chunk, the zeroing thread pauses for this multiple of the time that it took. On a saturated disk, zeroing would cost the log
 /// as much as it saves; the log then uses files that are allocated but not zeroed.
-const REST_AFTER_FILLING: u32 = 9;
+const ZERO_PAUSE_FACTOR: u32 = 9;
 /// Buffered zeros are written page by page, because the kernel caches a larger write as one unit, and dirties all of it when one byte
 /// changes.
 const PAGE: usize = 4 << 10;
@@ -44,7 +44,7 @@ pub(super) struct Segment {
     /// The same file opened with `O_DIRECT`, if the file system supports that.
     direct: Option<File>,
     /// The disk rejected a direct write, because its sectors are larger than a record's.
-    refused: AtomicBool,
+    direct_rejected: AtomicBool,
     /// The page cache may hold unsynced writes.
     unsynced: AtomicBool,
 }
@@ -53,12 +53,12 @@ impl Segment {
     fn new(number: u64, path: PathBuf, len: u64, file: File) -> Self {
         Self {
             number,
-            stamps: Stamps::of(number),
-            direct: opened_direct(&path),
+            stamps: Stamps::new(number),
+            direct: open_direct(&path),
             path,
             len,
             file,
-            refused: AtomicBool::new(false),
+            direct_rejected: AtomicBool::new(false),
             // An existing file may have unsynced writes.
             unsynced: AtomicBool::new(true),
         }
@@ -66,8 +66,8 @@ impl Segment {
 
     /// Creates a segment that is allocated, if the file system supports that, but not zeroed.
     pub(super) fn create(folder: &Path, number: u64, len: u64) -> Result<Self, DiskError> {
-        let path = folder.join(named(number));
-        let made = || {
+        let path = folder.join(file_name(number));
+        let create = || {
             let file = File::create_new(&path)?;
             match allocate(&file, len) {
                 // A nearly full disk may still have space for the next record. Release the partial allocation and use a sparse file.
@@ -76,18 +76,18 @@ impl Segment {
                 }
                 allocated => allocated?,
             }
-            opened(&path)
+            open_buffered(&path)
         };
-        let file = made().map_err(|error| failed("creating", &path, error))?;
+        let file = create().map_err(|error| failed("creating", &path, error))?;
         sync_folder(folder)?;
         Ok(Self::new(number, path, len, file))
     }
 
     /// Turns a spare file into a segment.
     pub(super) fn reuse(folder: &Path, number: u64, spare: &Spare) -> Result<Self, DiskError> {
-        let path = folder.join(named(number));
+        let path = folder.join(file_name(number));
         let file = fs::rename(&spare.path, &path)
-            .and_then(|()| opened(&path))
+            .and_then(|()| open_buffered(&path))
             .map_err(|error| failed("reusing", &spare.path, error))?;
         // The rename must be durable before the first write, because recovery ignores spares.
         sync_folder(folder)?;
@@ -98,10 +98,10 @@ impl Segment {
     pub(super) fn all(folder: &Path) -> Result<Vec<Self>, DiskError> {
         let mut segments = Vec::new();
         for (path, name) in files(folder)? {
-            let Some(number) = numbered(&name, SEGMENT) else {
+            let Some(number) = parse_number(&name, SEGMENT) else {
                 continue;
             };
-            let file = opened(&path).map_err(|error| failed("opening", &path, error))?;
+            let file = open_buffered(&path).map_err(|error| failed("opening", &path, error))?;
             let len = file
                 .metadata()
                 .map_err(|error| failed("opening", &path, error))?
@@ -112,23 +112,23 @@ impl Segment {
         Ok(segments)
     }
 
-    /// Writes a record that [`super::record::Image`] has aligned. It is durable after the next `sync`.
+    /// Writes a record that [`super::record::RecordBuffer`] has aligned. It is durable after the next `sync`.
     pub(super) fn write(&self, record: &[u8], at: u64) -> Result<(), DiskError> {
         match &self.direct {
-            Some(direct) if !self.refused.load(Ordering::Relaxed) => {
+            Some(direct) if !self.direct_rejected.load(Ordering::Relaxed) => {
                 match direct.write_all_at(record, at) {
                     Err(error) if error.raw_os_error() == Some(Errno::EINVAL as i32) => {
-                        self.refused.store(true, Ordering::Relaxed);
-                        self.write_cached(record, at)
+                        self.direct_rejected.store(true, Ordering::Relaxed);
+                        self.write_buffered(record, at)
                     }
                     written => written.map_err(|error| failed("writing to", &self.path, error)),
                 }
             }
-            _ => self.write_cached(record, at),
+            _ => self.write_buffered(record, at),
         }
     }
 
-    fn write_cached(&self, bytes: &[u8], at: u64) -> Result<(), DiskError> {
+    fn write_buffered(&self, bytes: &[u8], at: u64) -> Result<(), DiskError> {
         self.unsynced.store(true, Ordering::Relaxed);
         self.file
             .write_all_at(bytes, at)
@@ -146,13 +146,13 @@ impl Segment {
     }
 
     /// Reads a value from the record at offset `record`.
-    pub(super) fn read(&self, record: u64, within: Within) -> Result<Vec<u8>, DiskError> {
-        let range = within.range();
+    pub(super) fn read(&self, record: u64, extent: Extent) -> Result<Vec<u8>, DiskError> {
+        let range = extent.range();
         let mut bytes = vec![0; range.len()];
         self.file
             .read_exact_at(&mut bytes, record + range.start as u64)
             .map_err(|error| failed("reading", &self.path, error))?;
-        Ok(within.strip(&bytes))
+        Ok(extent.strip(&bytes))
     }
 
     /// Calls `each` with every complete record and its offset, zeroes any torn write after them, and returns their end offset. `content` is
@@ -162,7 +162,7 @@ impl Segment {
         content: &mut Vec<u8>,
         last: bool,
         sequence: &mut Option<u64>,
-        mut each: impl FnMut(u64, Vec<(Operation, Within)>),
+        mut each: impl FnMut(u64, Vec<(Operation, Extent)>),
     ) -> Result<u64, DiskError> {
         content.clear();
         (&self.file)
@@ -179,9 +179,11 @@ impl Segment {
             stamps: &self.stamps,
         };
         let end = records
-            .whole(sequence, |at, operations| each(at as u64, operations))
+            .replay(sequence, |at, operations| each(at as u64, operations))
             .map_err(damaged)?;
-        let torn = records.torn(end, sequence.unwrap_or(1)).map_err(damaged)?;
+        let torn = records
+            .torn_sectors(end, sequence.unwrap_or(1))
+            .map_err(damaged)?;
         if !torn.is_empty() {
             if !last {
                 return Err(damaged(end));
@@ -193,7 +195,7 @@ impl Segment {
                 "discarding an incomplete write left by a crash"
             );
             for at in torn {
-                self.write_cached(&[0; SECTOR], at as u64)?;
+                self.write_buffered(&[0; SECTOR], at as u64)?;
             }
             self.sync()?;
         }
@@ -226,11 +228,11 @@ pub(super) struct Spare {
 }
 
 impl Spare {
-    /// Creates a zeroed spare, or returns `None` once `stop` is true. Unless `waited_for` is set, it pauses between chunks; unparking the
+    /// Creates a zeroed spare, or returns `None` once `stop` is true. Unless `urgent` is set, it pauses between chunks; unparking the
     /// thread ends a pause.
     pub(super) fn fill(
         folder: &Path,
-        waited_for: bool,
+        urgent: bool,
         stop: impl Fn() -> bool,
     ) -> Result<Option<Self>, DiskError> {
         let unfinished = folder.join(UNFINISHED);
@@ -241,16 +243,16 @@ impl Spare {
             let file = File::create(&unfinished)?;
             allocate(&file, SEGMENT_BYTES)?;
             // Direct I/O avoids copying the zeros into the page cache, from which each record's write would have to evict them.
-            let direct = opened_direct(&unfinished);
-            let memory = vec![0_u8; PAGE + FILLED_AT_ONCE as usize];
+            let direct = open_direct(&unfinished);
+            let memory = vec![0_u8; PAGE + ZERO_CHUNK_BYTES as usize];
             let zeros =
-                &memory[memory.as_ptr().align_offset(PAGE) % PAGE..][..FILLED_AT_ONCE as usize];
-            for piece in (0..SEGMENT_BYTES).step_by(FILLED_AT_ONCE as usize) {
-                let begun = Instant::now();
+                &memory[memory.as_ptr().align_offset(PAGE) % PAGE..][..ZERO_CHUNK_BYTES as usize];
+            for chunk in (0..SEGMENT_BYTES).step_by(ZERO_CHUNK_BYTES as usize) {
+                let started = Instant::now();
                 // A failed direct write falls back to a buffered one, which reports any real error.
-                let past_the_cache = |direct: &File| direct.write_all_at(zeros, piece).is_ok();
-                if !direct.as_ref().is_some_and(past_the_cache) {
-                    for at in (piece..piece + FILLED_AT_ONCE).step_by(PAGE) {
+                let direct_io = |direct: &File| direct.write_all_at(zeros, chunk).is_ok();
+                if !direct.as_ref().is_some_and(direct_io) {
+                    for at in (chunk..chunk + ZERO_CHUNK_BYTES).step_by(PAGE) {
                         file.write_all_at(&zeros[..PAGE], at)?;
                     }
                     file.sync_data()?;
@@ -258,8 +260,8 @@ impl Spare {
                 if stop() {
                     return Ok(false);
                 }
-                if !waited_for {
-                    std::thread::park_timeout(begun.elapsed() * REST_AFTER_FILLING);
+                if !urgent {
+                    std::thread::park_timeout(started.elapsed() * ZERO_PAUSE_FACTOR);
                 }
             }
             file.sync_all()?;
@@ -279,8 +281,8 @@ impl Spare {
     pub(super) fn all(folder: &Path) -> Result<Vec<Self>, DiskError> {
         let mut spares = Vec::new();
         for (path, name) in files(folder)? {
-            let whole = fs::metadata(&path).is_ok_and(|about| about.len() == SEGMENT_BYTES);
-            match numbered(&name, SPARE) {
+            let whole = fs::metadata(&path).is_ok_and(|metadata| metadata.len() == SEGMENT_BYTES);
+            match parse_number(&name, SPARE) {
                 Some(_) if whole => spares.push(Self { path }),
                 None if name != UNFINISHED => {}
                 _ => fs::remove_file(&path).map_err(|error| failed("removing", &path, error))?,
@@ -306,14 +308,14 @@ fn files(folder: &Path) -> Result<Vec<(PathBuf, String)>, DiskError> {
 pub(super) fn any(folder: &Path) -> Result<bool, DiskError> {
     Ok(files(folder)?
         .iter()
-        .any(|(_, name)| numbered(name, SEGMENT).is_some()))
+        .any(|(_, name)| parse_number(name, SEGMENT).is_some()))
 }
 
-fn named(number: u64) -> String {
+fn file_name(number: u64) -> String {
     format!("{number}.{SEGMENT}")
 }
 
-fn numbered(name: &str, kind: &str) -> Option<u64> {
+fn parse_number(name: &str, kind: &str) -> Option<u64> {
     name.strip_suffix(kind)?.strip_suffix('.')?.parse().ok()
 }
 
@@ -326,11 +328,11 @@ fn allocate(file: &File, len: u64) -> io::Result<()> {
     }
 }
 
-fn opened(path: &Path) -> io::Result<File> {
+fn open_buffered(path: &Path) -> io::Result<File> {
     OpenOptions::new().read(true).write(true).open(path)
 }
 
-fn opened_direct(path: &Path) -> Option<File> {
+fn open_direct(path: &Path) -> Option<File> {
     let flags = OFlag::O_DIRECT | OFlag::O_DSYNC;
     let file = OpenOptions::new()
         .write(true)
@@ -347,13 +349,13 @@ pub(super) fn failed(doing: &str, path: &Path, error: io::Error) -> DiskError {
 mod tests {
     use nix::fcntl::{FcntlArg, fcntl};
 
-    use super::super::record::Image;
+    use super::super::record::RecordBuffer;
     use super::*;
     use seams::Batch;
 
     /// `sync` skips direct writes, so they must use `O_DSYNC`.
     #[test]
-    fn what_goes_past_the_cache_is_synced_by_the_write() {
+    fn direct_writes_use_o_dsync() {
         let folder = tempfile::tempdir().unwrap();
         let segment = Segment::create(folder.path(), 1, SEGMENT_BYTES).unwrap();
         // `None` on a file system without direct I/O.
@@ -365,14 +367,14 @@ mod tests {
     }
 
     #[test]
-    fn what_can_not_go_past_the_cache_goes_through_it() {
+    fn rejected_direct_write_falls_back_to_buffered() {
         let folder = tempfile::tempdir().unwrap();
         let mut batch = Batch::new();
         batch.put("key", vec![7; 10_000]);
-        let mut image = Image::default();
+        let mut buffer = RecordBuffer::default();
         let segment = Segment::create(folder.path(), 1, SEGMENT_BYTES).unwrap();
         segment.sync().unwrap();
-        let (record, _) = image.record(&segment.stamps, 1, 1, &batch);
+        let (record, _) = buffer.encode(&segment.stamps, 1, 1, &batch);
         let record = record.to_vec();
         let len = record.len() as u64;
         let placed = |aligned: bool| {
@@ -382,37 +384,37 @@ mod tests {
             (memory, at..at + record.len())
         };
         // Probes the file system, because some accept unaligned direct writes.
-        let (memory, there) = placed(false);
-        let takes_any = segment
+        let (memory, range) = placed(false);
+        let accepts_unaligned = segment
             .direct
             .as_ref()
-            .is_some_and(|direct| direct.write_all_at(&memory[there], 0).is_ok());
-        let past_the_cache = segment.direct.is_some();
+            .is_some_and(|direct| direct.write_all_at(&memory[range], 0).is_ok());
+        let direct_io = segment.direct.is_some();
         // Whether the buffer is aligned, and whether the write then needs a sync. A rejection disables direct I/O for the segment.
-        for (number, (aligned, waits)) in [
-            (true, !past_the_cache),
-            (false, !takes_any),
-            (true, !takes_any),
+        for (number, (aligned, needs_sync)) in [
+            (true, !direct_io),
+            (false, !accepts_unaligned),
+            (true, !accepts_unaligned),
         ]
         .into_iter()
         .enumerate()
         {
-            let (memory, there) = placed(aligned);
-            let place = number as u64 * len;
-            segment.write(&memory[there], place).unwrap();
+            let (memory, range) = placed(aligned);
+            let offset = number as u64 * len;
+            segment.write(&memory[range], offset).unwrap();
             let unsynced = segment.unsynced.load(Ordering::Relaxed);
-            assert_eq!(unsynced, waits, "{number}");
+            assert_eq!(unsynced, needs_sync, "{number}");
             segment.sync().unwrap();
             assert!(!segment.unsynced.load(Ordering::Relaxed), "{number}");
             // A buffered read must not return stale data.
             let mut read = vec![0; record.len()];
-            segment.file.read_exact_at(&mut read, place).unwrap();
+            segment.file.read_exact_at(&mut read, offset).unwrap();
             assert!(read == record, "{number}");
         }
         assert_eq!(
-            segment.refused.load(Ordering::Relaxed),
-            past_the_cache && !takes_any,
-            "of the one that was not aligned"
+            segment.direct_rejected.load(Ordering::Relaxed),
+            direct_io && !accepts_unaligned,
+            "after the unaligned write"
         );
     }
 }

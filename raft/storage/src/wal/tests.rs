@@ -40,7 +40,7 @@ fn files(parent: &Path, kind: &str) -> Vec<PathBuf> {
 }
 
 /// Copies the log, replacing one segment's content.
-fn with(parent: &Path, segment: &Path, content: &[u8]) -> TempDir {
+fn copy_with_segment(parent: &Path, segment: &Path, content: &[u8]) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     fs::create_dir(copy.path().join(LOG)).unwrap();
     for file in files(parent, "segment") {
@@ -103,23 +103,23 @@ fn a_crash_keeps_whole_records_up_to_the_last_sync_at_least() {
         let whole = beginning(&segment, end);
         let sectors = (end - begin) / SECTOR;
         assert_eq!(sectors, 5);
-        for there in 0..1_u32 << sectors {
+        for present in 0..1_u32 << sectors {
             let mut torn = whole.clone();
-            for sector in (0..sectors).filter(|sector| there & (1 << sector) == 0) {
+            for sector in (0..sectors).filter(|sector| present & (1 << sector) == 0) {
                 let at = begin + sector * SECTOR;
                 // Stands in for the sector's old content: zeros, or another sector of the recycled file.
                 let before = whole[end..end + SECTOR].to_vec();
                 torn[at..at + SECTOR].copy_from_slice(&before);
             }
-            let folder = with(folder.path(), &segment, &torn);
-            let want = match there {
+            let folder = copy_with_segment(folder.path(), &segment, &torn);
+            let want = match present {
                 0b11111 => &two,
-                there if there & 0b11 == 0b11 => &one,
+                present if present & 0b11 == 0b11 => &one,
                 _ => &synced,
             };
             for round in ["recovered", "and again"] {
                 let log = open(folder.path()).unwrap();
-                assert!(content(&log) == *want, "{segment:?} {there:b}: {round}");
+                assert!(content(&log) == *want, "{segment:?} {present:b}: {round}");
             }
             // New records are not confused with the remains of the torn ones.
             let log = open(folder.path()).unwrap();
@@ -132,7 +132,7 @@ fn a_crash_keeps_whole_records_up_to_the_last_sync_at_least() {
 }
 
 #[test]
-fn what_was_synced_is_never_taken_for_torn() {
+fn corruption_of_synced_records_is_not_mistaken_for_a_torn_write() {
     for (folder, segment, log) in logs() {
         let mut begins = Vec::new();
         for number in 0..3 {
@@ -150,8 +150,8 @@ fn what_was_synced_is_never_taken_for_torn() {
                 let mut lost = whole.clone();
                 let at = begin + sector * SECTOR;
                 lost[at..at + SECTOR].copy_from_slice(&before);
-                refused(
-                    &with(folder.path(), &segment, &lost),
+                assert_corrupt(
+                    &copy_with_segment(folder.path(), &segment, &lost),
                     &format!("lost at {at}"),
                 );
             }
@@ -160,17 +160,17 @@ fn what_was_synced_is_never_taken_for_torn() {
         for at in begins[0]..end {
             let mut flipped = whole.clone();
             flipped[at] ^= 1 << (at * 5 % 8);
-            refused(
-                &with(folder.path(), &segment, &flipped),
+            assert_corrupt(
+                &copy_with_segment(folder.path(), &segment, &flipped),
                 &format!("flipped at {at}"),
             );
         }
     }
 }
 
-fn refused(folder: &TempDir, what: &str) {
+fn assert_corrupt(folder: &TempDir, what: &str) {
     let Err(error) = open(folder.path()) else {
-        panic!("{what}: not seen");
+        panic!("{what}: corruption not detected");
     };
     assert!(
         matches!(error, DiskError::Corrupt { .. }),
@@ -184,7 +184,7 @@ fn refused(folder: &TempDir, what: &str) {
 }
 
 #[test]
-fn damage_after_the_start_is_seen_when_it_is_read() {
+fn corruption_after_open_fails_the_read() {
     let folder = tempfile::tempdir().unwrap();
     let log = open(folder.path()).unwrap();
     log.write(put("key", 2_000, 7), Synced::Yes).unwrap();
@@ -199,7 +199,7 @@ fn damage_after_the_start_is_seen_when_it_is_read() {
 
 /// Compares with a map, using values of all sizes, recycled files and restarts.
 #[test]
-fn it_holds_what_was_written_through_many_segments() {
+fn log_matches_a_model_across_many_segments() {
     let folder = tempfile::tempdir().unwrap();
     let mut log = open(folder.path()).unwrap();
     let mut model = Content::new();
@@ -253,10 +253,10 @@ fn it_holds_what_was_written_through_many_segments() {
     let rolled = lock(&log.writer).current().number;
     let kept = files(folder.path(), "segment").len() + files(folder.path(), "spare").len();
     // At most 20 values of 1 MiB are live.
-    let most = 5 + SPARES;
-    assert!(kept <= most, "{kept} of {rolled} files are kept");
+    let limit = 5 + SPARES;
+    assert!(kept <= limit, "{kept} of {rolled} files are kept");
     let rolled = rolled as usize;
-    assert!(rolled > 2 * most, "{rolled} segments were written");
+    assert!(rolled > 2 * limit, "{rolled} segments were written");
 }
 
 #[test]
@@ -293,7 +293,7 @@ fn a_record_larger_than_a_segment_gets_its_own() {
 
 /// As when a server purges its log and stops.
 #[test]
-fn what_little_is_left_of_much_holds_no_files() {
+fn few_live_keys_do_not_pin_segments_after_a_purge() {
     let folder = tempfile::tempdir().unwrap();
     let log = open(folder.path()).unwrap();
     log.write(put("mark", 10, 1), Synced::Yes).unwrap();
@@ -317,7 +317,7 @@ fn what_little_is_left_of_much_holds_no_files() {
 
 /// The log grows, and is purged after each snapshot.
 #[test]
-fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
+fn regularly_purged_log_recycles_its_files() {
     use std::os::unix::fs::MetadataExt;
 
     let folder = tempfile::tempdir().unwrap();
@@ -329,7 +329,7 @@ fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
             .map(|file| fs::File::open(file).unwrap())
             .collect()
     };
-    let which = |files: &[fs::File]| -> BTreeSet<u64> {
+    let inodes = |files: &[fs::File]| -> BTreeSet<u64> {
         let inode = |file: &fs::File| file.metadata().unwrap().ino();
         files.iter().map(inode).collect()
     };
@@ -349,7 +349,7 @@ fn the_files_of_a_log_that_is_cut_off_are_enough_for_it() {
             settled = all();
         }
     }
-    let new = &which(&all()) - &which(&settled);
+    let new = &inodes(&all()) - &inodes(&settled);
     // One more file is needed if the last segment was nearly full.
     assert!(new.len() <= 1, "{} files are new", new.len());
 }
@@ -371,7 +371,7 @@ fn a_missing_segment_is_noticed() {
 }
 
 #[test]
-fn what_rocksdb_held_is_taken_over() {
+fn rocksdb_log_is_migrated() {
     let folder = tempfile::tempdir().unwrap();
     let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     for number in 0..50_u8 {
@@ -406,7 +406,7 @@ fn what_rocksdb_held_is_taken_over() {
 
 /// The release that wrote the log can still use it afterwards.
 #[test]
-fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
+fn read_only_open_does_not_migrate() {
     let folder = tempfile::tempdir().unwrap();
     let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     for number in 0..50_u8 {
@@ -416,7 +416,7 @@ fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
     }
     let want = content(&rocks);
     drop(rocks);
-    let there = files_of(folder.path());
+    let present = files_of(folder.path());
     let directory = FileDirectory::open(folder.path()).unwrap();
     for _ in 0..2 {
         let options = DiskOptions::with_wal().read_only();
@@ -424,7 +424,7 @@ fn what_rocksdb_holds_is_looked_at_without_being_taken_over() {
         assert!(content(&*log) == want);
         assert!(log.write(put("vote", 10, 1), Synced::Yes).is_err());
     }
-    assert!(files_of(folder.path()) == there);
+    assert!(files_of(folder.path()) == present);
     let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     assert!(content(&rocks) == want);
     drop(rocks);
@@ -445,7 +445,7 @@ fn files_of(folder: &Path) -> BTreeMap<OsString, Vec<u8>> {
 
 /// RocksDB's own reader would take some corruption for the end of the log.
 #[test]
-fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
+fn migration_accepts_torn_writes_and_refuses_corruption() {
     let folder = tempfile::tempdir().unwrap();
     let rocks = RocksDb::open(folder.path(), LOG, &DiskOptions::with_wal()).unwrap();
     let (mut versions, mut ends) = (vec![content(&rocks)], vec![0]);
@@ -477,7 +477,7 @@ fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
         let want = ends.iter().rposition(|end| *end <= len).unwrap();
         assert!(
             content(&open(torn.path()).unwrap()) == versions[want],
-            "torn off at {len}"
+            "truncated at {len}"
         );
     }
     for at in 0..whole.len() {
@@ -486,7 +486,7 @@ fn what_rocksdb_held_is_taken_over_whole_or_not_at_all() {
         let damaged = copy(&bad);
         let error = open(damaged.path())
             .err()
-            .unwrap_or_else(|| panic!("flipped at {at}: not seen"));
+            .unwrap_or_else(|| panic!("flipped at {at}: corruption not detected"));
         assert!(
             matches!(error, DiskError::Corrupt { .. }),
             "flipped at {at}: {error}"

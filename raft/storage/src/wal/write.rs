@@ -15,7 +15,7 @@ const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
 pub(super) const SPARES: usize = 16;
 
 impl Wal {
-    pub(super) fn write_in_turn(
+    pub(super) fn write_locked(
         &self,
         writer: &mut Writer,
         batch: &Batch,
@@ -29,7 +29,7 @@ impl Wal {
         // After a purge, a few live keys would otherwise pin segments that the next start must read.
         let is_range = |operation: &Operation| matches!(operation, Operation::DeleteRange { .. });
         if rolled || batch.operations().iter().any(is_range) {
-            self.carry(writer)?;
+            self.carry_forward(writer)?;
         }
         if synced == Synced::Yes {
             self.sync(writer)?;
@@ -49,15 +49,15 @@ impl Wal {
         }
         let segment = writer.current().clone();
         let (at, sequence, durable) = (writer.at, writer.sequence, writer.durable);
-        let image = &mut writer.image;
-        let (record, places) = image.record(&segment.stamps, sequence, durable, batch);
+        let buffer = &mut writer.buffer;
+        let (record, locations) = buffer.encode(&segment.stamps, sequence, durable, batch);
         segment.write(record, at)?;
         writer.at += len;
         writer.sequence += 1;
         self.record_bytes.fetch_add(len, Ordering::Relaxed);
-        let mut index = self.change_index();
-        for (operation, within) in batch.operations().iter().zip(places) {
-            index.publish(&segment, at, operation, within);
+        let mut index = self.write_index();
+        for (operation, extent) in batch.operations().iter().zip(locations) {
+            index.apply(&segment, at, operation, extent);
         }
         Ok(())
     }
@@ -96,7 +96,7 @@ impl Wal {
             let Some(oldest) = writer.segments.front() else {
                 return Ok(());
             };
-            if writer.segments.len() == 1 || self.read_index().alive.contains_key(&oldest.number) {
+            if writer.segments.len() == 1 || self.read_index().live.contains_key(&oldest.number) {
                 return Ok(());
             }
             // The deletions that emptied the segment must be durable first.
@@ -111,17 +111,17 @@ impl Wal {
     }
 
     /// Rewrites the live keys of the oldest segments into the current one, if they are small.
-    fn carry(&self, writer: &mut Writer) -> Result<(), DiskError> {
+    fn carry_forward(&self, writer: &mut Writer) -> Result<(), DiskError> {
         let mut carried = Batch::new();
         {
             let index = self.read_index();
             let mut bytes = 0;
             let old = writer.segments.iter().take(writer.segments.len() - 1);
-            let little = old.map(|segment| segment.number).take_while(|number| {
-                bytes += index.alive.get(number).map_or(0, |alive| alive.bytes);
+            let sparse = old.map(|segment| segment.number).take_while(|number| {
+                bytes += index.live.get(number).map_or(0, |live| live.bytes);
                 bytes <= CARRIED_BYTES
             });
-            let Some(last) = little.last() else {
+            let Some(last) = sparse.last() else {
                 return Ok(());
             };
             for (key, stored) in &index.values {
@@ -130,8 +130,8 @@ impl Wal {
                 }
             }
         }
-        let room = writer.current().len - writer.at;
-        if !carried.is_empty() && record::len(&carried) as u64 <= room {
+        let available = writer.current().len - writer.at;
+        if !carried.is_empty() && record::len(&carried) as u64 <= available {
             self.append(writer, &carried)?;
         }
         Ok(())

@@ -9,23 +9,27 @@ use futures::stream::BoxStream;
 use seams::{ByteStream, Handler, Network, NetworkError, Peer};
 
 #[async_trait]
-pub trait Screen: Send + Sync + 'static {
+pub trait Interceptor: Send + Sync + 'static {
     /// Records, delays or fails a call.
-    async fn pass(&self, to: &Peer, method: &'static str, bytes: usize)
-    -> Result<(), NetworkError>;
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        bytes: usize,
+    ) -> Result<(), NetworkError>;
 }
 
-pub fn screened(inner: Arc<dyn Network>, screen: impl Screen) -> Arc<dyn Network> {
-    Arc::new(Screened { inner, screen })
+pub fn intercepted(inner: Arc<dyn Network>, interceptor: impl Interceptor) -> Arc<dyn Network> {
+    Arc::new(Intercepted { inner, interceptor })
 }
 
-struct Screened<S> {
+struct Intercepted<S> {
     inner: Arc<dyn Network>,
-    screen: S,
+    interceptor: S,
 }
 
 #[async_trait]
-impl<S: Screen> Network for Screened<S> {
+impl<S: Interceptor> Network for Intercepted<S> {
     async fn call(
         &self,
         to: &Peer,
@@ -33,7 +37,7 @@ impl<S: Screen> Network for Screened<S> {
         body: Bytes,
         deadline: Duration,
     ) -> Result<Bytes, NetworkError> {
-        self.screen.pass(to, method, body.len()).await?;
+        self.interceptor.intercept(to, method, body.len()).await?;
         self.inner.call(to, method, body, deadline).await
     }
 

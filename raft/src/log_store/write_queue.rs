@@ -8,7 +8,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::stored::COMMITTED_KEY;
-use super::{Done, Log, LogInner, Shared, Write};
+use super::{Completion, Log, LogInner, Shared, Write};
 use crate::codec;
 use crate::types::Position;
 
@@ -30,26 +30,30 @@ impl Shared {
             !std::mem::replace(&mut log.writing, true)
         };
         if start {
-            self.hand_over();
+            self.start_writer();
         }
     }
 
     /// Makes the writer thread drain the queue.
-    fn hand_over(&self) {
-        let kept = self.inner.clone();
-        let drain = move || while kept.write_group() {};
+    fn start_writer(&self) {
+        let inner = self.inner.clone();
+        let drain = move || while inner.write_group() {};
         if let Err(error) = self.writer.submit(Box::new(drain)) {
             self.inner.fail(&error.to_string());
         }
     }
 
-    pub(super) async fn written(self: &Arc<Self>, batch: Batch, synced: Synced) -> io::Result<()> {
+    pub(super) async fn write_and_wait(
+        self: &Arc<Self>,
+        batch: Batch,
+        synced: Synced,
+    ) -> io::Result<()> {
         let (sender, receiver) = oneshot::channel();
         self.enqueue(Write {
             batch,
             synced,
             first_index: None,
-            done: Done::Wait(sender),
+            done: Completion::Wait(sender),
         });
         receiver
             .await
@@ -70,7 +74,7 @@ impl LogInner {
             None => self.write(batch, synced).map_err(|error| error.to_string()),
         };
         if let Err(reason) = &result {
-            self.has_failed(reason);
+            self.record_failure(reason);
         }
         {
             let mut log = self.lock();
@@ -110,7 +114,7 @@ impl LogInner {
             return None;
         }
         // The commit index must not be written before the entries that it covers, which may still be queued.
-        if log.queue.is_empty() && log.committed_moved.take().is_some() {
+        if log.queue.is_empty() && log.commit_changed_at.take().is_some() {
             let committed = codec::encode(&log.committed.map(Position::from));
             group[0].batch.put(COMMITTED_KEY, committed);
         }
@@ -118,7 +122,7 @@ impl LogInner {
         Some((group, self.failed.borrow().clone()))
     }
 
-    fn has_failed(&self, reason: &str) {
+    fn record_failure(&self, reason: &str) {
         self.failed.send_if_modified(|failed| {
             let first = failed.is_none();
             failed.get_or_insert_with(|| reason.to_owned());
@@ -127,7 +131,7 @@ impl LogInner {
     }
 
     fn fail(&self, reason: &str) {
-        self.has_failed(reason);
+        self.record_failure(reason);
         let queue = std::mem::take(&mut self.lock().queue);
         for write in queue {
             write.done.complete(&Err(reason.to_owned()));
@@ -135,19 +139,19 @@ impl LogInner {
     }
 }
 
-impl Done {
+impl Completion {
     fn complete(self, result: &Result<(), String>) {
         let result = result.clone().map_err(io::Error::other);
         match self {
             Self::Append(callback) => callback.io_completed(result),
             // The caller may have stopped waiting.
             Self::Wait(sender) => drop(sender.send(result)),
-            Self::Nobody => {}
+            Self::Ignore => {}
         }
     }
 }
 
-fn merge(group: Vec<Write>) -> (Batch, Synced, Vec<Done>) {
+fn merge(group: Vec<Write>) -> (Batch, Synced, Vec<Completion>) {
     let mut merged = Batch::new();
     let mut synced = Synced::No;
     let mut done = Vec::with_capacity(group.len());
