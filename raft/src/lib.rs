@@ -50,7 +50,7 @@ mod transport;
 mod types;
 
 pub use durations::{Counted, Durations};
-pub use membership::{LAG_MAX, MemberProgress, ReplicationStatus, how_to_rebuild, is_removal};
+pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Measured, Node,
     NodeConfig, StartError, Timings, TransferError,

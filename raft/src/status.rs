@@ -33,6 +33,8 @@ pub struct Status {
     pub recovered: bool,
     /// Why this node has stopped permanently, if it has: a log write or an apply failed, or its peers refuse it.
     pub failed: Option<String>,
+    /// The cause of `failed` is this server's removal from the cluster, so a restart cannot help.
+    pub removed: bool,
 }
 
 /// A node's Raft role.
@@ -66,6 +68,7 @@ impl Status {
             since: Instant::now(),
             recovered: false,
             failed: None,
+            removed: false,
         }
     }
 

@@ -76,14 +76,16 @@ pub enum RunError {
     Thread(#[from] seams::WorkerError),
     #[error("this server cannot continue: {0}")]
     Fault(String),
+    #[error("this server cannot continue: {0}")]
+    Removed(String),
     #[error("{error}. {}", recovery_advice(name))]
     Damaged { name: String, error: Box<RunError> },
 }
 
 impl RunError {
-    /// It was removed from its cluster: to start it again is no use.
+    /// Whether this server was removed from its cluster, so that a restart cannot help.
     pub fn is_removal(&self) -> bool {
-        matches!(self, Self::Fault(reason) if raft::is_removal(reason))
+        matches!(self, Self::Removed(_))
     }
 
     /// It came of a disk that has not kept what was written to it.
@@ -99,6 +101,7 @@ impl RunError {
             | Self::Configuration(_)
             | Self::Tls(_)
             | Self::Thread(_)
+            | Self::Removed(_)
             | Self::Fault(_) => false,
         }
     }
@@ -222,7 +225,9 @@ pub async fn run_on(
         }
         fault = parts.replica.failed() => {
             let damaged = parts.replica.damage_warning().is_some();
-            Err(RunError::Fault(fault).with_advice(&config.name, damaged))
+            let removed = parts.replica.node().status().removed;
+            let error = if removed { RunError::Removed(fault) } else { RunError::Fault(fault) };
+            Err(error.with_advice(&config.name, damaged))
         }
         result = parts.leading => Err(RunError::Fault(format!("the controller loop exited: {result:?}"))),
     };

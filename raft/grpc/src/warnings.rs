@@ -34,7 +34,7 @@ impl Warnings {
 
 fn is_about_credentials(error: &NetworkError) -> bool {
     match error {
-        // The HTTP/2 layer keeps only the text of a TLS error.
+        // The HTTP/2 layer keeps only the text of a TLS error. This match decides only whether to log.
         NetworkError::Unreachable { reason, .. } => {
             reason.contains("certificate") || reason.contains("fatal alert")
         }
@@ -62,10 +62,12 @@ mod tests {
             };
             warnings.failed(&peer, &error)
         };
+        let alert = rustls::Error::AlertReceived(rustls::AlertDescription::CertificateExpired);
+        let untrusted = rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer);
         assert!(!logged("Connection refused"));
-        assert!(logged("received fatal alert: CertificateExpired"));
-        assert!(!logged("invalid peer certificate: UnknownIssuer"));
+        assert!(logged(&alert.to_string()));
+        assert!(!logged(&untrusted.to_string()));
         tokio::time::sleep(INTERVAL).await;
-        assert!(logged("invalid peer certificate: UnknownIssuer"));
+        assert!(logged(&untrusted.to_string()));
     }
 }

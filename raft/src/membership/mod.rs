@@ -9,6 +9,6 @@ mod replication_status;
 pub(crate) use callers::CallerAuthorizer;
 pub(crate) use identity::{Identity, NODE_FILE, RECOVERED_SEPARATOR, base_id, invalid_data};
 pub(crate) use known_peers::KnownPeers;
-pub use refusals::{how_to_rebuild, is_removal};
-pub(crate) use refusals::{is_of_another_cluster, removed};
+pub(crate) use refusals::{Rejection, removed};
+pub use refusals::{RejectionKind, how_to_rebuild};
 pub use replication_status::{LAG_MAX, MemberProgress, ReplicationStatus};

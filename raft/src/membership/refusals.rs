@@ -1,24 +1,67 @@
-//! The messages with which a server is refused for good, and the advice that they give.
+//! Permanent refusals of a server by its peers: their messages, and the one place that decodes them.
 //!
-//! Only a refusal's code and text travel, and every release recognises these refusals by the two constants here. They must not change.
+//! On the wire they all have the code `Forbidden`, and released servers tell them apart by the two phrases here, which must not change.
+//! A new code is no alternative, because a released server would read it as a transient failure and keep running.
 
 use std::fmt::Display;
 
+use seams::{NetworkError, RefusalCode};
+
 use crate::types::NodeId;
 
-/// How a refusal begins that is for the cluster's name: of a refusal only its class and its words arrive.
+/// Wire format: the start of a refusal by a server of another cluster.
 pub(super) const ANOTHER_CLUSTER: &str = "this is cluster ";
 
-pub(crate) fn is_of_another_cluster(refusal: &str) -> bool {
-    refusal.starts_with(ANOTHER_CLUSTER)
-}
-
-/// What a refusal says to a server that is no member any more.
+/// Wire format: a part of every refusal of a removed server.
 const REMOVED: &str = "was removed from the cluster";
 
-/// Whether a server that can't go on for this reason was removed: to start it again is no use.
-pub fn is_removal(reason: &str) -> bool {
-    reason.contains(REMOVED)
+/// Why a peer refuses this server permanently.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum RejectionKind {
+    /// This server was removed from the cluster.
+    Removed,
+    /// The peer has another cluster id.
+    ClusterIdMismatch,
+    /// Any other cause, such as a lost disk or a revoked certificate.
+    Other,
+}
+
+impl RejectionKind {
+    /// Decodes the message of a `Forbidden` refusal.
+    pub fn from_wire(message: &str) -> Self {
+        if message.starts_with(ANOTHER_CLUSTER) {
+            Self::ClusterIdMismatch
+        } else if message.contains(REMOVED) {
+            Self::Removed
+        } else {
+            Self::Other
+        }
+    }
+}
+
+/// A permanent refusal of this server.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Rejection {
+    pub(crate) kind: RejectionKind,
+    /// For the operator only.
+    pub(crate) reason: String,
+}
+
+impl Rejection {
+    /// `None` if the failure of the call is not permanent.
+    pub(crate) fn from_error(error: &NetworkError) -> Option<Self> {
+        match error {
+            NetworkError::Refused {
+                peer,
+                code: RefusalCode::Forbidden,
+                message,
+            } => Some(Self {
+                kind: RejectionKind::from_wire(message),
+                reason: format!("{peer} refused this server: {message}"),
+            }),
+            _ => None,
+        }
+    }
 }
 
 pub(crate) fn removed(id: NodeId) -> String {
@@ -49,11 +92,39 @@ mod tests {
     use super::*;
 
     #[test]
-    fn refusals_keep_the_phrases_that_the_released_build_matches() {
+    fn refusals_keep_the_phrases_that_released_servers_match() {
         assert!(removed(2).contains("was removed from the cluster"));
-        assert!(is_removal("server 2 was removed from the cluster"));
-        assert!(is_of_another_cluster("this is cluster a, not b"));
         assert_eq!(ANOTHER_CLUSTER, "this is cluster ");
-        assert!(!is_removal(&disk_mismatch_message(2)));
+    }
+
+    #[test]
+    fn refusals_of_released_servers_are_decoded() {
+        use RefusalCode::{Forbidden, Unavailable};
+        use RejectionKind::{ClusterIdMismatch, Other, Removed};
+
+        let removal = "server 2 was removed from the cluster; to rejoin, add it under a new id";
+        let revoked = "server-2 was removed from the cluster, and its certificate was revoked";
+        let lost_disk = disk_mismatch_message(2);
+        for (code, message, kind) in [
+            (Forbidden, removal, Some(Removed)),
+            (Forbidden, revoked, Some(Removed)),
+            (
+                Forbidden,
+                "this is cluster a, not b",
+                Some(ClusterIdMismatch),
+            ),
+            (Forbidden, lost_disk.as_str(), Some(Other)),
+            (Unavailable, lost_disk.as_str(), None),
+            (Unavailable, removal, None),
+        ] {
+            let error = NetworkError::Refused {
+                peer: "server-1".to_owned(),
+                code,
+                message: message.to_owned(),
+            };
+            let reason = format!("server-1 refused this server: {message}");
+            let expected = kind.map(|kind| Rejection { kind, reason });
+            assert_eq!(Rejection::from_error(&error), expected, "{error}");
+        }
     }
 }

@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
 use crate::log_store::{LogSize, LogStore};
+use crate::membership::{Rejection, RejectionKind};
 use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::transport::TransportShared;
@@ -32,7 +33,7 @@ pub(crate) struct Publisher {
     /// The errors that stop the node. The log's is watched directly, because openraft would notice it only at its next append.
     pub(crate) failed: watch::Receiver<Option<String>>,
     pub(crate) log_failed: watch::Receiver<Option<String>>,
-    pub(crate) refused: watch::Receiver<Option<String>>,
+    pub(crate) refused: watch::Receiver<Option<Rejection>>,
     pub(crate) log: LogStore,
     pub(crate) transport: Arc<TransportShared>,
     pub(crate) publish: watch::Sender<Status>,
@@ -84,6 +85,12 @@ impl Publisher {
         let failed = self.failed.borrow_and_update().clone();
         let log_failed = self.log_failed.borrow_and_update().clone();
         let refused = self.refused.borrow_and_update().clone();
+        let (failure, removed) = match (failed.or(log_failed), refused) {
+            (None, Some(Rejection { kind, reason })) => {
+                (Some(reason), kind == RejectionKind::Removed)
+            }
+            (local, _) => (local, false),
+        };
         let membership = &metrics.membership_config;
         let membership_changed = self
             .membership
@@ -94,10 +101,11 @@ impl Publisher {
             if membership_changed {
                 changed |= status.update_members(membership);
             }
-            if let Some(reason) = failed.or(log_failed).or(refused)
+            if let Some(reason) = failure
                 && status.failed.as_ref() != Some(&reason)
             {
                 status.failed = Some(reason);
+                status.removed = removed;
                 changed = true;
             }
             changed
@@ -289,13 +297,14 @@ mod tests {
         metrics.snapshot = snapshot(metrics.last_applied);
         let (sender, receiver) = Types::watch_channel(metrics.clone());
         let (_never_sent, never) = watch::channel(None);
+        let (_never_refused, refused) = watch::channel(None);
         let (publish, status) = watch::channel(Status::new(1));
         let publisher = Publisher {
             raft: inner.raft.clone(),
             metrics: receiver,
             failed: never.clone(),
-            log_failed: never.clone(),
-            refused: never,
+            log_failed: never,
+            refused,
             log: inner.log.clone(),
             transport: inner.transport.clone(),
             publish,

@@ -14,7 +14,7 @@ use seams::{NetworkError, Peer};
 use tokio::time::sleep;
 
 use crate::codec;
-use crate::membership::is_removal;
+use crate::membership::{Rejection, RejectionKind};
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
 use crate::transport::messages::{Message, PRE_VOTE, RequestVote};
@@ -27,18 +27,18 @@ const STOP_DELAY: Duration = Duration::from_secs(1);
 
 /// Polls until this server has been removed, and then reports the failure.
 pub(super) async fn watch(id: NodeId, raft: Raft, transport: Arc<TransportShared>) {
-    let why = loop {
+    let rejection = loop {
         sleep(POLL_INTERVAL).await;
-        if let Some(why) = probe(id, &raft, &transport).await {
-            break why;
+        if let Some(rejection) = probe(id, &raft, &transport).await {
+            break rejection;
         }
     };
     sleep(STOP_DELAY).await;
-    transport.report_refusal(why);
+    transport.report_refusal(rejection);
 }
 
 /// Asks all other members, because only the leader reports a removal, and the leader may have changed unnoticed.
-async fn probe(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<String> {
+async fn probe(id: NodeId, raft: &Raft, transport: &TransportShared) -> Option<Rejection> {
     let (body, others) = probe_request(id, raft, transport)?;
     let from = transport.known_peers.me().clone();
     let message = codec::encode(&Message { from, body });
@@ -79,11 +79,7 @@ fn probe_request(
     Some((request, others))
 }
 
-fn removal(answer: Result<Bytes, NetworkError>) -> Option<String> {
-    match answer {
-        Err(NetworkError::Refused { peer, message, .. }) if is_removal(&message) => {
-            Some(format!("{peer} refused this server: {message}"))
-        }
-        Ok(_) | Err(_) => None,
-    }
+fn removal(response: Result<Bytes, NetworkError>) -> Option<Rejection> {
+    Rejection::from_error(&response.err()?)
+        .filter(|rejection| rejection.kind == RejectionKind::Removed)
 }

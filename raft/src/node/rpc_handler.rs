@@ -17,7 +17,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::codec::{self, WireVote};
-use crate::membership::{CallerAuthorizer, removed};
+use crate::membership::{CallerAuthorizer, Rejection, RejectionKind, removed};
 use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
 use crate::state_machine::Raft;
@@ -147,7 +147,7 @@ impl RpcHandler {
         message.from.cluster == self.transport.known_peers.me().cluster
     }
 
-    /// Tells a leader that was removed while it was cut off of the newer term. It steps down, and learns of its removal when it
+    /// Reports the newer term to a leader that was removed during a partition. It steps down, and learns of its removal when it
     /// asks for votes.
     fn depose(&self, from: &PeerIdentity, message: &Message<Append>) -> Option<Bytes> {
         use openraft::async_runtime::watch::WatchReceiver;
@@ -237,7 +237,10 @@ impl RpcHandler {
         bytes: usize,
     ) -> Result<Bytes, Refusal> {
         if let Err(reason) = self.transport.known_peers.record_all(&append.known) {
-            self.transport.report_refusal(reason.clone());
+            self.transport.report_refusal(Rejection {
+                kind: RejectionKind::Other,
+                reason: reason.clone(),
+            });
             // Not `Forbidden`, which would stop the caller. It is this server that must stop.
             return Err(Refusal::new(RefusalCode::Unavailable, reason));
         }

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::raft::AppendEntriesRequest;
-use seams::{Entropy, Network, NetworkError, Peer, RefusalCode};
+use seams::{Entropy, Network, NetworkError, Peer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
@@ -17,7 +17,7 @@ use crate::clock::Timekeeper;
 use crate::codec;
 use crate::election::{ClusterIdMismatch, StepDown, TieBreak};
 use crate::log_store::{LogRetention, VoteGrace};
-use crate::membership::{KnownPeers, is_of_another_cluster};
+use crate::membership::{KnownPeers, Rejection, RejectionKind};
 use crate::min_free_space::MinFreeSpace;
 use crate::snapshot::Snapshots;
 use crate::types::{Position, Types};
@@ -35,7 +35,7 @@ pub(crate) struct TransportShared {
     pub(crate) tie_break: TieBreak,
     pub(crate) snapshots: Snapshots,
     /// The first permanent refusal by a peer, which stops this node.
-    pub(crate) refused: watch::Sender<Option<String>>,
+    pub(crate) refused: watch::Sender<Option<Rejection>>,
     /// Decides whether a refusal by another cluster stops this node.
     pub(crate) id_mismatch: ClusterIdMismatch,
     /// Whether this server avoids leadership ([`crate::Node::step_down`]).
@@ -84,10 +84,10 @@ impl TransportShared {
     }
 
     /// Reports that the cluster refuses this server permanently. The first reason is kept, because other peers keep repeating it.
-    pub(crate) fn report_refusal(&self, reason: String) {
+    pub(crate) fn report_refusal(&self, rejection: Rejection) {
         self.refused.send_if_modified(|refused| {
             let first = refused.is_none();
-            refused.get_or_insert(reason);
+            refused.get_or_insert(rejection);
             first
         });
     }
@@ -128,15 +128,15 @@ impl TransportShared {
         deadline: Duration,
     ) -> Result<A, NetworkError> {
         let response = self.network.call(to, method, message, deadline).await;
-        if let Err(NetworkError::Refused {
-            peer,
-            code: RefusalCode::Forbidden,
-            message,
-        }) = &response
-        {
-            let reason = format!("{peer} refused this server: {message}");
-            if !is_of_another_cluster(message) || self.id_mismatch.record_refusal(&reason) {
-                self.report_refusal(reason);
+        if let Some(rejection) = response.as_ref().err().and_then(Rejection::from_error) {
+            let is_fatal = match rejection.kind {
+                RejectionKind::ClusterIdMismatch => {
+                    self.id_mismatch.record_refusal(&rejection.reason)
+                }
+                RejectionKind::Removed | RejectionKind::Other => true,
+            };
+            if is_fatal {
+                self.report_refusal(rejection);
             }
         }
         let response = response?;

@@ -28,6 +28,7 @@ async fn a_member_joins_and_one_leaves() {
     cluster.run(removed, None).await.unwrap();
     let failed = eventually(async || cluster.node(removed).status().failed).await;
     assert!(failed.contains("was removed from the cluster"), "{failed}");
+    assert!(cluster.node(removed).status().removed);
 }
 
 /// Starts three voters and the learner 4. Returns the cluster and its leader.
@@ -49,7 +50,7 @@ async fn removed_learner_learns_of_its_removal() {
     let (cluster, leader) = with_a_learner().await;
     cluster.node(leader).remove_member(4).await.unwrap();
     let failed = eventually(async || cluster.node(4).status().failed).await;
-    assert!(raft::is_removal(&failed), "{failed}");
+    assert!(cluster.node(4).status().removed, "{failed}");
 }
 
 /// The removed server keeps running at its replacement's address, with an up-to-date log.
@@ -68,7 +69,7 @@ async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
     }
     // It learns of its removal, although it still receives the calls meant for its replacement.
     let failed = eventually(async || cluster.node(4).status().failed).await;
-    assert!(raft::is_removal(&failed), "{failed}");
+    assert!(cluster.node(4).status().removed, "{failed}");
 }
 
 /// The leader dies before the learner's addition is committed. The learner must not mistake that for a removal.
@@ -163,6 +164,7 @@ async fn known_id_with_an_empty_disk_is_refused() {
     let status = cluster.node(wiped).status();
     assert!(status.applied.is_none_or(|at| at.index == 0), "{status:?}");
     assert_ne!(status.role, Role::Leader);
+    assert!(!status.removed);
     // The error tells the operator what to do. If the server campaigned before the leader called it, the error also names the refusing
     // peer.
     let advice = format!(
@@ -286,5 +288,5 @@ async fn partitioned_leader_learns_of_its_removal() {
     .await;
     cluster.hub.cut(&peer(old).name, false);
     let failed = eventually(async || cluster.node(old).status().failed).await;
-    assert!(raft::is_removal(&failed), "{failed}");
+    assert!(cluster.node(old).status().removed, "{failed}");
 }

@@ -383,7 +383,7 @@ fn agents_leave_a_removed_learner() {
         let fault = harness
             .until("the learner to detect its removal", 10, fault)
             .await;
-        assert!(raft::is_removal(&fault), "{fault}");
+        assert!(harness.replica(3).node().status().removed, "{fault}");
     });
 }
 

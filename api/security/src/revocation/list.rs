@@ -70,7 +70,7 @@ impl Revocation {
     pub fn message(&self) -> String {
         let at = Time::from_ms(self.at_ms);
         match &self.target {
-            // By these words a server knows that it is not to be restarted (`raft::is_removal`).
+            // "was removed from the cluster" is wire format (`raft::RejectionKind::from_wire`).
             Target::RemovedServer(name) => format!(
                 "{name} was removed from the cluster, and its certificate was revoked at {at}"
             ),
@@ -220,7 +220,11 @@ mod tests {
             let found = list.find(&certificate).map(|found| found.at_ms);
             assert_eq!(found, expected, "{certificate:?}");
         }
-        let stops_for_good = list.all.iter().map(|it| raft::is_removal(&it.message()));
+        let kinds = list
+            .all
+            .iter()
+            .map(|it| raft::RejectionKind::from_wire(&it.message()));
+        let stops_for_good = kinds.map(|kind| kind == raft::RejectionKind::Removed);
         assert!(stops_for_good.eq([false, false, false, false, true]));
     }
 }

@@ -5,9 +5,10 @@
 
 use std::path::Path;
 
+use nix::errno::Errno;
 use rocksdb::{DB, Options, ReadOptions};
 
-use super::error::translate;
+use super::error::{errno, translate};
 use super::{framing, open_files};
 use seams::DiskError;
 
@@ -23,8 +24,8 @@ pub(crate) fn verify(path: &Path) -> Result<(), DiskError> {
         Err(error) => return Err(DiskError::io(doing, error)),
     }
     let failed = |error: rocksdb::Error| {
-        // A file that should be there.
-        if error.as_ref().contains("No such file") {
+        // A missing file is corruption too.
+        if errno(&error) == Some(Errno::ENOENT) {
             return DiskError::corrupt(&doing, error.as_ref());
         }
         translate(&doing, error)
