@@ -16,7 +16,7 @@ const BOUNDS_US: [u64; 16] = [
 
 /// A thread-safe histogram of durations.
 #[derive(Debug, Default)]
-pub struct Durations {
+pub struct DurationHistogram {
     /// The last bucket counts the durations above every bound.
     counts: [AtomicU64; BOUNDS_US.len() + 1],
     sum_us: AtomicU64,
@@ -24,26 +24,26 @@ pub struct Durations {
 
 /// A histogram's values at one point in time.
 #[derive(Debug, Clone, Default, PartialEq)]
-pub struct Counted {
+pub struct HistogramSnapshot {
     /// Each bucket's upper bound in seconds (infinity for the last) and its count, which is not cumulative.
     pub buckets: Vec<(f64, u64)>,
     pub sum_s: f64,
     pub count: u64,
 }
 
-impl Durations {
+impl DurationHistogram {
     /// Records the time elapsed since `started`.
-    pub fn since(&self, started: Instant) {
+    pub fn record_since(&self, started: Instant) {
         let us = u64::try_from(started.elapsed().as_micros()).unwrap_or(u64::MAX);
         self.counts[BOUNDS_US.partition_point(|bound| *bound < us)].fetch_add(1, Relaxed);
         self.sum_us.fetch_add(us, Relaxed);
     }
 
-    pub fn counted(&self) -> Counted {
+    pub fn snapshot(&self) -> HistogramSnapshot {
         let bounds = BOUNDS_US.iter().map(|us| *us as f64 / 1e6);
         let counts = self.counts.iter().map(|count| count.load(Relaxed));
         let buckets: Vec<_> = bounds.chain([f64::INFINITY]).zip(counts).collect();
-        Counted {
+        HistogramSnapshot {
             count: buckets.iter().map(|(_, count)| count).sum(),
             sum_s: self.sum_us.load(Relaxed) as f64 / 1e6,
             buckets,
@@ -58,18 +58,18 @@ mod tests {
 
     #[tokio::test(start_paused = true)]
     async fn duration_is_counted_in_the_lowest_matching_bucket() {
-        let durations = Durations::default();
+        let durations = DurationHistogram::default();
         for us in [0, 100, 101, 5_000_000, 60_000_000] {
             let started = Instant::now();
             tokio::time::advance(Duration::from_micros(us)).await;
-            durations.since(started);
+            durations.record_since(started);
         }
-        let counted = durations.counted();
-        let filled: Vec<_> = counted.buckets.iter().filter(|(_, n)| *n > 0).collect();
+        let snapshot = durations.snapshot();
+        let filled: Vec<_> = snapshot.buckets.iter().filter(|(_, n)| *n > 0).collect();
         assert_eq!(
             filled,
             [&(0.0001, 2), &(0.000_25, 1), &(5.0, 1), &(f64::INFINITY, 1)]
         );
-        assert_eq!((counted.count, counted.sum_s), (5, 65.000_201));
+        assert_eq!((snapshot.count, snapshot.sum_s), (5, 65.000_201));
     }
 }

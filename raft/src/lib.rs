@@ -49,13 +49,13 @@ mod status;
 mod transport;
 mod types;
 
-pub use durations::{Counted, Durations};
+pub use durations::{DurationHistogram, HistogramSnapshot};
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
-    APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Measured, Node,
-    NodeConfig, StartError, Timings, TransferError,
+    APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Node, NodeConfig,
+    NodeMetrics, StartError, Timings, TransferError,
 };
-pub use offline::{DiskIdentity, Offline, begin_alone};
+pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;
 pub use state_machine::{Applied, Committed, Flusher, Machine, MachineError};
 pub use status::{Role, Status};

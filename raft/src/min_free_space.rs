@@ -1,7 +1,7 @@
 //! The minimum free disk space below which a follower refuses entries and snapshots.
 //!
 //! A failed log write stops the server, and RocksDB may stay failed after a full disk. So a follower below the minimum lags, still votes,
-//! and catches up when space is free again. One that the quorum needs keeps accepting entries ([`crate::Node::is_needed`]), because
+//! and catches up when space is free again. One that the quorum needs keeps accepting entries ([`crate::Node::set_needed_for_quorum`]), because
 //! freeing space takes commits too. A leader always writes its own log; the layer above moves leadership.
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -64,7 +64,7 @@ impl MinFreeSpace {
     }
 
     /// Records the leader's notice of whether the quorum needs this server.
-    pub(crate) fn is_needed(&self, needed: bool) {
+    pub(crate) fn set_needed_for_quorum(&self, needed: bool) {
         self.lock().needed = needed.then(Instant::now);
     }
 
@@ -125,7 +125,10 @@ impl MinFreeSpace {
         match state.measured.filter(recent) {
             Some((_, free)) => free,
             None => {
-                let free = self.directory.room().map_or(u64::MAX, |room| room.free);
+                let free = self
+                    .directory
+                    .capacity()
+                    .map_or(u64::MAX, |capacity| capacity.free);
                 state.measured = Some((Instant::now(), free));
                 free
             }
@@ -164,7 +167,7 @@ mod tests {
     fn retention_leaves_four_times_the_minimum_free() {
         let folder = tempfile::tempdir().unwrap();
         let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());
-        let free = directory.room().unwrap().free;
+        let free = directory.capacity().unwrap().free;
         let spare = |keep_free: u64| {
             let keep_free = Arc::new(AtomicU64::new(keep_free));
             MinFreeSpace::new(directory.clone(), keep_free).spare()

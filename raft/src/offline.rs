@@ -1,7 +1,7 @@
 //! Reads a stopped server's log, and recovers a cluster from it after the quorum is lost for good.
 //!
 //! Recovery appends a membership with this server as the only voter. That commits every entry before it, because any of them may have been
-//! acknowledged. The cluster gets a new id, so that no other old member can join it. Only [`Offline::recover`] and [`begin_alone`] write.
+//! acknowledged. The cluster gets a new id, so that no other old member can join it. Only [`Offline::recover`] and [`bootstrap_from_state`] write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -63,7 +63,7 @@ impl Offline {
     }
 
     /// Like [`Self::open`], but does not migrate the log, so the release that wrote it can still read it.
-    pub fn look_at(directory: Arc<dyn Directory>) -> io::Result<Self> {
+    pub fn open_read_only(directory: Arc<dyn Directory>) -> io::Result<Self> {
         Self::open_with(directory, &DiskOptions::with_wal().read_only())
     }
 
@@ -93,7 +93,7 @@ impl Offline {
         })
     }
 
-    pub fn whose(&self) -> DiskIdentity {
+    pub fn identity(&self) -> DiskIdentity {
         DiskIdentity {
             id: self.identity.id,
             cluster: self.identity.cluster.clone(),
@@ -161,7 +161,7 @@ impl Offline {
     }
 
     /// The position at which [`Self::recover`] writes the new membership. Its payloads follow from the next index.
-    pub fn recovers_at(&self, applied: &Applied) -> Position {
+    pub fn recovery_position(&self, applied: &Applied) -> Position {
         let before = self.last.max(applied.position);
         Position {
             term: self.term().max(before.map_or(0, |before| before.term)) + 1,
@@ -195,7 +195,7 @@ impl Offline {
         };
         identity.write(&*self.directory)?;
 
-        let Position { term, index } = self.recovers_at(applied);
+        let Position { term, index } = self.recovery_position(applied);
         let single_voter = Membership::new(
             vec![BTreeSet::from([id])],
             BTreeMap::from([(id, Address::from(&me.peer))]),
@@ -239,7 +239,7 @@ impl Offline {
 
 /// Bootstraps a single-member cluster in a directory that has a state but no identity yet, and syncs. Replaces the log of any earlier
 /// attempt.
-pub fn begin_alone(
+pub fn bootstrap_from_state(
     directory: &dyn Directory,
     cluster: &str,
     me: &seams::Peer,

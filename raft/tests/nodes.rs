@@ -384,7 +384,7 @@ async fn invalid_appends_are_refused() {
     }
     assert_eq!(
         node.append(payload(0), Some(term + 1)).await,
-        Err(AppendError::TermMoved {
+        Err(AppendError::TermChanged {
             asked: term + 1,
             term
         })

@@ -6,7 +6,7 @@ mod slowdowns;
 use crate::cluster::SimCluster;
 use crate::fakes::{DEFAULT_SPACE, DiskFaults, NetFaults, SimRng};
 use counts::FaultCounts;
-use seams::Room;
+use seams::DiskCapacity;
 use slowdowns::Slowdowns;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -34,7 +34,7 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The chance that a server of the previous release is upgraded when it restarts.
 const UPGRADE_PPM: u64 = 400_000;
 /// One percent is free, which is below the disk reserve.
-const NEARLY_FULL: Room = Room {
+const NEARLY_FULL: DiskCapacity = DiskCapacity {
     total: DEFAULT_SPACE.total,
     free: DEFAULT_SPACE.total / 100,
 };
@@ -361,7 +361,7 @@ impl Faults {
             "disk filled"
         );
         if completely {
-            disks.set_space(Room {
+            disks.set_space(DiskCapacity {
                 free: 0,
                 ..NEARLY_FULL
             });

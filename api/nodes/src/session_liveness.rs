@@ -80,7 +80,7 @@ pub async fn run(hub: Hub) {
         tick.tick().await;
         if hub.replica().fenced().is_some() {
             hub.close_all("this server is fenced");
-        } else if hub.replica().node().lags_for_room().is_none() && hub.report_liveness().await {
+        } else if hub.replica().node().low_disk_reason().is_none() && hub.report_liveness().await {
             heard_leader = Instant::now();
         } else if heard_leader.elapsed() > NO_LEADER_MAX {
             hub.close_all("the leader is unreachable or this server is lagging");

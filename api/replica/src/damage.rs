@@ -25,9 +25,9 @@ pub struct DamageCount {
 impl Replica {
     /// The corruption found on this server's disk since it started.
     pub fn damages(&self) -> [DamageCount; 3] {
-        let found = |component, damages: &seams::Damages| DamageCount {
+        let found = |component, damages: &seams::DamageTracker| DamageCount {
             component,
-            count: damages.found(),
+            count: damages.count(),
             first: damages.first(),
         };
         let (log, snapshot) = self.node().damages();

@@ -86,7 +86,7 @@ impl RateLimit {
 
 /// Takes a snapshot if the previous one keeps enough deleted files on disk.
 async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
-    let kept = seams::blocking(|| replica.node().kept_by_snapshot());
+    let kept = seams::blocking(|| replica.node().snapshot_exclusive_bytes());
     let kept = kept.unwrap_or_else(|error| {
         tracing::warn!(%error, "failed to measure the disk space held by the snapshot");
         0
@@ -136,7 +136,9 @@ fn by_free_space(others: &[Option<DiskUsage>]) -> Vec<&DiskUsage> {
 /// Handles the disk usage RPC. The request says whether the leader needs this server for a majority, however full its disk is. A
 /// leader of an older release omits that, which counts as true.
 pub fn answer(replica: &Replica, request: &[u8]) -> Bytes {
-    replica.node().is_needed(decode(request).unwrap_or(true));
+    replica
+        .node()
+        .set_needed_for_quorum(decode(request).unwrap_or(true));
     encode(&replica.disk_monitor().own()).into()
 }
 
@@ -261,10 +263,10 @@ fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<
 mod tests {
     use super::*;
     use crate::config::DiskReserve;
-    use seams::Room;
+    use seams::DiskCapacity;
 
     fn usage(name: &str, free: u64) -> DiskUsage {
-        let space = Room {
+        let space = DiskCapacity {
             total: 1 << 30,
             free: free << 20,
         };

@@ -7,7 +7,7 @@
 use crate::config::DiskReserve;
 use crate::keys;
 use eventstore::{Actor, Command, Proposal};
-use seams::{Directory, Room};
+use seams::{Directory, DiskCapacity};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -30,7 +30,7 @@ pub struct DiskUsage {
 }
 
 impl DiskUsage {
-    pub(crate) fn new(name: &str, space: Room, reserve: DiskReserve) -> Self {
+    pub(crate) fn new(name: &str, space: DiskCapacity, reserve: DiskReserve) -> Self {
         Self {
             name: name.to_owned(),
             total: space.total,
@@ -140,7 +140,7 @@ impl DiskMonitor {
             floor,
             ..
         } = &*self.0;
-        let own = directory.room();
+        let own = directory.capacity();
         let own =
             own.inspect_err(|error| tracing::warn!(%error, "failed to measure free disk space"));
         let own = own.ok().map(|space| DiskUsage::new(name, space, *reserve));

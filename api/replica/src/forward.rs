@@ -347,7 +347,7 @@ impl Replica {
                 "the message has {count} proposals, over the limit of {limit}"
             )));
         }
-        let led = self.node().led();
+        let led = self.node().term_and_leader();
         let leads = led.filter(|(_, leader)| leader.id == self.node().id());
         let Some((term, _)) = leads else {
             return Err(refusal(SendError::NotLeader));

@@ -141,8 +141,8 @@ impl Machine for StoreMachine {
         Ok(())
     }
 
-    fn takes_at_once(&self) -> bool {
-        self.store.takes_at_once()
+    fn can_apply_without_blocking(&self) -> bool {
+        self.store.can_apply_without_blocking()
     }
 
     fn database(&self) -> String {

@@ -83,7 +83,7 @@ pub async fn segment_after(
 /// Pins a revision on the leader, as a best effort. Without a leader no horizon moves anyway. If the leader is too old to support
 /// pins, the backup's reads fail once the revision is pruned.
 pub async fn pin(replica: &Replica, revision: u64) {
-    let Some((_, leader)) = replica.node().led() else {
+    let Some((_, leader)) = replica.node().term_and_leader() else {
         return;
     };
     if leader.id == replica.node().id() {

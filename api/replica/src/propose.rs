@@ -126,7 +126,7 @@ impl Replica {
             return Err(ProposeError::Unavailable(why.to_string()));
         }
         // The write would commit, but this server could not answer, because it has stopped applying entries.
-        if let Some(why) = self.node().lags_for_room() {
+        if let Some(why) = self.node().low_disk_reason() {
             let why = format!("{} is lagging behind the other servers: {why}", self.name());
             return Err(ProposeError::Unavailable(why));
         }
@@ -153,7 +153,7 @@ impl Replica {
         })?;
         let mut pause = RETRY_MIN;
         loop {
-            let led = self.node().led();
+            let led = self.node().term_and_leader();
             let term = led.as_ref().map(|(term, _)| *term);
             let failure = tokio::select! {
                 biased;

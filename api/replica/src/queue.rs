@@ -11,7 +11,7 @@ use bytes::Bytes;
 use eventstore::{Command, Entry, Proposal, Time, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use raft::{AppendError, Counted, Durations, Node, Position, Proposer};
+use raft::{AppendError, DurationHistogram, HistogramSnapshot, Node, Position, Proposer};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -57,7 +57,7 @@ pub struct Queue {
 struct Metrics {
     /// Proposals that are queued or in flight.
     in_flight: InFlight,
-    commits: Durations,
+    commits: DurationHistogram,
 }
 
 /// A snapshot of the queue's metrics.
@@ -66,7 +66,7 @@ pub struct Depth {
     pub proposals: u64,
     pub bytes: u64,
     /// The latency from entering the queue to being applied.
-    pub commits: Counted,
+    pub commits: HistogramSnapshot,
 }
 
 struct Queued {
@@ -120,7 +120,7 @@ impl Queue {
         Depth {
             proposals: self.metrics.in_flight.count(),
             bytes: (self.limits.bytes - self.bytes.available_permits()) as u64,
-            commits: self.metrics.commits.counted(),
+            commits: self.metrics.commits.snapshot(),
         }
     }
 
@@ -193,7 +193,7 @@ impl Queue {
             append_entry(&self.node, &taken, Some(term)).await?;
             taken
                 .iter()
-                .for_each(|_| self.metrics.commits.since(started));
+                .for_each(|_| self.metrics.commits.record_since(started));
         }
         drop(in_flight);
         Ok(())
@@ -303,7 +303,7 @@ async fn append(node: Node, group: Vec<Queued>, metrics: Arc<Metrics>) -> Append
             Ok(())
         }
         Err(
-            AppendError::NotLeader { .. } | AppendError::TermMoved { .. } | AppendError::Stopped,
+            AppendError::NotLeader { .. } | AppendError::TermChanged { .. } | AppendError::Stopped,
         ) => Err(SendError::NotLeader),
         // `TooLarge` cannot occur, because a proposal's size limit is below an entry's.
         Err(AppendError::Full | AppendError::TooLarge { .. }) => Err(SendError::Full),
@@ -311,7 +311,7 @@ async fn append(node: Node, group: Vec<Queued>, metrics: Arc<Metrics>) -> Append
     };
     for waiting in group {
         if result.is_ok() {
-            metrics.commits.since(waiting.since);
+            metrics.commits.record_since(waiting.since);
         }
         if let Some(reply) = waiting.reply {
             // The caller may have stopped waiting, which does not undo the append.

@@ -102,13 +102,13 @@ impl Replica {
         let low_space = low_space.map(|low_space| {
             format!("{low_space}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
         });
-        let offset_ms = self.node().measured().clock_off_ms;
+        let offset_ms = self.node().metrics().clock_offset_ms;
         let offset = offset_ms.and_then(|ms| clock_offset_warning(self.name(), ms));
         let unpruned = self.pruning().failing();
         let unpruned = unpruned.map(|(since_s, error)| {
             format!("history compaction has been failing for {since_s} s, so disk space is not reclaimed; retrying: {error}")
         });
-        let lags = self.node().lags_for_room();
+        let lags = self.node().low_disk_reason();
         let lags = lags.map(|why| {
             let name = self.name();
             format!(

@@ -66,7 +66,7 @@ pub struct Snapshots {
     /// A snapshot is taken when so many bytes of log have come since the last.
     pub log_bytes: u64,
     /// Entries kept behind a snapshot: a server that lags by more is rebuilt from the snapshot. With the usual number, and no other, the leader
-    /// keeps more for one that lags ([`NodeConfig::keep_away_bytes`]).
+    /// keeps more for one that lags ([`NodeConfig::keep_lagging_bytes`]).
     pub keep_entries: u64,
     /// The same in bytes: the lesser of both is kept.
     pub keep_bytes: u64,
@@ -224,7 +224,7 @@ impl Config {
             snapshot_log_bytes: self.snapshots.log_bytes,
             keep_entries: self.snapshots.keep_entries,
             keep_bytes: self.snapshots.keep_bytes,
-            keep_away_bytes: if is_usual { node.keep_away_bytes } else { 0 },
+            keep_lagging_bytes: if is_usual { node.keep_lagging_bytes } else { 0 },
             ..node
         })
     }
@@ -308,7 +308,7 @@ mod tests {
             let mut config = config();
             config.snapshots.keep_entries = keep_entries;
             let node = config.raft("new".to_owned(), None).unwrap();
-            assert_eq!(node.keep_away_bytes > 0, keeps_more, "{keep_entries}");
+            assert_eq!(node.keep_lagging_bytes > 0, keeps_more, "{keep_entries}");
         }
     }
 }

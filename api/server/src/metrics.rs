@@ -5,7 +5,7 @@ use history::archive;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use raft::Counted;
+use raft::HistogramSnapshot;
 use replica::Replica;
 use std::fmt;
 
@@ -108,7 +108,7 @@ fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
 }
 
 fn log(page: &mut Page, replica: &Replica) -> fmt::Result {
-    let measured = replica.node().measured();
+    let measured = replica.node().metrics();
     page.counter(
         "reckon_raft_log_syncs",
         "Syncs of the Raft log to disk",
@@ -350,7 +350,7 @@ fn archive(page: &mut Page, replica: &Replica, shown: &archive::SharedStatus) ->
 }
 
 fn clock(page: &mut Page, replica: &Replica) -> fmt::Result {
-    match replica.node().measured().clock_off_ms {
+    match replica.node().metrics().clock_offset_ms {
         Some(ms) => page.gauge(
             "reckon_clock_offset_seconds",
             "Offset of this server's wall clock from the cluster clock; positive if it is ahead",
@@ -410,7 +410,7 @@ impl Page<'_> {
         })
     }
 
-    fn histogram(&mut self, name: &str, help: &str, counted: Counted) -> fmt::Result {
+    fn histogram(&mut self, name: &str, help: &str, counted: HistogramSnapshot) -> fmt::Result {
         self.of(name, help, MetricType::Histogram)?
             .encode_histogram::<NoLabelSet>(counted.sum_s, counted.count, &counted.buckets, None)
     }

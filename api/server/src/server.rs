@@ -92,7 +92,7 @@ impl RunError {
     fn is_corrupt(&self) -> bool {
         match self {
             Self::Directory(error) => error.is_corrupt(),
-            Self::Identity(error) => DiskError::makes_corrupt(error),
+            Self::Identity(error) => DiskError::wraps_corruption(error),
             Self::Start(StartError::Store(error)) => error.is_corrupt(),
             Self::Start(StartError::Raft(error)) => error.is_corrupt(),
             Self::Begin(error) => error.is_corrupt(),

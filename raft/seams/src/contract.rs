@@ -215,7 +215,7 @@ fn view_ignores_later_writes(disk: &dyn Disk) {
 fn lazy_deletion_keeps_other_keys(disk: &dyn Disk) {
     let before = content(disk);
     let mut batch = put(&[("ra/1", "x"), ("ra/2", "x"), ("ra/3", "x")]);
-    batch.forget("ra/", "ra/3");
+    batch.delete_range_lazily("ra/", "ra/3");
     batch.put("rb", "y");
     disk.write(batch, Synced::Yes).unwrap();
     disk.reclaim().unwrap();

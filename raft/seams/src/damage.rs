@@ -10,15 +10,15 @@ use crate::disk::{Batch, Disk, DiskError, Order, Pairs, Range, Reader, Statistic
 
 /// Counts corruption errors, and keeps the first one's description.
 #[derive(Debug, Default)]
-pub struct Damages {
+pub struct DamageTracker {
     first: Mutex<Option<String>>,
-    found: AtomicU64,
+    count: AtomicU64,
 }
 
-impl Damages {
+impl DamageTracker {
     /// Records an error. Only the first is logged, because later ones usually repeat it.
-    pub fn note(&self, what: impl Display) {
-        self.found.fetch_add(1, Ordering::Relaxed);
+    pub fn record(&self, what: impl Display) {
+        self.count.fetch_add(1, Ordering::Relaxed);
         let mut first = self.lock();
         if first.is_none() {
             tracing::error!(damage = %what, "data corruption detected on disk");
@@ -27,7 +27,7 @@ impl Damages {
     }
 
     /// Adds context, such as the affected event, to the first description: replaces it with `what` if that quotes it.
-    pub fn explain(&self, what: impl Display) {
+    pub fn add_context(&self, what: impl Display) {
         let what = what.to_string();
         let mut first = self.lock();
         if first.as_ref().is_some_and(|first| what.contains(first)) {
@@ -41,8 +41,8 @@ impl Damages {
     }
 
     /// The number of errors recorded.
-    pub fn found(&self) -> u64 {
-        self.found.load(Ordering::Relaxed)
+    pub fn count(&self) -> u64 {
+        self.count.load(Ordering::Relaxed)
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<String>> {
@@ -53,14 +53,14 @@ impl Damages {
         if let Err(error) = &result
             && error.is_corrupt()
         {
-            self.note(error);
+            self.record(error);
         }
         result
     }
 }
 
 /// Wraps a database, so that every corruption error from it or its views is recorded.
-pub fn noting(disk: Arc<dyn Disk>, damages: Arc<Damages>) -> Arc<dyn Disk> {
+pub fn track_damage(disk: Arc<dyn Disk>, damages: Arc<DamageTracker>) -> Arc<dyn Disk> {
     Arc::new(Tracked {
         inner: disk,
         damages,
@@ -69,7 +69,7 @@ pub fn noting(disk: Arc<dyn Disk>, damages: Arc<Damages>) -> Arc<dyn Disk> {
 
 struct Tracked<D> {
     inner: D,
-    damages: Arc<Damages>,
+    damages: Arc<DamageTracker>,
 }
 
 impl<D: std::ops::Deref<Target: Reader> + Send + Sync> Reader for Tracked<D> {
@@ -103,8 +103,8 @@ impl Disk for Tracked<Arc<dyn Disk>> {
         self.damages.observe(self.inner.write(batch, synced))
     }
 
-    fn takes_at_once(&self) -> bool {
-        self.inner.takes_at_once()
+    fn can_write_without_blocking(&self) -> bool {
+        self.inner.can_write_without_blocking()
     }
 
     fn flush(&self) -> Result<(), DiskError> {
@@ -138,14 +138,14 @@ mod tests {
 
     #[test]
     fn only_the_first_error_is_kept_and_given_context() {
-        let damages = Damages::default();
-        damages.explain("event 7: reading a.sst: corrupt: bad");
-        assert_eq!((damages.found(), damages.first()), (0, None));
-        damages.note("reading a.sst: corrupt: bad");
-        damages.explain("event 7: reading a.sst: corrupt: bad");
-        damages.note("reading b.sst: corrupt: bad");
-        damages.explain("event 9: reading b.sst: corrupt: bad");
+        let damages = DamageTracker::default();
+        damages.add_context("event 7: reading a.sst: corrupt: bad");
+        assert_eq!((damages.count(), damages.first()), (0, None));
+        damages.record("reading a.sst: corrupt: bad");
+        damages.add_context("event 7: reading a.sst: corrupt: bad");
+        damages.record("reading b.sst: corrupt: bad");
+        damages.add_context("event 9: reading b.sst: corrupt: bad");
         let first = Some("event 7: reading a.sst: corrupt: bad".to_owned());
-        assert_eq!((damages.found(), damages.first()), (2, first));
+        assert_eq!((damages.count(), damages.first()), (2, first));
     }
 }

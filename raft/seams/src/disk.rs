@@ -39,13 +39,13 @@ pub trait Directory: Send + Sync + 'static {
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError>;
 
     /// The total and free space of the directory's file system.
-    fn room(&self) -> Result<Room, DiskError>;
+    fn capacity(&self) -> Result<DiskCapacity, DiskError>;
 
     /// The files of a checkpoint, or of a database that is not open, by name.
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError>;
 
     /// The size of the files that this checkpoint once shared with its database, and that only it still references.
-    fn held_alone(&self, _name: &str) -> Result<u64, DiskError> {
+    fn exclusive_bytes(&self, _name: &str) -> Result<u64, DiskError> {
         Ok(0)
     }
 
@@ -71,7 +71,7 @@ pub trait Directory: Send + Sync + 'static {
 
 /// A file system's capacity, in bytes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Room {
+pub struct DiskCapacity {
     pub total: u64,
     /// The space available to this process.
     pub free: u64,
@@ -182,7 +182,7 @@ pub trait Disk: Reader + Send + Sync + 'static {
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError>;
 
     /// Whether an unsynced write of a few KiB would now go only to memory, without waiting for the disk.
-    fn takes_at_once(&self) -> bool;
+    fn can_write_without_blocking(&self) -> bool;
 
     /// Makes everything written so far durable.
     fn flush(&self) -> Result<(), DiskError>;
@@ -278,8 +278,8 @@ pub enum Operation {
         from: Bytes,
         to: Bytes,
     },
-    /// A range deletion that may be deferred ([`Batch::forget`]).
-    Forget {
+    /// A range deletion that may be deferred ([`Batch::delete_range_lazily`]).
+    DeleteRangeLazily {
         from: Bytes,
         to: Bytes,
     },
@@ -321,10 +321,11 @@ impl Batch {
     ///
     /// It is cheapest for an ordered prefix ([`DiskOptions::in_order`]) if the range starts at the prefix's first key: [`Disk::reclaim`]
     /// then deletes whole files. Only the latest range of each prefix counts.
-    pub fn forget(&mut self, from: impl Into<Bytes>, to: impl Into<Bytes>) {
+    pub fn delete_range_lazily(&mut self, from: impl Into<Bytes>, to: impl Into<Bytes>) {
         let (from, to) = (from.into(), to.into());
         self.bytes += from.len() + to.len();
-        self.operations.push(Operation::Forget { from, to });
+        self.operations
+            .push(Operation::DeleteRangeLazily { from, to });
     }
 
     /// Appends another batch's operations.
@@ -413,12 +414,12 @@ impl DiskError {
     }
 
     /// Whether an I/O error wraps a [`Self::Corrupt`], at any depth.
-    pub fn makes_corrupt(error: &io::Error) -> bool {
+    pub fn wraps_corruption(error: &io::Error) -> bool {
         let Some(inner) = error.get_ref() else {
             return false;
         };
         inner.downcast_ref().is_some_and(Self::is_corrupt)
-            || inner.downcast_ref().is_some_and(Self::makes_corrupt)
+            || inner.downcast_ref().is_some_and(Self::wraps_corruption)
     }
 }
 

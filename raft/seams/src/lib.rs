@@ -17,10 +17,10 @@ mod runtime;
 mod task_group;
 
 pub use clock::{Clock, SystemClock};
-pub use damage::{Damages, noting};
+pub use damage::{DamageTracker, track_damage};
 pub use disk::{
-    Batch, Directory, Disk, DiskError, DiskOptions, FileInfo, Operation, Order, Pair, Pairs, Range,
-    Reader, Room, Statistics, Synced,
+    Batch, Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo, Operation, Order, Pair,
+    Pairs, Range, Reader, Statistics, Synced,
 };
 pub use entropy::{Entropy, SystemEntropy};
 #[cfg(any(test, feature = "testing"))]

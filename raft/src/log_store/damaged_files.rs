@@ -139,12 +139,12 @@ async fn corruption_after_open_fails_the_read() {
     fs::write(segment(folder.path()), content).unwrap();
     for times in 1..=2 {
         let error = log.try_get_log_entries(..).await.unwrap_err();
-        assert!(DiskError::makes_corrupt(&error), "{error}");
+        assert!(DiskError::wraps_corruption(&error), "{error}");
         let error = error.to_string();
         assert!(error.contains("entry 3 of the Raft log"), "{error}");
         assert!(error.contains("/log/1.segment"), "{error}");
         let damages = log.damages();
-        assert_eq!((damages.found(), damages.first()), (times, Some(error)));
+        assert_eq!((damages.count(), damages.first()), (times, Some(error)));
     }
     let intact: Vec<_> = (0..CORRUPTED).map(long).collect();
     assert_eq!(log.try_get_log_entries(..CORRUPTED).await.unwrap(), intact);

@@ -24,10 +24,10 @@ impl LogStore {
         loop {
             let trim_count = self.shared.inner.lock().trim_count;
             match self.read_once(from, to, bytes_max).await {
-                Err(error) if DiskError::makes_corrupt(&error) => {
+                Err(error) if DiskError::wraps_corruption(&error) => {
                     // Entries that were truncated or purged during the read are not corruption: retry without them.
                     if self.shared.inner.lock().trim_count == trim_count {
-                        self.shared.inner.damages.note(&error);
+                        self.shared.inner.damages.record(&error);
                         return Err(error);
                     }
                 }

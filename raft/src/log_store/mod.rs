@@ -10,13 +10,13 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use openraft::storage::{IOFlushed, RaftLogStorage};
-use seams::{Batch, Damages, Disk, Order, Range, Runtime, Synced, Worker};
+use seams::{Batch, DamageTracker, Disk, Order, Range, Runtime, Synced, Worker};
 use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
 use crate::codec::{self, WireVote, entry_bytes};
-use crate::durations::Durations;
+use crate::durations::DurationHistogram;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 use stored::{
     AFTER_ENTRIES, COMMITTED_KEY, KNOWN_DISK_PREFIX, PURGED_KEY, VOTE_KEY, checked_entry, corrupt,
@@ -71,11 +71,11 @@ struct LogInner {
     disk: Arc<dyn Disk>,
     log: Mutex<Log>,
     /// The latency of synced writes.
-    syncs: Durations,
+    syncs: DurationHistogram,
     /// The error that stopped all writes. It is published at once, because some writes have no waiting caller.
     failed: watch::Sender<Option<String>>,
     /// Corruption detected by reads.
-    damages: Arc<Damages>,
+    damages: Arc<DamageTracker>,
 }
 
 #[derive(Default)]
@@ -128,7 +128,7 @@ impl LogStore {
         let inner = LogInner {
             disk,
             log: Mutex::new(log),
-            syncs: Durations::default(),
+            syncs: DurationHistogram::default(),
             failed: watch::Sender::new(None),
             damages: Arc::default(),
         };
@@ -170,12 +170,12 @@ impl LogStore {
     }
 
     /// The corruption detected since the log was opened.
-    pub(crate) fn damages(&self) -> &Arc<Damages> {
+    pub(crate) fn damages(&self) -> &Arc<DamageTracker> {
         &self.shared.inner.damages
     }
 
     /// The latency of synced writes.
-    pub(crate) fn syncs(&self) -> &Durations {
+    pub(crate) fn syncs(&self) -> &DurationHistogram {
         &self.shared.inner.syncs
     }
 
@@ -227,7 +227,7 @@ impl LogStore {
     }
 
     /// Whether this server id was removed, or was dropped by a recovery.
-    pub(crate) fn is_gone(&self, id: NodeId) -> bool {
+    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
         self.shared.inner.lock().removed.contains(&id)
     }
 

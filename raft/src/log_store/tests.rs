@@ -253,7 +253,7 @@ async fn missing_entry_is_an_error_not_a_short_read() {
             let named = error.contains(&format!("entry {missed} of the Raft log"));
             assert!(named, "{lost:?} {requested:?}: {error}");
         }
-        assert_eq!(log.damages().found(), 2, "{lost:?} {requested:?}");
+        assert_eq!(log.damages().count(), 2, "{lost:?} {requested:?}");
     }
 }
 
@@ -347,7 +347,7 @@ impl Disk for GatedDisk {
         drop(control);
         self.inner.write(batch, synced)
     }
-    fn takes_at_once(&self) -> bool {
+    fn can_write_without_blocking(&self) -> bool {
         false
     }
     fn flush(&self) -> Result<(), DiskError> {

@@ -93,7 +93,7 @@ impl LogInner {
         let started = Instant::now();
         let result = self.disk.write(batch, synced);
         if synced == Synced::Yes {
-            self.syncs.since(started);
+            self.syncs.record_since(started);
         }
         result
     }

@@ -64,8 +64,8 @@ impl KnownPeers {
         known.keys().last().copied().unwrap_or(0)
     }
 
-    pub(crate) fn is_gone(&self, id: NodeId) -> bool {
-        self.log.is_gone(id)
+    pub(crate) fn is_removed(&self, id: NodeId) -> bool {
+        self.log.is_removed(id)
     }
 
     pub(crate) fn knows(&self, id: NodeId) -> bool {

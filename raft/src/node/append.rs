@@ -33,7 +33,7 @@ pub enum AppendError {
     NotLeader { leader: Option<Peer> },
     /// Nothing was appended: the requested term is not the current one.
     #[error("term {asked} has ended; the current term is {term}")]
-    TermMoved { asked: u64, term: u64 },
+    TermChanged { asked: u64, term: u64 },
     /// Nothing was appended: [`APPENDS_MAX`] or [`APPENDS_BYTES_MAX`] was reached.
     #[error("too many appends are in flight")]
     Full,
@@ -139,7 +139,7 @@ impl Node {
         }
         let term = self.raft().metrics().borrow_watched().current_term;
         let error = match asked {
-            Some(asked) if asked != term => AppendError::TermMoved { asked, term },
+            Some(asked) if asked != term => AppendError::TermChanged { asked, term },
             _ => AppendError::NotLeader {
                 leader: forward
                     .leader_id

@@ -26,7 +26,7 @@ pub struct NodeConfig {
     pub keep_bytes: u64,
     /// The most bytes of log that the leader also retains for a follower that lags further or is down. Beyond that, the follower needs a
     /// snapshot. A start after a crash reads all retained entries.
-    pub keep_away_bytes: u64,
+    pub keep_lagging_bytes: u64,
     /// Starts as if [`crate::Node::step_down`] had been called. The first election can end before a caller could do that.
     pub stepped_down: bool,
     /// The minimum free disk space in bytes, below which a follower refuses entries. It can be changed while the node runs, for example
@@ -45,7 +45,7 @@ impl NodeConfig {
             snapshot_log_bytes: 64 << 20,
             keep_entries: 5_000,
             keep_bytes: 32 << 20,
-            keep_away_bytes: 512 << 20,
+            keep_lagging_bytes: 512 << 20,
             stepped_down: false,
             keep_free: Arc::default(),
         }

@@ -108,7 +108,7 @@ impl Node {
             };
         }
         // A server whose addition was never committed can be added again, with the same disk.
-        if self.is_gone(peer.id) {
+        if self.is_removed(peer.id) {
             return Err(ChangeError::Refused(format!(
                 "id {} has been used before; choose a new id",
                 peer.id

@@ -18,11 +18,13 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
-use seams::{ByteStream, Damages, Handler, Network, NetworkError, Peer, Statistics, TaskGroup};
+use seams::{
+    ByteStream, DamageTracker, Handler, Network, NetworkError, Peer, Statistics, TaskGroup,
+};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
-use crate::durations::Counted;
+use crate::durations::HistogramSnapshot;
 use crate::log_store::{LogSize, LogStore};
 use crate::membership::CallerAuthorizer;
 use crate::read_index::{ReadError, ReadIndex};
@@ -42,16 +44,16 @@ pub use transfer::TransferError;
 
 /// A node's metrics since its start. They are for monitoring only: no decision may depend on them.
 #[derive(Debug, Clone, PartialEq)]
-pub struct Measured {
+pub struct NodeMetrics {
     /// The latency of the log's synced writes.
-    pub log_syncs: Counted,
+    pub log_syncs: HistogramSnapshot,
     /// The latency of applying a batch of entries.
-    pub applies: Counted,
+    pub applies: HistogramSnapshot,
     pub snapshots_taken: u64,
     /// Bytes of log since the last snapshot.
     pub log_bytes: u64,
     /// How far this server's wall clock is ahead of the log's clock. `None` until it has heard from a leader.
-    pub clock_off_ms: Option<i64>,
+    pub clock_offset_ms: Option<i64>,
 }
 
 /// A handle on a running node. Dropping the last clone without [`Node::stop`] is like a crash.
@@ -95,8 +97,8 @@ impl Node {
 
     /// Whether this id was a committed member and has been removed, so that it cannot be reused. A server that caught up from a snapshot
     /// does not know of members that both joined and left in the entries that it skipped.
-    pub fn is_gone(&self, id: NodeId) -> bool {
-        self.inner.transport.known_peers.is_gone(id)
+    pub fn is_removed(&self, id: NodeId) -> bool {
+        self.inner.transport.known_peers.is_removed(id)
     }
 
     /// Whether a server has ever been seen under this id, here or by a leader that this server followed.
@@ -115,7 +117,7 @@ impl Node {
     }
 
     /// The current term and its leader, if one is known.
-    pub fn led(&self) -> Option<(u64, Peer)> {
+    pub fn term_and_leader(&self) -> Option<(u64, Peer)> {
         let status = self.inner.status.borrow();
         status.leader.clone().map(|leader| (status.term, leader))
     }
@@ -292,7 +294,7 @@ impl Node {
 
     /// The bytes on disk that only the newest snapshot references, and that a new snapshot would free. Zero if there is no space to take
     /// one.
-    pub fn kept_by_snapshot(&self) -> io::Result<u64> {
+    pub fn snapshot_exclusive_bytes(&self) -> io::Result<u64> {
         if !self.inner.transport.min_free_space.can_take_snapshot() {
             return Ok(0);
         }
@@ -300,7 +302,7 @@ impl Node {
     }
 
     /// The node's current metrics.
-    pub fn measured(&self) -> Measured {
+    pub fn metrics(&self) -> NodeMetrics {
         let Inner {
             log,
             machine,
@@ -308,12 +310,12 @@ impl Node {
             ..
         } = &*self.inner;
         let snapshot = self.inner.status.borrow().snapshot;
-        Measured {
-            log_syncs: log.syncs().counted(),
-            applies: machine.applies().counted(),
+        NodeMetrics {
+            log_syncs: log.syncs().snapshot(),
+            applies: machine.applies().snapshot(),
             snapshots_taken: machine.snapshots_taken(),
             log_bytes: log.bytes_after(snapshot.map(|position| position.index)),
-            clock_off_ms: transport.time.offset_ms(),
+            clock_offset_ms: transport.time.offset_ms(),
         }
     }
 
@@ -327,18 +329,21 @@ impl Node {
     }
 
     /// The reason, if this server is refusing replication for lack of disk space ([`NodeConfig::keep_free`]).
-    pub fn lags_for_room(&self) -> Option<String> {
+    pub fn low_disk_reason(&self) -> Option<String> {
         self.inner.transport.min_free_space.refusal()
     }
 
     /// Sets whether the quorum needs this server, which then accepts entries below its minimum free space. The leader must renew this every
     /// few seconds.
-    pub fn is_needed(&self, needed: bool) {
-        self.inner.transport.min_free_space.is_needed(needed);
+    pub fn set_needed_for_quorum(&self, needed: bool) {
+        self.inner
+            .transport
+            .min_free_space
+            .set_needed_for_quorum(needed);
     }
 
     /// The corruption detected since the start: in the log, and in outgoing snapshots.
-    pub fn damages(&self) -> (&Damages, &Damages) {
+    pub fn damages(&self) -> (&DamageTracker, &DamageTracker) {
         let snapshots = self.inner.machine.snapshots();
         (self.inner.log.damages(), snapshots.damages())
     }

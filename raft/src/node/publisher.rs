@@ -227,7 +227,7 @@ mod tests {
             Ok(())
         }
 
-        fn takes_at_once(&self) -> bool {
+        fn can_apply_without_blocking(&self) -> bool {
             true
         }
 

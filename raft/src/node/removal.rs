@@ -61,7 +61,7 @@ fn probe_request(
     let metrics = raft.metrics();
     let metrics = metrics.borrow_watched();
     let committed = &metrics.committed_membership_config;
-    let was_member = committed.get_node(&id).is_some() || transport.known_peers.is_gone(id);
+    let was_member = committed.get_node(&id).is_some() || transport.known_peers.is_removed(id);
     if metrics.state != ServerState::Learner || !was_member {
         return None;
     }

@@ -64,7 +64,7 @@ impl StartError {
     pub fn is_corrupt(&self) -> bool {
         match self {
             Self::Disk(error) => error.is_corrupt(),
-            Self::Log(error) => DiskError::makes_corrupt(error),
+            Self::Log(error) => DiskError::wraps_corruption(error),
             Self::Damaged(_) => true,
             Self::Config(_) | Self::Raft(_) => false,
         }
@@ -96,7 +96,7 @@ impl Node {
         let starting = Raft::new(config.id, raft_config, clients, log.clone(), applier);
         let started = seams.task_group.enter(Seeded::scope(seed, starting)).await;
         let raft = started.map_err(|error| {
-            let found = log.damages().found() + machine.snapshots().damages().found();
+            let found = log.damages().count() + machine.snapshots().damages().count();
             match found {
                 0 => StartError::Raft(error.to_string()),
                 _ => StartError::Damaged(error.to_string()),
@@ -220,7 +220,7 @@ fn transport(
         refused: watch::Sender::new(None),
         id_mismatch: ClusterIdMismatch::default(),
         step_down: StepDown::new(config.stepped_down),
-        retention: LogRetention::new(config.keep_away_bytes),
+        retention: LogRetention::new(config.keep_lagging_bytes),
         min_free_space: MinFreeSpace::new(seams.directory.clone(), config.keep_free.clone()),
     }))
 }

@@ -17,7 +17,7 @@ use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use seams::{Damages, Directory, DiskError, Worker};
+use seams::{DamageTracker, Directory, DiskError, Worker};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -42,7 +42,7 @@ pub(crate) struct Snapshots {
     directory: Arc<dyn Directory>,
     remover: Arc<dyn Worker>,
     state: Arc<Mutex<State>>,
-    damages: Arc<Damages>,
+    damages: Arc<DamageTracker>,
 }
 
 #[derive(Default)]
@@ -153,12 +153,12 @@ impl Snapshots {
         let Some((_, snapshot)) = self.current()? else {
             return Ok(0);
         };
-        let kept = self.directory.held_alone(snapshot.name());
+        let kept = self.directory.exclusive_bytes(snapshot.name());
         kept.map_err(io::Error::other)
     }
 
     /// The corruption detected in outgoing snapshots.
-    pub(crate) fn damages(&self) -> &Arc<Damages> {
+    pub(crate) fn damages(&self) -> &Arc<DamageTracker> {
         &self.damages
     }
 

@@ -19,7 +19,7 @@ impl Snapshots {
         verified.inspect_err(|error| {
             if error.is_corrupt() {
                 snapshot.mark_corrupt();
-                self.damages.note(error);
+                self.damages.record(error);
             }
         })
     }

@@ -267,7 +267,7 @@ fn verification_names_the_corrupt_file() {
     };
     assert!(of_kind(".sst") >= 2 && of_kind(".blob") >= 1, "{files:?}");
     snapshots.verify(&snapshot).unwrap();
-    assert_eq!(snapshots.damages().found(), 0);
+    assert_eq!(snapshots.damages().count(), 0);
 
     let kept = |name: &str| name.ends_with(".sst") || name.ends_with(".blob");
     for file in files.iter().filter(|file| exclusive_bytes(&file.name)) {
@@ -300,7 +300,7 @@ fn verification_names_the_corrupt_file() {
             fs::write(&path, &good).unwrap();
         }
     }
-    assert!(snapshots.damages().found() >= 6);
+    assert!(snapshots.damages().count() >= 6);
     snapshots.verify(&snapshot).unwrap();
 }
 

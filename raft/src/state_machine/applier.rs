@@ -20,7 +20,7 @@ use tokio::time::Instant;
 
 use super::machine::{Applied, Committed, Machine, MachineError};
 use crate::codec::{decode_membership, encode_membership, entry_bytes};
-use crate::durations::Durations;
+use crate::durations::DurationHistogram;
 use crate::log_store::LogStore;
 use crate::snapshot::{Snapshot, Snapshots};
 use crate::types::{
@@ -58,7 +58,7 @@ pub(crate) struct MachineHandle {
     clock_ms: Arc<AtomicU64>,
     failed: watch::Sender<Option<String>>,
     /// The latency of applying a batch.
-    applies: Arc<Durations>,
+    applies: Arc<DurationHistogram>,
     snapshots_taken: AtomicU64,
 }
 
@@ -114,7 +114,7 @@ impl MachineHandle {
     }
 
     /// The latency of applying a batch.
-    pub(crate) fn applies(&self) -> &Durations {
+    pub(crate) fn applies(&self) -> &DurationHistogram {
         &self.applies
     }
 
@@ -166,7 +166,7 @@ impl MachineHandle {
             let started = Instant::now();
             record_removed_members(machine, &batch, &log)?;
             machine.apply(batch)?;
-            applies.since(started);
+            applies.record_since(started);
             clock.store(machine.clock_ms(), Ordering::Release);
             Ok(())
         };
@@ -192,7 +192,7 @@ impl MachineHandle {
             return Err(work);
         }
         match self.machine.try_lock() {
-            Ok(mut machine) if machine.takes_at_once() => {
+            Ok(mut machine) if machine.can_apply_without_blocking() => {
                 // A panic becomes an error, as it does on the apply thread.
                 let result = catch_unwind(AssertUnwindSafe(|| work(&mut **machine)));
                 Ok(result.unwrap_or_else(|_| {

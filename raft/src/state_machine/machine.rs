@@ -17,7 +17,7 @@ pub trait Machine: Send + 'static {
     fn apply(&mut self, batch: Vec<Committed>) -> Result<(), MachineError>;
 
     /// Whether a few KiB can be applied now without waiting for a lock or the disk.
-    fn takes_at_once(&self) -> bool;
+    fn can_apply_without_blocking(&self) -> bool;
 
     /// The name of its database in the data directory.
     fn database(&self) -> String;

@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use nix::sys::statvfs::statvfs;
-use seams::{DiskError, Room};
+use seams::{DiskCapacity, DiskError};
 
 /// The total and free space of the file system that holds `path`.
-pub(crate) fn room(path: &Path) -> Result<Room, DiskError> {
+pub(crate) fn capacity(path: &Path) -> Result<DiskCapacity, DiskError> {
     let metadata = statvfs(path)
         .map_err(|errno| DiskError::io(format!("measuring {}", path.display()), errno.into()))?;
     let unit = metadata.fragment_size();
-    Ok(Room {
+    Ok(DiskCapacity {
         total: metadata.blocks() * unit,
         free: metadata.blocks_available() * unit,
     })

@@ -7,7 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Network, NetworkError, Peer, Room};
+use seams::{
+    Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo, Network, NetworkError, Peer,
+};
 use tokio::sync::Semaphore;
 
 use super::intercepted::{Interceptor, intercepted};
@@ -63,8 +65,8 @@ impl Directory for CountedDirectory {
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError> {
         self.0.write_file(name, content)
     }
-    fn room(&self) -> Result<Room, DiskError> {
-        self.0.room()
+    fn capacity(&self) -> Result<DiskCapacity, DiskError> {
+        self.0.capacity()
     }
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
         self.0.files(name)

@@ -108,8 +108,8 @@ impl Machine for TestMachine {
         Ok(self.disk.write(batch, Synced::No)?)
     }
 
-    fn takes_at_once(&self) -> bool {
-        self.disk.takes_at_once()
+    fn can_apply_without_blocking(&self) -> bool {
+        self.disk.can_write_without_blocking()
     }
 
     fn database(&self) -> String {

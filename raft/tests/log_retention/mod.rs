@@ -31,7 +31,7 @@ async fn follower_needs_a_snapshot_only_beyond_the_retention_limit() {
         slow_elections(config);
         config.snapshot_log_bytes = 64 << 10;
         config.keep_entries = 10;
-        config.keep_away_bytes = 1 << 20;
+        config.keep_lagging_bytes = 1 << 20;
     };
     let (sent, wrap_network) = recorder();
     let mut cluster = Cluster::start_with_network(3, configure, wrap_network).await;

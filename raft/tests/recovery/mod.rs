@@ -24,7 +24,7 @@ async fn recover(cluster: &Cluster, id: u64, payloads: Vec<Bytes>) -> (DiskIdent
         .unwrap();
     let offline = raft::Offline::open(directory.clone()).unwrap();
     assert_eq!(offline.members(&applied).unwrap().len(), 3);
-    let at = offline.recovers_at(&applied);
+    let at = offline.recovery_position(&applied);
     let identity = offline.recover(&applied, payloads, &seams::SystemEntropy);
     (identity.unwrap(), at)
 }

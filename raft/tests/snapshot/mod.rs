@@ -18,7 +18,7 @@ pub async fn with_lagging_follower_on(
         slow_elections(config);
         config.snapshot_log_bytes = 64 << 10;
         config.keep_entries = 10;
-        config.keep_away_bytes = 0;
+        config.keep_lagging_bytes = 0;
     };
     let mut cluster = Cluster::start_with_network(3, configure, wrap_network).await;
     let leader = cluster.leader().await;
@@ -174,7 +174,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
         slow_elections(config);
         config.snapshot_log_bytes = 64 << 10;
         config.keep_entries = 10;
-        config.keep_away_bytes = 0;
+        config.keep_lagging_bytes = 0;
         config.keep_free = KEEP_FREE[config.id as usize].clone();
     };
     let cluster = Cluster::start_with_network(3, configure, wrap_network).await;
@@ -196,7 +196,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
     sleep(Duration::from_secs(3)).await;
     let status = cluster.node(full).status();
     assert_eq!((status.last_log, status.failed), (last_log, None));
-    let why = cluster.node(full).lags_for_room().unwrap();
+    let why = cluster.node(full).low_disk_reason().unwrap();
     assert!(why.contains("refusing log entries"), "{why}");
     sent.lock()
         .unwrap()
@@ -209,7 +209,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
     assert!(all <= 1, "{all} times more than one entry");
     set_full(full, false);
     cluster.applied(last.index).await;
-    assert_eq!(cluster.node(full).lags_for_room(), None);
+    assert_eq!(cluster.node(full).low_disk_reason(), None);
 
     // The follower falls behind the purged log. No snapshot is sent either until there is space.
     set_full(full, true);
@@ -220,7 +220,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
         last = cluster.append(vec![number; 2_000]).await;
     }
     let why = eventually(async || {
-        let why = cluster.node(full).lags_for_room()?;
+        let why = cluster.node(full).low_disk_reason()?;
         why.contains("snapshot").then_some(why)
     });
     println!("{}", why.await);
@@ -246,7 +246,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
     let append = tokio::spawn(async move { node.append(payload(1), None).await });
     sleep(Duration::from_secs(2)).await;
     assert!(!append.is_finished());
-    cluster.node(other).is_needed(true);
+    cluster.node(other).set_needed_for_quorum(true);
     append.await.unwrap().unwrap();
 }
 
@@ -288,7 +288,7 @@ async fn sender_buffers_at_most_one_chunk() {
     let configure = |config: &mut NodeConfig| {
         config.snapshot_log_bytes = 4 << 20;
         config.keep_entries = 10;
-        config.keep_away_bytes = 0;
+        config.keep_lagging_bytes = 0;
     };
     let mut cluster =
         Cluster::start_with_wrappers(3, configure, counted::network, counted::disk).await;
@@ -343,7 +343,7 @@ async fn corrupt_snapshot_is_replaced_before_sending() {
     let configure = |config: &mut NodeConfig| {
         config.snapshot_log_bytes = SNAPSHOT_LOG_BYTES;
         config.keep_entries = 10;
-        config.keep_away_bytes = 0;
+        config.keep_lagging_bytes = 0;
     };
     for kind in [".sst", ".blob"] {
         let mut cluster = Cluster::start(3, configure).await;
@@ -361,7 +361,7 @@ async fn corrupt_snapshot_is_replaced_before_sending() {
         cluster.applied(last.unwrap().index).await;
         let is_settled = |node: &raft::Node| {
             let is_purged = node.status().purged.is_some_and(|at| at.index > 20);
-            is_purged && node.measured().log_bytes < SNAPSHOT_LOG_BYTES
+            is_purged && node.metrics().log_bytes < SNAPSHOT_LOG_BYTES
         };
         eventually(async || cluster.nodes.values().all(is_settled).then_some(())).await;
         // Both running servers' snapshots, because either may be the leader later. An incomplete one has a temporary name.

@@ -30,10 +30,10 @@ async fn stepped_down_server_refuses_transfers_and_does_not_campaign() {
     assert_eq!(cluster.leader().await, third);
     let position = cluster.append(payload(1)).await;
     cluster.applied(position.index).await;
-    let measured = cluster.node(third).measured();
-    assert!(measured.log_syncs.count > 0 && measured.applies.count > 0);
-    let off_ms = measured.clock_off_ms.unwrap();
-    assert!(off_ms.abs() < 1_000, "{off_ms}");
+    let metrics = cluster.node(third).metrics();
+    assert!(metrics.log_syncs.count > 0 && metrics.applies.count > 0);
+    let offset_ms = metrics.clock_offset_ms.unwrap();
+    assert!(offset_ms.abs() < 1_000, "{offset_ms}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -9,8 +9,8 @@ use super::SimRng;
 use bytes::Bytes;
 use database::{Database, Map, View, pairs, unpack};
 use seams::{
-    Batch, Directory, Disk, DiskError, DiskOptions, FileInfo, Job, Order, Pairs, Range, Reader,
-    Room, Statistics, Synced,
+    Batch, Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo, Job, Order, Pairs,
+    Range, Reader, Statistics, Synced,
 };
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -22,7 +22,7 @@ const LOG: &str = "log";
 /// A checkpoint is one file of this name.
 const FILE: &str = "content";
 /// The disk space when no fault has filled the disk.
-pub const DEFAULT_SPACE: Room = Room {
+pub const DEFAULT_SPACE: DiskCapacity = DiskCapacity {
     total: 1 << 40,
     free: 1 << 39,
 };
@@ -69,7 +69,7 @@ pub struct SimDisks(Arc<Mutex<Content>>);
 struct Content {
     rng: SimRng,
     faults: DiskFaults,
-    space: Room,
+    space: DiskCapacity,
     /// Incremented by each crash, which invalidates all earlier handles.
     incarnation: u64,
     files: BTreeMap<String, Vec<u8>>,
@@ -97,7 +97,7 @@ impl SimDisks {
     }
 
     /// Sets the reported disk space, as if another process had filled or freed the disk.
-    pub fn set_space(&self, space: Room) {
+    pub fn set_space(&self, space: DiskCapacity) {
         self.lock().space = space;
     }
 
@@ -301,7 +301,7 @@ impl Directory for SimDirectory {
         Ok(())
     }
 
-    fn room(&self) -> Result<Room, DiskError> {
+    fn capacity(&self) -> Result<DiskCapacity, DiskError> {
         Ok(self.content("room")?.space)
     }
 
@@ -472,7 +472,7 @@ impl Disk for SimDisk {
     }
 
     /// Always true, because [`super::SimRuntime`] simulates a slow disk by delaying jobs.
-    fn takes_at_once(&self) -> bool {
+    fn can_write_without_blocking(&self) -> bool {
         true
     }
 

@@ -135,8 +135,8 @@ fn clock_jump_does_not_affect_timeouts_or_timestamps() {
                     let skew = harness
                         .replica(server)
                         .node()
-                        .measured()
-                        .clock_off_ms
+                        .metrics()
+                        .clock_offset_ms
                         .unwrap();
                     let want = if server == skewed { offset_ms } else { 0 };
                     assert!(

@@ -2,7 +2,7 @@
 
 use super::{CONFIG_MAPS, Harness, NODE_GRACE_S, done, refused, run_scenario};
 use http::{Method, StatusCode};
-use seams::Room;
+use seams::DiskCapacity;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -15,7 +15,7 @@ async fn set_free_gib(harness: &Harness, overrides: &[(usize, u64)]) {
     for (index, server) in harness.cluster.servers.iter().enumerate() {
         let found = overrides.iter().find(|(which, _)| *which == index);
         let free = found.map_or(50, |(_, free)| *free) << 30;
-        server.disks.set_space(Room { total: TOTAL, free });
+        server.disks.set_space(DiskCapacity { total: TOTAL, free });
     }
     sleep(DETECTION_TIME).await;
 }

@@ -6,12 +6,12 @@
 //! |---|---|---|
 //! | 1 | a newly opened session was treated as unreported, and stayed lost | `nodes::session_liveness` |
 //! | 10 | a restore wrote an object that was terminating at the restored revision over a newer one of the same name | `history::restore::what_was_being_deleted_is_not_wanted_back` |
-//! | 77 | a duplicate of a snapshot transfer's first message deleted the installed database | `raft::snapshot::a_transfer_begins_once_however_often_it_is_said` |
+//! | 77 | a duplicate of a snapshot transfer's first message deleted the installed database | `raft::snapshot::duplicate_begin_does_not_restart_a_transfer` |
 //! | 78 | a duplicated batch of forwarded proposals was processed twice | `replica::forward::a_message_that_comes_again_is_not_read` |
-//! | 96 | a Raft failure that a request discovered was not published | `raft::node::publisher::that_raft_has_ended_is_told_where_it_is_found_in_asking_for_something` |
-//! | 96 | a failed log write with no waiter was not reported | `raft::log_store::a_write_that_nobody_waits_for_is_told_when_it_fails` |
+//! | 96 | a Raft failure that a request discovered was not published | `raft::node::publisher::raft_failure_during_a_request_is_published` |
+//! | 96 | a failed log write with no waiter was not reported | `raft::log_store::failure_of_a_background_write_is_published` |
 //! | 97 | a server that shut down before applying any entry treated its state as corrupt on restart | `eventstore_disk::start::store_stopped_before_its_first_entry_reopens` |
-//! | – | a received snapshot was deleted when the last step of its installation failed, but the next start needed it | `raft::nodes::snapshot::an_installation_that_fails_at_its_end_takes_nothing_away` |
+//! | – | a received snapshot was deleted when the last step of its installation failed, but the next start needed it | `raft::nodes::snapshot::late_installation_failure_keeps_the_received_database` |
 //! | – | a stopped server was kept alive by its own RPC handler | `simulations::cluster::stopped_server_is_freed` |
 
 use super::{Harness, done, refused, run_scenario};

@@ -185,7 +185,7 @@ type LeaderStatus = Option<(String, Option<u64>)>;
 
 /// So that whoever leads next knows how far the archive reaches, though it can't be read then. None: nobody could be asked.
 async fn ask_leader(replica: &Replica) -> Option<(String, LeaderStatus)> {
-    let (_, leader) = replica.node().led()?;
+    let (_, leader) = replica.node().term_and_leader()?;
     if leader.id == replica.node().id() {
         return None;
     }

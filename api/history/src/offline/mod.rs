@@ -168,7 +168,7 @@ pub fn keyring(data_dir: &Path) -> Result<Option<Bytes>, OfflineError> {
 /// Reads a server's directory. Nothing of what the server keeps is changed: an earlier release that has written it can go on with it.
 pub fn inspect(data_dir: &Path) -> Result<Inspection, OfflineError> {
     let directory = open(data_dir)?;
-    let log = Offline::look_at(directory.clone())?;
+    let log = Offline::open_read_only(directory.clone())?;
     Ok(Opened::of(directory, log)?.inspect()?.0)
 }
 
@@ -183,7 +183,7 @@ pub fn recover(data_dir: &Path, asked: &RecoveryOptions) -> Result<Recovery, Off
     let log = Offline::open(directory.clone())?;
     let opened = Opened::of(directory, log)?;
     let (before, state) = opened.inspect()?;
-    let at = opened.log.recovers_at(&opened.applied);
+    let at = opened.log.recovery_position(&opened.applied);
     let at = Position {
         term: at.term,
         index: at.index,
@@ -243,7 +243,7 @@ impl Opened {
     /// What is there, and the state with all of the log.
     fn inspect(&self) -> Result<(Inspection, State), OfflineError> {
         let members = self.log.members(&self.applied)?;
-        let whose = self.log.whose();
+        let whose = self.log.identity();
         let applied = stands(&self.state);
         let mut state = self.state.clone();
         let committed_index = self.log.committed().map_or(0, |committed| committed.index);

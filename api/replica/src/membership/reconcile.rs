@@ -28,7 +28,7 @@ pub async fn run(replica: Replica) {
             continue;
         };
         let records = record::all(&replica.view());
-        let gone = |id| replica.node().is_gone(id);
+        let gone = |id| replica.node().is_removed(id);
         let before = std::mem::replace(
             &mut unsupported,
             unsupported_learners(&replica, &records, &replication_status).await,

@@ -8,7 +8,9 @@ use crate::history::layout::{self, KeyChange};
 use crate::history::record::{Damage, Versioned, unseal_event, unseal_key_change, unseal_version};
 use bytes::Bytes;
 use eventstore::{Digest, Envelope, Event, Folded, Key, Object, Retention, decode};
-use seams::{Damages, Directory, Disk, DiskError, DiskOptions, Order, Range, Reader, noting};
+use seams::{
+    DamageTracker, Directory, Disk, DiskError, DiskOptions, Order, Range, Reader, track_damage,
+};
 use std::fmt::Display;
 use std::panic::resume_unwind;
 use std::sync::Arc;
@@ -42,7 +44,7 @@ pub(crate) struct History {
     pub disk: Arc<dyn Disk>,
     pub name: Arc<str>,
     /// The corruption found since the database was opened.
-    pub damages: Arc<Damages>,
+    pub damages: Arc<DamageTracker>,
 }
 
 impl History {
@@ -53,7 +55,7 @@ impl History {
     ) -> Result<Self, DiskError> {
         let damages = Arc::default();
         Ok(Self {
-            disk: noting(directory.open(name, options)?, Arc::clone(&damages)),
+            disk: track_damage(directory.open(name, options)?, Arc::clone(&damages)),
             name: name.into(),
             damages,
         })
@@ -61,7 +63,7 @@ impl History {
 
     pub fn corrupt(&self, what: impl Display, damage: impl Display) -> StoreError {
         let error = self.corruption_error(what, damage);
-        self.damages.note(&error);
+        self.damages.record(&error);
         error
     }
 
@@ -76,7 +78,7 @@ impl History {
     /// Counts a missing record as corruption, once the caller has ruled out pruning.
     pub fn note_missing<T>(&self, result: &Result<T, StoreError>) {
         if let Err(error @ StoreError::Missing { .. }) = result {
-            self.damages.note(error);
+            self.damages.record(error);
         }
     }
 
@@ -86,7 +88,7 @@ impl History {
             return error.into();
         }
         let error = self.corruption_error(what, error);
-        self.damages.explain(&error);
+        self.damages.add_context(&error);
         error
     }
 

@@ -115,7 +115,7 @@ impl<'a> Step<'a> {
         // The last event stays, because the digest chain continues from it.
         let before = layout::events(0, last.revision().saturating_sub(1));
         if let Some(to) = before.to {
-            self.batch.forget(before.from, to);
+            self.batch.delete_range_lazily(before.from, to);
             self.pruned.records += events.len() as u64;
         }
         for event in &events {

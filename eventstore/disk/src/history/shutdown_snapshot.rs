@@ -44,7 +44,7 @@ const HEADER_KEY: &[u8] = b"of";
 pub(crate) fn write(directory: &dyn Directory, view: &View) -> Result<(), StoreError> {
     directory.remove(FOLDER)?;
     let bytes: usize = view.objects().map(|object| object.bytes.len()).sum();
-    if bytes as u64 > directory.room()?.free / FREE_SPACE_DIVISOR {
+    if bytes as u64 > directory.capacity()?.free / FREE_SPACE_DIVISOR {
         return Ok(());
     }
     let header = Header {

@@ -157,7 +157,7 @@ impl Store {
     /// Whether a small group can be applied without blocking: the writer lock is free, the disk is not stalled, and no read-ahead
     /// is due. A long-delayed proposal may still need a read, but that is rare, and concerns recent records that are usually in
     /// memory.
-    pub fn takes_at_once(&self) -> bool {
+    pub fn can_apply_without_blocking(&self) -> bool {
         let Ok(writer) = self.0.writer.try_lock() else {
             return false;
         };
@@ -166,7 +166,7 @@ impl Store {
             .outcomes()
             .missing_indexes(EXPIRY_READ_AHEAD)
             .is_empty();
-        indexes_loaded && writer.history.disk.takes_at_once()
+        indexes_loaded && writer.history.disk.can_write_without_blocking()
     }
 
     /// Loads the uncached outcomes and log indexes that applying this group may need. Changes nothing that readers see.

@@ -2,7 +2,7 @@
 
 use crate::{Store, StoreError};
 use eventstore::{Applied, Digest, Outcome, Position, Text, Time};
-use seams::{Damages, Statistics};
+use seams::{DamageTracker, Statistics};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
@@ -96,7 +96,7 @@ impl Store {
     }
 
     /// The corruption found in the database since it was opened.
-    pub fn damages(&self) -> Arc<Damages> {
+    pub fn damages(&self) -> Arc<DamageTracker> {
         self.published().history.damages.clone()
     }
 

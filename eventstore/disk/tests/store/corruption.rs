@@ -373,7 +373,7 @@ fn missing_record_is_a_typed_error_and_counts_as_corruption_once() {
     };
     assert!(matches!(error, StoreError::Missing { .. }), "{error:?}");
     assert!(error.is_corrupt());
-    assert_eq!(store.damages().found(), 1);
+    assert_eq!(store.damages().count(), 1);
 }
 
 #[tokio::test]

@@ -186,7 +186,7 @@ fn failed_history_read_names_file_and_revision() {
             // The store remembers the corruption.
             let damages = store.damages();
             assert_eq!(damages.first(), first);
-            assert_eq!(damages.found() > 0, first.is_some());
+            assert_eq!(damages.count() > 0, first.is_some());
         }
     }
     let of_kind = |kind: &str| names.iter().filter(|name| name.ends_with(kind)).count();

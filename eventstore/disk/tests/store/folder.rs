@@ -6,8 +6,8 @@ use eventstore::{Applied, Entry, Position, Proposal, Time};
 use eventstore_disk::{Store, StoreConfig, StoreError};
 use raft_storage::FileDirectory;
 use seams::{
-    Batch, Directory, Disk, DiskError, DiskOptions, FileInfo, Order, Pairs, Range, Reader, Room,
-    Statistics, Synced,
+    Batch, Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo, Order, Pairs, Range,
+    Reader, Statistics, Synced,
 };
 use std::collections::{BTreeMap, HashSet};
 use std::path::Path;
@@ -194,8 +194,8 @@ impl Directory for FaultyDirectory {
     fn write_file(&self, name: &str, content: &[u8]) -> Result<(), DiskError> {
         self.inner.write_file(name, content)
     }
-    fn room(&self) -> Result<Room, DiskError> {
-        self.inner.room()
+    fn capacity(&self) -> Result<DiskCapacity, DiskError> {
+        self.inner.capacity()
     }
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
         self.inner.files(name)
@@ -257,8 +257,8 @@ impl Disk for FaultyDisk {
         }
         self.inner.write(batch, synced)
     }
-    fn takes_at_once(&self) -> bool {
-        self.inner.takes_at_once()
+    fn can_write_without_blocking(&self) -> bool {
+        self.inner.can_write_without_blocking()
     }
     fn flush(&self) -> Result<(), DiskError> {
         self.inner.flush()

@@ -124,7 +124,7 @@ fn shutdown_snapshot_replaces_database_reads() {
             "{what}: {read}"
         );
         assert!(read > 0 || what == "intact", "{what}");
-        assert_eq!(fixture.store.damages().found(), damages, "{what}");
+        assert_eq!(fixture.store.damages().count(), damages, "{what}");
         assert!(!file.exists(), "{what}: startup removes the snapshot");
     }
 

@@ -17,9 +17,9 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use nix::fcntl::Flock;
-use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Room};
+use seams::{Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo};
 
-use crate::filesystem::{room, sync_folder};
+use crate::filesystem::{capacity, sync_folder};
 use crate::rocksdb::verify::verify;
 use crate::rocksdb::{RocksDb, open_files};
 use crate::wal::Wal;
@@ -163,8 +163,8 @@ impl Directory for FileDirectory {
             .map_err(|error| DiskError::io(format!("writing {}", path.display()), error))
     }
 
-    fn room(&self) -> Result<Room, DiskError> {
-        room(&self.path)
+    fn capacity(&self) -> Result<DiskCapacity, DiskError> {
+        capacity(&self.path)
     }
 
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
@@ -185,7 +185,7 @@ impl Directory for FileDirectory {
         Ok(files)
     }
 
-    fn held_alone(&self, name: &str) -> Result<u64, DiskError> {
+    fn exclusive_bytes(&self, name: &str) -> Result<u64, DiskError> {
         let folder = self.path_of(name)?;
         let failed = |error| DiskError::io(format!("listing {}", folder.display()), error);
         let mut bytes = 0;

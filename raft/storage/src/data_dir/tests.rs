@@ -47,8 +47,14 @@ fn locked_directory_names_the_holding_process() {
 #[test]
 fn free_space_is_positive_and_within_the_total() {
     let folder = tempfile::tempdir().unwrap();
-    let room = FileDirectory::open(folder.path()).unwrap().room().unwrap();
-    assert!(room.free > 0 && room.free <= room.total, "{room:?}");
+    let capacity = FileDirectory::open(folder.path())
+        .unwrap()
+        .capacity()
+        .unwrap();
+    assert!(
+        capacity.free > 0 && capacity.free <= capacity.total,
+        "{capacity:?}"
+    );
 }
 
 #[test]
@@ -147,7 +153,7 @@ fn exclusive_bytes_counts_files_that_only_the_checkpoint_has() {
     }
     disk.write(batch, seams::Synced::Yes).unwrap();
     disk.checkpoint("before").unwrap();
-    assert_eq!(directory.held_alone("before").unwrap(), 0);
+    assert_eq!(directory.exclusive_bytes("before").unwrap(), 0);
     let files = directory.files("before").unwrap();
     let shared = files.iter().filter(|file| {
         Path::new(&file.name)
@@ -162,12 +168,12 @@ fn exclusive_bytes_counts_files_that_only_the_checkpoint_has() {
     disk.write(batch, seams::Synced::Yes).unwrap();
     disk.reclaim().unwrap();
     let deadline = std::time::Instant::now() + std::time::Duration::from_secs(30);
-    while directory.held_alone("before").unwrap() < shared {
+    while directory.exclusive_bytes("before").unwrap() < shared {
         assert!(std::time::Instant::now() < deadline);
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
     disk.checkpoint("after").unwrap();
-    assert_eq!(directory.held_alone("after").unwrap(), 0);
+    assert_eq!(directory.exclusive_bytes("after").unwrap(), 0);
 }
 
 #[test]
@@ -277,15 +283,15 @@ fn space_of_deleted_keys_is_reclaimed() {
 
 #[test]
 fn corruption_tracking_does_not_change_reads_or_writes() {
-    use seams::{Batch, Damages, Synced, noting};
+    use seams::{Batch, DamageTracker, Synced, track_damage};
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();
     let options = DiskOptions::without_wal();
     let (damages, disk) = (
-        Arc::new(Damages::default()),
+        Arc::new(DamageTracker::default()),
         directory.open("state", &options),
     );
-    let disk = noting(disk.unwrap(), damages.clone());
+    let disk = track_damage(disk.unwrap(), damages.clone());
     let mut batch = Batch::new();
     for number in 0..9_u8 {
         batch.put(vec![number], vec![number; 600]);
@@ -296,5 +302,5 @@ fn corruption_tracking_does_not_change_reads_or_writes() {
         contract::content(&*disk.view().unwrap())
     );
     assert_eq!(contract::content(&*disk).len(), 9);
-    assert_eq!((damages.found(), damages.first()), (0, None));
+    assert_eq!((damages.count(), damages.first()), (0, None));
 }

@@ -136,7 +136,7 @@ mod tests {
     type Prune = fn(&mut Batch, u32, u32);
 
     fn prune_lazily(batch: &mut Batch, _: u32, to: u32) {
-        batch.forget(key(0), key(to));
+        batch.delete_range_lazily(key(0), key(to));
         batch.put(FIRST, to.to_be_bytes().to_vec());
     }
 
@@ -314,7 +314,7 @@ mod tests {
         let disk = open(folder.path());
         for (to, left) in [(3, 6), (3, 6), (7, 2), (20, 0)] {
             let mut batch = Batch::new();
-            batch.forget(key(0), key(to));
+            batch.delete_range_lazily(key(0), key(to));
             disk.write(batch, Synced::No).unwrap();
             let found = disk
                 .scan(&Range::prefix("e"), Order::Ascending, 20)

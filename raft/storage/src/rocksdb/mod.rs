@@ -26,7 +26,7 @@ use rocksdb::statistics::Ticker;
 use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, Options};
 use seams::{Batch, Disk, DiskError, DiskOptions, Reader, Statistics, Synced};
 
-use crate::filesystem::{room, sync_folder};
+use crate::filesystem::{capacity, sync_folder};
 use column_families::ColumnFamilies;
 use delete_files_in_range::DeletableRanges;
 use error::translate;
@@ -124,7 +124,7 @@ impl Disk for RocksDb {
     }
 
     /// False as soon as one memtable awaits its flush, because filling the next could stall writes.
-    fn takes_at_once(&self) -> bool {
+    fn can_write_without_blocking(&self) -> bool {
         let zero = |family: &ColumnFamily, property: &CStr| {
             let value = self.db.property_int_value_cf(family, property);
             matches!(value, Ok(Some(0)))
@@ -161,7 +161,7 @@ impl Disk for RocksDb {
     }
 
     fn reclaim(&self) -> Result<(), DiskError> {
-        let free = room(&self.parent)?.free;
+        let free = capacity(&self.parent)?.free;
         self.delete_files_in_ranges(free)?;
         self.reclaim
             .start(&self.db, &self.path(), free)

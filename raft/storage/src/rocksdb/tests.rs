@@ -96,18 +96,18 @@ fn writes_are_nonblocking_unless_a_flush_is_pending() {
         ..DiskOptions::without_wal()
     };
     let disk = RocksDb::open(folder.path(), "state", &options).unwrap();
-    assert!(disk.takes_at_once());
+    assert!(disk.can_write_without_blocking());
     let mut nonblocking = 0;
     for number in 0..300_u32 {
         let mut batch = Batch::new();
         batch.put(number.to_be_bytes().to_vec(), vec![number as u8; 1_024]);
         disk.write(batch, Synced::No).unwrap();
-        nonblocking += u32::from(disk.takes_at_once());
+        nonblocking += u32::from(disk.can_write_without_blocking());
     }
     assert!((100..300).contains(&nonblocking), "{nonblocking} of 300");
     disk.flush().unwrap();
-    assert!(disk.takes_at_once());
+    assert!(disk.can_write_without_blocking());
     // With a write-ahead log, every write goes to the file system.
     let log = RocksDb::open(folder.path(), "log", &DiskOptions::with_wal()).unwrap();
-    assert!(!log.takes_at_once());
+    assert!(!log.can_write_without_blocking());
 }

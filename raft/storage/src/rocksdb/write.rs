@@ -29,7 +29,7 @@ impl RocksDb {
                         writes.delete_range_cf(family, from, to);
                     }
                 }
-                Operation::Forget { from, to } => {
+                Operation::DeleteRangeLazily { from, to } => {
                     let range = Range::new(from.clone(), to.clone());
                     let (ordered, in_default) = families.for_lazy_delete(&range);
                     deletable.extend(ordered.map(|prefix| (prefix, from, to)));
@@ -64,7 +64,7 @@ fn sorted_operations(batch: &Batch) -> Vec<&Operation> {
     fn key(operation: &Operation) -> Option<&Bytes> {
         match operation {
             Operation::Put { key, .. } | Operation::Delete { key } => Some(key),
-            Operation::DeleteRange { .. } | Operation::Forget { .. } => None,
+            Operation::DeleteRange { .. } | Operation::DeleteRangeLazily { .. } => None,
         }
     }
     let mut operations: Vec<_> = batch.operations().iter().collect();

@@ -82,7 +82,7 @@ impl Index {
                     self.subtract_live(key, &before);
                 }
             }
-            Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
+            Operation::DeleteRange { from, to } | Operation::DeleteRangeLazily { from, to } => {
                 let deleted = self.range(&Range::new(from.as_ref(), to.as_ref()));
                 for (key, before) in deleted {
                     self.values.remove(&key);

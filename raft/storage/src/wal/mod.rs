@@ -195,7 +195,7 @@ impl Disk for Wal {
     }
 
     /// Each write goes to the file system.
-    fn takes_at_once(&self) -> bool {
+    fn can_write_without_blocking(&self) -> bool {
         false
     }
 

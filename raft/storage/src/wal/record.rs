@@ -172,7 +172,7 @@ impl RecordBuffer {
             let (kind, key, value): (_, &[u8], &[u8]) = match operation {
                 Operation::Put { key, value } => (PUT, key, value),
                 Operation::Delete { key } => (DELETE, key, &[]),
-                Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
+                Operation::DeleteRange { from, to } | Operation::DeleteRangeLazily { from, to } => {
                     (DELETE_RANGE, from, to)
                 }
             };

@@ -54,7 +54,7 @@ impl Database {
                     let before = self.current.remove(&key);
                     undo.push((key, before));
                 }
-                Operation::DeleteRange { from, to } | Operation::Forget { from, to } => {
+                Operation::DeleteRange { from, to } | Operation::DeleteRangeLazily { from, to } => {
                     let deleted = self.current.range(from..to);
                     let deleted: Vec<_> = deleted.map(|(key, _)| key.clone()).collect();
                     for key in deleted {

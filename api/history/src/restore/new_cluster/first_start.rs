@@ -77,7 +77,7 @@ impl FirstStartError {
     pub fn is_corrupt(&self) -> bool {
         match self {
             Self::Disk(error) => error.is_corrupt(),
-            Self::Log(error) => seams::DiskError::makes_corrupt(error),
+            Self::Log(error) => seams::DiskError::wraps_corruption(error),
             Self::Store(error) => error.is_corrupt(),
             Self::NotAlone | Self::BrokeOff => false,
         }
@@ -119,7 +119,7 @@ pub fn begin(
         term: position.term,
         index: position.index,
     };
-    raft::begin_alone(&**directory, cluster, me, position, entropy)?;
+    raft::bootstrap_from_state(&**directory, cluster, me, position, entropy)?;
     // From here on it is a server's directory like any other.
     directory.write_file(MARKER, b"")?;
     Ok(())

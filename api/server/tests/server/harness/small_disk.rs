@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use raft_storage::FileDirectory;
-use seams::{Directory, Disk, DiskError, DiskOptions, FileInfo, Room};
+use seams::{Directory, Disk, DiskCapacity, DiskError, DiskOptions, FileInfo};
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
@@ -33,10 +33,10 @@ pub(crate) fn taken(folder: &Path) -> u64 {
 }
 
 impl Directory for SmallDisk {
-    fn room(&self) -> Result<Room, DiskError> {
+    fn capacity(&self) -> Result<DiskCapacity, DiskError> {
         let total = self.total.load(Ordering::Relaxed);
         let free = total.saturating_sub(taken(self.directory.path()));
-        Ok(Room { total, free })
+        Ok(DiskCapacity { total, free })
     }
 
     fn open(&self, name: &str, options: &DiskOptions) -> Result<Arc<dyn Disk>, DiskError> {
@@ -60,8 +60,8 @@ impl Directory for SmallDisk {
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {
         self.directory.files(name)
     }
-    fn held_alone(&self, name: &str) -> Result<u64, DiskError> {
-        self.directory.held_alone(name)
+    fn exclusive_bytes(&self, name: &str) -> Result<u64, DiskError> {
+        self.directory.exclusive_bytes(name)
     }
     fn read_at(&self, name: &str, file: &str, offset: u64, len: usize) -> Result<Bytes, DiskError> {
         self.directory.read_at(name, file, offset, len)

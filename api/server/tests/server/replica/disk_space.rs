@@ -70,10 +70,10 @@ async fn keeping_less_history_makes_room_on_a_full_disk() {
         panic!("{what}: {:?}", replica.disk_monitor().own());
     };
     until("refused", 507).await;
-    let before = replica.node().measured().snapshots_taken;
+    let before = replica.node().metrics().snapshots_taken;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(create(&server, "still").await, 507);
-    assert_eq!(replica.node().measured().snapshots_taken, before);
+    assert_eq!(replica.node().metrics().snapshots_taken, before);
 
     let horizons = Horizons {
         all: replica.view().revision,
@@ -81,6 +81,6 @@ async fn keeping_less_history_makes_room_on_a_full_disk() {
     };
     propose(replica, horizons).await;
     until("taken", 201).await;
-    let taken = replica.node().measured().snapshots_taken - before;
+    let taken = replica.node().metrics().snapshots_taken - before;
     assert!((1..=3).contains(&taken), "{taken} snapshots");
 }

@@ -80,7 +80,7 @@ async fn a_message_that_comes_again_is_not_read() {
         .iter()
         .partition(|server| server.replica().node().status().leads());
     let (leader, follower) = (leaders[0].replica(), followers[0].replica());
-    let (term, peer) = leader.node().led().unwrap();
+    let (term, peer) = leader.node().term_and_leader().unwrap();
     let proposal = |name: &str| {
         let proposal = Proposal {
             id: eventstore::ProposalId {

@@ -64,7 +64,7 @@ fn hold(name: &str) -> Draft {
 
 /// So many proposals, none of which does anything, that no outcome from before is kept.
 async fn forget_outcomes(replica: &Replica) {
-    let (term, _) = replica.node().led().unwrap();
+    let (term, _) = replica.node().term_and_leader().unwrap();
     for _ in 0..=Outcomes::MAX_RETAINED / Entry::MAX_PROPOSALS {
         let first_sent = replica.store().position().index;
         let proposal = |_| Proposal {
