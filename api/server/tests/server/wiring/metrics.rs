@@ -73,6 +73,7 @@ async fn every_metric_has_help_and_a_name_by_convention() {
     let page = Page::of(&server).await;
     // What an operator has to see, whatever else there is.
     for (name, kind) in [
+        ("reckon_build_info", "gauge"),
         ("reckon_raft_term", "gauge"),
         ("reckon_raft_leader_changes", "counter"),
         ("reckon_commit_duration_seconds", "histogram"),
