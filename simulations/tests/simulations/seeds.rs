@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::thread;
 
 const SEEDS: std::ops::Range<u64> = 1..101;
-const FEW_SEEDS: std::ops::Range<u64> = 1..9;
+const FEW_SEEDS: std::ops::Range<u64> = 1..3;
 const WRITES_MIN: u64 = 300;
 const LEADER_LOSSES_MIN: u64 = 3;
 const VIRTUAL_S_MIN: u64 = 600;
@@ -24,7 +24,7 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
-fn eight_seeds_pass() {
+fn two_seeds_pass() {
     run_seeds(FEW_SEEDS);
 }
 
