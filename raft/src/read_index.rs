@@ -151,7 +151,10 @@ impl ReadIndex {
         };
         if start {
             // A separate task, so that a cancelled reader does not cancel the round for the others.
-            tokio::spawn(self.clone().rounds(waiting.clone(), as_leader));
+            tokio::spawn(tasks::finite(
+                "read-index",
+                self.clone().rounds(waiting.clone(), as_leader),
+            ));
         }
         receiver.await.map_err(|_| ReadError::Stopped)?
     }

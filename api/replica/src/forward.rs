@@ -203,7 +203,9 @@ impl Forward {
                 number: 1,
             };
             let task = run_lane(self.node.clone(), receiver, first);
-            self.node.task_group().spawn(task);
+            self.node
+                .task_group()
+                .spawn(tasks::finite("proposal-forwarder", task));
             sender
         };
         let lane = lanes.entry((term, to)).or_insert_with(begin).clone();

@@ -103,8 +103,10 @@ impl Queue {
     pub fn start(node: Node, limits: QueueLimits, fence: Fence, disk_monitor: DiskMonitor) -> Self {
         let (sender, receiver) = mpsc::channel(limits.proposals);
         let metrics = Arc::<Metrics>::default();
-        node.task_group()
-            .spawn(run_batcher(node.clone(), receiver, metrics.clone()));
+        node.task_group().spawn(tasks::finite(
+            "proposal-batcher",
+            run_batcher(node.clone(), receiver, metrics.clone()),
+        ));
         Self {
             node,
             sender,

@@ -180,17 +180,32 @@ impl Inner {
         let may_campaign = move || !transport.step_down.is_active();
         let until = Duration::from_millis(config.timings.election_min_ms);
         let mut tasks = vec![
-            tokio::spawn(publisher.run()),
-            tokio::spawn(recovery(raft.clone(), publish)),
-            tokio::spawn(campaign_at_start(id, raft.clone(), may_campaign, until)),
-            tokio::spawn(removal::watch(id, raft.clone(), self.transport.clone())),
+            tokio::spawn(tasks::finite("raft-status", publisher.run())),
+            tokio::spawn(tasks::finite(
+                "raft-recovery",
+                recovery(raft.clone(), publish),
+            )),
+            tokio::spawn(tasks::finite(
+                "raft-first-election",
+                campaign_at_start(id, raft.clone(), may_campaign, until),
+            )),
+            tokio::spawn(tasks::finite(
+                "raft-removal",
+                removal::watch(id, raft.clone(), self.transport.clone()),
+            )),
         ];
         let bootstrapping = config
             .bootstrap
             .map(|members| bootstrap(raft.clone(), id, members));
-        tasks.extend(bootstrapping.map(tokio::spawn));
-        tasks.push(tokio::spawn(slow_disk::watch(Arc::downgrade(self))));
-        tasks.push(tokio::spawn(check_quorum::watch(Arc::downgrade(self))));
+        tasks.extend(bootstrapping.map(|task| tokio::spawn(tasks::finite("raft-bootstrap", task))));
+        tasks.push(tokio::spawn(tasks::finite(
+            "raft-slow-disk",
+            slow_disk::watch(Arc::downgrade(self)),
+        )));
+        tasks.push(tokio::spawn(tasks::finite(
+            "raft-check-quorum",
+            check_quorum::watch(Arc::downgrade(self)),
+        )));
         tasks
     }
 }

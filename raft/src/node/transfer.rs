@@ -124,7 +124,7 @@ impl Inner {
     fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.tasks();
         tasks.retain(|task| !task.is_finished());
-        tasks.push(tokio::spawn(task));
+        tasks.push(tokio::spawn(tasks::finite("raft-transfer", task)));
     }
 }
 
