@@ -313,7 +313,7 @@ mod tests {
             return;
         };
         let run = std::process::Command::new("python3")
-            .arg(home.join("src/schema/compile.py"))
+            .arg(home.join("src/compile.py"))
             .arg(&documents)
             .arg("--check")
             .output()
