@@ -33,7 +33,7 @@ fn a_failed_background_task_ends_its_process() {
         });
         let output = cluster.said().split_off(printed);
         assert!(
-            output.contains(&format!("{member} exited (exit code 1)")),
+            output.contains(&format!("{member} exited (exit status: 1)")),
             "{output}"
         );
         let log = fs::read_to_string(cluster.path(&format!("{member}.log"))).unwrap();

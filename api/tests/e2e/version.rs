@@ -39,6 +39,10 @@ fn client_and_servers_report_version_and_commit() {
         cluster.kubectl_json(&["version"])["serverVersion"]["gitCommit"],
         commit
     );
+    let status = cluster.status();
+    for member in [0, 1, 2].map(|index| &status["members"][index]) {
+        assert_eq!([&member["version"], &member["commit"]], [VERSION, commit]);
+    }
     let series = format!("reckon_build_info{{version=\"{VERSION}\",commit=\"{commit}\"}}");
     assert_eq!(cluster.api(1).metric(&series), 1.0);
 

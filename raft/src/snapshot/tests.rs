@@ -269,8 +269,8 @@ fn verification_names_the_corrupt_file() {
     snapshots.verify(&snapshot).unwrap();
     assert_eq!(snapshots.damages().count(), 0);
 
-    let kept = |name: &str| name.ends_with(".sst") || name.ends_with(".blob");
-    for file in files.iter().filter(|file| exclusive_bytes(&file.name)) {
+    let is_data = |name: &str| name.ends_with(".sst") || name.ends_with(".blob");
+    for file in files.iter().filter(|file| is_data(&file.name)) {
         let path = folder.path().join(snapshot.name()).join(&file.name);
         let good = fs::read(&path).unwrap();
         for at in [40, good.len() / 3, good.len() / 2] {

@@ -64,6 +64,7 @@ async fn each_path_answers_and_nothing_can_be_changed() {
     for (request, code, part) in [
         ("GET /healthz", 200, "ok"),
         ("GET /configz", 200, r#"{"kubeletconfig":{}}"#),
+        ("GET /metrics", 200, "\nreckon_build_info{version=\""),
         ("GET /metrics", 200, "\nkubelet_node_name{node=\"n1\"} 1\n"),
         ("GET /metrics", 200, "\nkubelet_running_pods 1\n"),
         ("GET /metrics", 200, "{container_state=\"running\"} 2\n"),
