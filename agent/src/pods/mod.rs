@@ -4,7 +4,6 @@ pub mod plan;
 pub mod plugins;
 pub mod probes;
 pub mod resize;
-pub mod setup_error;
 pub mod static_pods;
 pub mod status;
 pub mod storage;

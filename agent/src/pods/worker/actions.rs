@@ -21,11 +21,11 @@ use types::pod::Pod;
 
 use super::{NodeContext, pod_cgroup};
 use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem};
-use crate::pods::setup_error::SetupError;
 use crate::runtime::isolation::Isolation;
 use crate::runtime::logs;
 use crate::runtime::{PodSummary, RuntimeError, configs};
 use crate::session::tokens::{PodTokens, TokenSource};
+use crate::storage::setup_error::SetupError;
 use crate::storage::volumes::{self, PodDirs};
 pub(super) use restart_all::read_superseded;
 

@@ -16,7 +16,7 @@ use super::records::{Phase, Record};
 use super::requests::{Requests, Source, is_read_only};
 use super::server::Details;
 use super::{Csi, PodContext, expand};
-use crate::pods::setup_error::SetupError;
+use crate::storage::setup_error::SetupError;
 use crate::storage::volumes::{self, Prepared};
 use crate::unix_grpc::{describe, is_final, within};
 

@@ -6,9 +6,9 @@ use types::pod::Container;
 use super::ActionRunner;
 use super::start::Failure;
 use crate::env;
-use crate::pods::setup_error::SetupError;
 use crate::runtime::isolation::Isolation;
 use crate::runtime::{Image, configs, unsupported};
+use crate::storage::setup_error::SetupError;
 use crate::storage::volumes;
 
 impl ActionRunner {

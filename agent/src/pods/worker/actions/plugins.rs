@@ -2,9 +2,9 @@
 
 use super::{ActionRunner, Outcome};
 use crate::pods::plan::Failure;
-use crate::pods::setup_error::SetupError;
 use crate::resources::devices::AllocationError;
 use crate::storage::csi::PodContext;
+use crate::storage::setup_error::SetupError;
 
 impl ActionRunner {
     /// None if the pod has all that it needs.

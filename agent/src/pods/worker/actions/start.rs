@@ -3,7 +3,7 @@
 
 use super::stop::POST_START_ERROR;
 use super::{ActionRunner, Outcome};
-use crate::pods::setup_error::SetupError;
+use crate::storage::setup_error::SetupError;
 use types::pod::Container;
 
 /// (reason, reason once its back-off is waited for, cause)
