@@ -115,6 +115,7 @@ fn levels(text: &str) -> Result<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use tracing_subscriber::filter::Targets;
 
     #[test]
     fn levels_are_checked_and_override_the_default() {
@@ -122,19 +123,23 @@ mod tests {
             ("warn", Some(LevelFilter::WARN)),
             ("DEBUG", Some(LevelFilter::DEBUG)),
             ("raft=error", Some(LevelFilter::INFO)),
-            ("error, openraft=trace", Some(LevelFilter::TRACE)),
+            ("error, openraft=trace", Some(LevelFilter::ERROR)),
             ("verbose", None),
             ("raft=", None),
             ("", None),
         ] {
-            let highest = levels(text).ok().and_then(|level| {
+            let default = levels(text).ok().and_then(|level| {
                 let args = LogArgs {
                     log_level: Some(level),
                     log_format: None,
                 };
-                args.filter().max_level_hint()
+                args.filter()
+                    .to_string()
+                    .parse::<Targets>()
+                    .unwrap()
+                    .default_level()
             });
-            assert_eq!(highest, expected, "{text}");
+            assert_eq!(default, expected, "{text}");
         }
     }
 }

@@ -147,7 +147,17 @@ async fn majority_survives_a_mistaken_recovery() {
 async fn rebootstrapped_cluster_stops_when_an_original_member_returns() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let first = cluster.append(payload(0)).await;
-    cluster.applied(first.index).await;
+    // A follower learns the other follower's disk id from an append that the leader sends after both have responded.
+    eventually(async || {
+        let status = cluster.node(cluster.leader().await).replication_status()?;
+        let mut members = status.members.iter();
+        members
+            .all(|member| member.matched >= Some(first.index))
+            .then_some(())
+    })
+    .await;
+    let second = cluster.append(payload(3)).await;
+    cluster.applied(second.index).await;
     let (kept, wiped) = (3, [1, 2]);
     for id in 1..=3 {
         cluster.kill(id);
@@ -176,5 +186,5 @@ async fn rebootstrapped_cluster_stops_when_an_original_member_returns() {
     recover(&cluster, kept, Vec::new()).await;
     cluster.run(kept, None).await.unwrap();
     cluster.append(payload(2)).await;
-    assert_eq!(cluster.probes[&kept].payloads(), [payload(0), payload(2)]);
+    assert_eq!(cluster.probes[&kept].payloads(), [0, 3, 2].map(payload));
 }

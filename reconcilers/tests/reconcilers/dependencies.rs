@@ -21,7 +21,12 @@ const FORBIDDEN: [&str; 14] = [
 ];
 
 /// Our own packages that are pure.
-const OURS: [&str; 3] = ["reckon-reconcilers", "reckon-eventstore", "reckon-types"];
+const OURS: [&str; 4] = [
+    "reckon-reconcilers",
+    "reckon-encoding",
+    "reckon-eventstore",
+    "reckon-types",
+];
 
 #[test]
 fn depends_on_nothing_that_can_do_io() {

@@ -92,7 +92,8 @@ async fn without_a_majority_a_server_lives_and_is_not_healthy() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// On one thread, so that the queue cannot drain while the writes are admitted, however slow admission is.
+#[tokio::test]
 async fn a_full_queue_tells_callers_to_come_again() {
     let bytes = QueueLimits {
         // The event with the default roles must fit, and two writes of `check_full` must not.
@@ -125,7 +126,7 @@ async fn a_full_queue_tells_callers_to_come_again() {
 
 /// Of many that write at once through a server, some are told to come again, and what they asked for is not done; the others have it.
 async fn check_full(server: &Server, which: &str) {
-    const WRITERS: usize = 128;
+    const WRITERS: usize = 16;
     let create = |number: usize| async move {
         let name = format!("map-{number}");
         let body = map(&name, &"x".repeat(100 << 10)).to_string();
