@@ -288,8 +288,13 @@ async fn ask(join_request: &JoinRequest<'_>, server: &str) -> Result<Membership,
     let certificate = answer
         .certificate
         .with_context(|| format!("the response from {server} contains no certificate"))?;
-    // The answer's authority replaces the known one, because it may have been renewed.
-    store_certificates(&own, &answer.authority.unwrap_or(authority), &certificate)?;
+    let offered = answer.authority.unwrap_or(authority);
+    // While the CA is being replaced, the signer's bundle may be a step behind the one that the operator has written here.
+    let is_renewal = matches!(join_request.credential, JoinCredential::Key);
+    match is_renewal && has_signer_of(&read(&own.ca)?, &offered) {
+        true => write(&own.cert, certificate.as_bytes(), 0o644)?,
+        false => store_certificates(&own, &offered, &certificate)?,
+    }
     if let Some(Some(keys)) = &answer.secrets_key
         && join_request.stores_secrets_key
     {
@@ -383,4 +388,10 @@ fn own_key(path: &Path) -> Result<KeyPair> {
 
 fn write(path: &Path, bytes: &[u8], mode: u32) -> Result<()> {
     files::replace(path, bytes, mode, |_| Ok(()))
+}
+
+/// Whether `bundle` has the first certificate of `other`, which is the one that signs. A renewed CA certificate counts as another.
+fn has_signer_of(bundle: &str, other: &str) -> bool {
+    let [bundle, other] = [bundle, other].map(|pem| security::https::certificates(pem.as_bytes()));
+    other.first().is_some_and(|signer| bundle.contains(signer))
 }

@@ -251,6 +251,16 @@ fn replace_the_ca(site: &Site, agent: &Daemon) {
     let dave = site.admin(1, "kubeconfig --user dave --group system:masters");
     fs::write(site.path("dave"), dave).unwrap();
 
+    // A server that is a step ahead of its signer keeps the operator's bundle.
+    let before = site.read("server-3/pki/server.crt");
+    site.replace_file("server-3/pki/ca.crt", &(new.clone() + &old));
+    wait::until("server-3 to ask for a certificate", 60, || {
+        (site.read("server-3/pki/server.crt") != before)
+            .then_some(())
+            .ok_or(())
+    });
+    assert!(site.read("server-3/pki/ca.crt").starts_with(&new));
+
     for server in &SERVERS[..2] {
         site.replace_file(&format!("{server}/pki/ca.key"), &key.serialize_pem());
     }
