@@ -122,7 +122,7 @@ fn a_log_version_raised_early_is_caught() {
 
 /// Needs a crash during a log write. `scenarios/early_ack.rs` causes such crashes deliberately.
 #[test]
-fn an_acknowledgement_before_the_sync_is_caught() {
+fn full_an_acknowledgement_before_the_sync_is_caught() {
     check(
         InjectedBug::ToldEarly,
         2,
