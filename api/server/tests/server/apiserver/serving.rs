@@ -159,7 +159,8 @@ async fn check_full(server: &Server, which: &str) {
         "{which}: {taken} taken, {refused} refused"
     );
     assert_eq!(counted, refused, "{which}");
-    // It drains: the next one is taken.
+    // It drains within the Retry-After. A follower can answer before the leader has freed the space.
+    tokio::time::sleep(std::time::Duration::from_secs(1)).await;
     let (_, (code, _, body)) = create(WRITERS).await;
     assert_eq!(code, 201, "{which}: {body}");
 }
