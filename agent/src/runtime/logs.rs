@@ -86,6 +86,7 @@ pub async fn read(
         sink,
         pending: Vec::new(),
         left: wanted.limit_bytes,
+        entries_left: wanted.tail_lines.filter(|_| !wanted.follow),
         mid_line: false,
     };
     while index < files.len() {
@@ -184,6 +185,8 @@ struct Output<'a> {
     sink: mpsc::Sender<Bytes>,
     pending: Vec<u8>,
     left: Option<u64>,
+    /// Bounds a tail that is not followed, because the container may write more while it is read.
+    entries_left: Option<u64>,
     /// The last entry was partial: the next one continues its line.
     mid_line: bool,
 }
@@ -241,6 +244,11 @@ impl Output<'_> {
     }
 
     async fn line(&mut self, line: &[u8]) -> io::Result<bool> {
+        match &mut self.entries_left {
+            Some(0) => return Ok(false),
+            Some(left) => *left -= u64::from(line.ends_with(b"\n")),
+            None => {}
+        }
         let Some(parsed) = parse(line) else {
             return Ok(true);
         };

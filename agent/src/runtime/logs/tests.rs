@@ -41,6 +41,31 @@ async fn all(path: &Path, wanted: LogOptions) -> String {
 }
 
 #[tokio::test]
+async fn a_tail_leaves_out_lines_written_while_it_is_read() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let entry = format!("2026-01-01T00:00:00Z stdout F {}\n", "x".repeat(CHUNK));
+    let append =
+        |count| io::Write::write_all(&mut file.as_file(), entry.repeat(count).as_bytes()).unwrap();
+    append(6);
+    let wanted = LogOptions {
+        tail_lines: Some(5),
+        ..LogOptions::default()
+    };
+    let (sink, mut chunks) = mpsc::channel(1);
+    let count_lines = async {
+        let mut lines = 0;
+        while chunks.recv().await.is_some() {
+            append(usize::from(lines == 0));
+            lines += 1;
+        }
+        lines
+    };
+    let (result, lines) = tokio::join!(read(file.path(), &wanted, || true, sink), count_lines);
+    result.unwrap();
+    assert_eq!(lines, 5);
+}
+
+#[tokio::test]
 async fn what_is_wanted() {
     let (_dir, path) = log(LINES);
     let since = Some("2026-01-01T00:00:03Z".parse().unwrap());
