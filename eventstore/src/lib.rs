@@ -37,6 +37,6 @@ pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
 pub use state::{
     MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_LATE_GRACE,
-    VERSION_ROUND_DIGEST, View,
+    VERSION_RECOVERY, VERSION_ROUND_DIGEST, View,
 };
 pub use time::Time;

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 5;
+pub const MAX_SUPPORTED_VERSION: u32 = 6;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
@@ -22,6 +22,9 @@ pub const VERSION_ROUND_DIGEST: u32 = 4;
 
 /// From this level on, a proposal can name the uid of an object that it creates.
 pub const VERSION_CHOSEN_UID: u32 = 5;
+
+/// From this level on, the log and the archive can hold a recovery key's records, and released volumes are kept for a time.
+pub const VERSION_RECOVERY: u32 = 6;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]
