@@ -13,8 +13,15 @@ use uuid::Uuid;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct RestoreRequest {
-    /// A revision or an RFC 3339 time. For an upload, the backup's revision.
+    /// A revision or an RFC 3339 time. For an upload, the backup's revision. For an undo it is optional, and no later change is selected.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub at: String,
+    /// In place of `at`: the moment just before the event that has this revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub before: Option<u64>,
+    /// Inverts these changes, instead of returning to a moment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub undo: Option<UndoSelection>,
     /// The namespace to restore, or that of the named object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub namespace: Option<String>,
@@ -24,6 +31,21 @@ pub struct RestoreRequest {
     /// The name of the one object to restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub name: Option<String>,
+    /// Restores only these kinds and objects.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub include: Vec<RestoreTarget>,
+    /// Leaves these kinds and objects as they are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub exclude: Vec<RestoreTarget>,
+    /// Restores only the objects whose labels match, now or at the moment.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<String>,
+    /// Also reverts locks, what their holders wrote, and autoscalers' counts.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub include_live_state: bool,
+    /// Deleted custom resources return without their last status.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub without_status: bool,
     /// Reports the changes without making them.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub dry_run: bool,
@@ -43,6 +65,42 @@ pub struct RestoreRequest {
     /// For an upload: the past objects.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub objects: Option<Vec<UploadedObject>>,
+}
+
+/// A kind, or one object of it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RestoreTarget {
+    /// Such as `apps/deployments`.
+    pub resource: String,
+    /// Without it, every object of the resource.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+}
+
+/// The changes to undo. Exactly one of `revision`, `id`, `user` and `release` is required.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct UndoSelection {
+    /// The event that has this revision.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revision: Option<u64>,
+    /// The events of the request or restore that has this Audit-Id.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub id: Option<Uuid>,
+    /// This user's changes after `since`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// With `user`: a revision or an RFC 3339 time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub since: Option<String>,
+    /// Helm's last operation on this release, in the request's namespace.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub release: Option<String>,
+    /// Undoes what has no conflict. Otherwise a conflict stops the whole undo.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub skip_conflicts: bool,
 }
 
 /// The backup that a client has read.
@@ -74,18 +132,30 @@ pub struct RestoreResult {
     /// The Audit-Id of its events.
     #[schemars(with = "String")]
     pub id: Uuid,
-    /// The revision that was restored.
+    /// The revision that was restored. For an undo, the newest revision that it could select.
     pub at: u64,
     /// Whether nothing was written.
     pub dry_run: bool,
     /// The events that it wrote.
     pub revisions: Vec<u64>,
-    /// The objects that it could not restore.
+    /// The objects that it could not restore, and the claims that lack their data.
     pub left: Vec<RestoreNote>,
     /// How often it planned.
     pub plans: usize,
     /// The objects that differ from the past by design.
     pub warnings: Vec<RestoreNote>,
+    /// The live state that it left alone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub live_state: Vec<RestoreNote>,
+    /// What the final comparison with the moment found, beyond the other lists.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<RestoreNote>,
+    /// For an undo: the selected events.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub undone: Vec<u64>,
+    /// For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub conflicts: Vec<RestoreNote>,
     /// Only the kinds that the caller may list were compared.
     #[serde(skip_serializing_if = "Not::not")]
     pub only_readable: bool,
@@ -110,6 +180,9 @@ pub struct RestoreItem {
     /// The diff is empty because the answer grew too large.
     #[serde(skip_serializing_if = "Not::not")]
     pub diff_left_out: bool,
+    /// The users whose later changes of the object are discarded.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub discards: Vec<String>,
 }
 
 /// An object that is not as it was.

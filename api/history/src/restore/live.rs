@@ -205,7 +205,7 @@ impl Restore {
             warnings: notes(&self.warnings),
             only_readable: !self.rights.viewer.sees_everything() && !is_one_object,
             source: self.source.as_ref().map(BackupSource::backup),
-            items: None,
+            ..RestoreResult::default()
         })
     }
 

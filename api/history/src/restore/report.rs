@@ -28,6 +28,7 @@ impl Report {
             change: action.change(),
             diff: if fits { diff.to_vec() } else { Vec::new() },
             diff_left_out: !fits,
+            discards: Vec::new(),
         });
     }
 }
