@@ -4,10 +4,12 @@
 
 pub mod backup_objects;
 mod batch;
+mod credentials;
 mod definitions;
 mod dependents;
 mod desired;
 pub mod live;
+mod locks;
 pub mod new_cluster;
 mod owners;
 mod plan;
@@ -22,3 +24,4 @@ mod step;
 mod terminating;
 pub mod upload;
 mod volumes;
+mod writers;
