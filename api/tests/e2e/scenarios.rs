@@ -41,6 +41,59 @@ fn restore_and_api_scenarios_exit_with_0() {
     cluster.stop();
 }
 
+fn one_server() -> Cluster {
+    Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 2,
+        flags: &["--servers", "1"],
+    })
+}
+
+#[test]
+fn live_restore_scenarios_exit_with_0() {
+    let mut cluster = one_server();
+    pass(
+        &cluster,
+        [
+            "37-restore-under-an-operator.sh",
+            "39-restore-under-autoscaler.sh",
+            "44-restore-across-regrown-set.sh",
+            "restore-moves-a-lock.sh",
+            "undo-a-restore.sh",
+        ],
+    );
+    pass(
+        &cluster,
+        [
+            "custom-status-restored.sh",
+            "restore-deletes.sh",
+            "restore-limits.sh",
+        ],
+    );
+    pass(&cluster, ["restore-forgets-finished-work.sh"]);
+    if prerequisites::program("helm").is_some() {
+        pass(&cluster, ["31-restore-uninstalled-release.sh"]);
+    }
+    cluster.stop();
+}
+
+#[test]
+fn recovery_scenarios_exit_with_0() {
+    let mut cluster = one_server();
+    // One after the other, because they start their second server on the same port.
+    for name in [
+        "29-recover-custom-status.sh",
+        "32-recover-identity.sh",
+        "33-recover-with-webhook.sh",
+        "keep-workloads-status.sh",
+        "34-restore-own-endpointslice.sh",
+        "verify-keyring.sh",
+    ] {
+        pass(&cluster, [name]);
+    }
+    cluster.stop();
+}
+
 #[test]
 fn log_and_probe_scenarios_exit_with_0() {
     let mut cluster = Cluster::prepare(Options {
