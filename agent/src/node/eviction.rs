@@ -1,7 +1,7 @@
 //! Evicts pods when the node runs low on memory, disk space, inodes or PIDs, and sets the pressure conditions.
 //!
-//! `monitor` says which thresholds are due. Under disk pressure `garbage` first frees what no pod uses. Then `rank` chooses one pod,
-//! and the next is chosen only after that one's resources are free.
+//! `monitor` says which thresholds are due. Under disk pressure `garbage` first frees what no pod uses, and released volumes go next.
+//! Then `rank` chooses one pod, and the next is chosen only after that one's resources are free.
 
 mod measure;
 mod monitor;
@@ -22,6 +22,8 @@ use crate::pods::worker::{NodeContext, View};
 use crate::resources::admission::is_critical;
 use crate::resources::config::EvictionConfig;
 use crate::resources::pressure::{Pressure, Pressures};
+use crate::resources::thresholds::Signal;
+use crate::storage::volumes::DiskUsage;
 pub use measure::Disks;
 use monitor::{Breach, Levels, Monitor};
 
@@ -41,6 +43,8 @@ pub struct Manager {
     disks: Disks,
     reclaimer: Reclaimer,
     monitor: Monitor,
+    /// For a separate disk of the built-in volumes. It sets no condition, because evicting a pod frees nothing there.
+    volume_monitor: Monitor,
     soft_grace_s: u32,
     pause: Option<Pause>,
     /// Pods that were evicted with the shortest grace period. If one does not stop, evicting it again would not help.
@@ -76,6 +80,7 @@ impl Manager {
             disks,
             reclaimer,
             monitor: Monitor::new(config),
+            volume_monitor: Monitor::new(config),
             soft_grace_s: config.max_pod_grace_s.max(HARD_GRACE_S),
             pause: None,
             killed: BTreeSet::new(),
@@ -123,6 +128,10 @@ impl Manager {
 
     async fn check(&mut self, levels: &Levels) {
         let breach = self.observe(levels);
+        let volume_disk = measure::volume_disk_levels(&self.context, &self.disks);
+        if let (_, Some(breach)) = self.volume_monitor.update(&volume_disk, Instant::now()) {
+            self.free_kept_volumes(&breach).await;
+        }
         if self.is_paused(breach.as_ref()) {
             return;
         }
@@ -130,17 +139,23 @@ impl Manager {
         let Some(breach) = breach else { return };
         let has_reclaimed = before.is_some_and(|pause| pause.reclaimed);
         let may_reclaim = self.disks.holds_images(breach.signal);
-        if !(has_reclaimed && may_reclaim) {
+        let is_disk = breach.signal.pressure() == Pressure::Disk;
+        if !(has_reclaimed && is_disk) {
             let message = format!("Attempting to reclaim {}", breach.signal.resource());
             self.context
                 .node_event("Warning", "EvictionThresholdMet", message);
         }
         let reclaims = may_reclaim && !has_reclaimed;
+        let holds_kept =
+            is_disk && volume_disk.is_empty() && self.disks.holds_volumes(breach.signal);
+        let frees_kept = !reclaims && holds_kept && self.free_kept_volumes(&breach).await;
         let (wait, awaited) = if reclaims {
             (
                 CLEANUP_TIMEOUT,
                 Some(Awaited::Reclaim(self.reclaimer.request())),
             )
+        } else if frees_kept {
+            (Duration::ZERO, None)
         } else if let Some((uid, grace_s)) = self.evict_one(&breach).await {
             let grace = Duration::from_secs(grace_s.into());
             (grace + CLEANUP_TIMEOUT, Some(Awaited::Pod(uid)))
@@ -151,8 +166,20 @@ impl Manager {
             urgency: breach.urgency(),
             until: Instant::now() + wait,
             awaited,
-            reclaimed: reclaims,
+            reclaimed: reclaims || frees_kept,
         });
+    }
+
+    /// Returns whether space is about to be freed.
+    async fn free_kept_volumes(&self, breach: &Breach) -> bool {
+        let short = breach.threshold.saturating_sub(breach.available);
+        let (bytes, inodes) = match breach.signal {
+            Signal::NodeFsInodes | Signal::ImageFsInodes => (0, short),
+            _ => (short, 0),
+        };
+        let (volumes, outbox) = (&self.context.local_volumes, &self.context.outbox);
+        let needed = DiskUsage { bytes, inodes };
+        volumes.kept.free(&volumes.root, needed, outbox).await
     }
 
     fn is_paused(&mut self, breach: Option<&Breach>) -> bool {

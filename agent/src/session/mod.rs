@@ -212,6 +212,7 @@ impl Session {
             cluster_id: self.seen.cluster_id.clone(),
             serves_tunnels: true,
             wants_own_node: !simulated,
+            reports_needed_space: true,
             lineage: Some(self.seen.lineage()),
         }
     }

@@ -13,6 +13,7 @@ mod env_file;
 mod file_system;
 pub mod hosts;
 mod image;
+mod kept;
 mod local;
 mod mount_table;
 mod ownership;

@@ -18,6 +18,7 @@ mod static_pod;
 mod storage;
 mod streams;
 mod tokens;
+mod unreadable_secrets;
 mod usage;
 mod volumes;
 

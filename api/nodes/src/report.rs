@@ -15,7 +15,7 @@ mod validate;
 mod volume;
 
 pub(super) use node::check_simulated;
-pub(super) use queue::worker;
+pub(super) use queue::{Reports, worker};
 
 use admission::write::Origin;
 use apiserver::registry::{self, Plan, Registry, WriteError};

@@ -5,6 +5,8 @@
 use super::outbound::message;
 use super::own_node::{self, NODES};
 use super::pods::{PODS, Placed, referable};
+use super::report::Reports;
+use super::unreadable_secrets::{RETRY, Unreadable};
 use super::volumes::{self, CLAIMS, VOLUMES};
 use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
@@ -18,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Sessions that may wait to be followed.
 pub(super) const FOLLOWS_MAX: usize = 8_192;
@@ -32,6 +34,7 @@ pub(super) struct Follow {
     pub epoch: u64,
     pub wants_own_node: bool,
     pub sender: mpsc::Sender<ServerMessage>,
+    pub reports: Reports,
     /// Set to true to end the session.
     pub end: watch::Sender<bool>,
 }
@@ -41,6 +44,7 @@ struct Session {
     epoch: u64,
     wants_own_node: bool,
     sender: mpsc::Sender<ServerMessage>,
+    reports: Reports,
     end: watch::Sender<bool>,
     /// It knows everything up to here.
     since: u64,
@@ -48,6 +52,8 @@ struct Session {
     pods: BTreeMap<Key, BTreeSet<Key>>,
     /// How many of its pods refer to an object.
     refers: BTreeMap<Key, usize>,
+    /// The Secrets among those that have not been sent.
+    unreadable: BTreeMap<Key, Unreadable>,
 }
 
 #[derive(Default)]
@@ -56,6 +62,10 @@ struct Router {
     sessions: BTreeMap<String, Session>,
     /// The nodes whose pods refer to an object.
     referrers: BTreeMap<Key, BTreeSet<String>>,
+    /// When to try the unreadable Secrets again, if there are any.
+    retry_at: Option<Instant>,
+    /// How many sessions of each node were closed because this server lacks a key.
+    closed_for_key: BTreeMap<String, usize>,
 }
 
 pub async fn run(replica: Replica, secrets: Secrets, mut follows: mpsc::Receiver<Follow>) {
@@ -71,6 +81,7 @@ pub async fn run(replica: Replica, secrets: Secrets, mut follows: mpsc::Receiver
                 Some(follow) => router.follow(&replica.view(), follow),
                 None => return,
             },
+            () = sleep_until(router.retry_at.unwrap_or_else(Instant::now)), if router.retry_at.is_some() => router.retry_secrets(&replica),
             batch = events.next_batch(BATCH_MAX) => match batch {
                 Ok(batch) => {
                     for event in batch {
@@ -108,10 +119,12 @@ impl Router {
             epoch: follow.epoch,
             wants_own_node: follow.wants_own_node,
             sender: follow.sender,
+            reports: follow.reports,
             end: follow.end,
             since: view.revision,
             pods: BTreeMap::new(),
             refers: BTreeMap::new(),
+            unreadable: BTreeMap::new(),
         };
         self.sessions.insert(node.clone(), session);
         if follow.wants_own_node {
@@ -251,9 +264,7 @@ impl Router {
                 .entry(key.clone())
                 .or_default()
                 .insert(node.to_owned());
-            let current = view.get(&key);
-            let revision = current.map_or(view.revision, |object| object.revision());
-            self.send_object(node, &key, current, revision);
+            self.send_current(view, node, &key);
         }
     }
 
@@ -276,6 +287,7 @@ impl Router {
             *count -= 1;
             if *count == 0 {
                 session.refers.remove(&key);
+                session.unreadable.remove(&key);
                 remove_referrer(&mut self.referrers, &key, node);
             }
         }
@@ -297,20 +309,63 @@ impl Router {
 
     /// A Secret that cannot be opened is never sent as absent, which would empty an optional volume.
     fn send_object(&mut self, node: &str, key: &Key, stored: Option<&Arc<Object>>, revision: u64) {
-        let error = match stored.map(|stored| self.secrets.open(stored)).transpose() {
-            Ok(opened) => return self.send(node, object(key, opened.as_deref(), revision)),
-            Err(error) => error,
+        let Some(session) = self.sessions.get_mut(node) else {
+            return;
         };
-        match error.failure {
+        match stored.map(|stored| self.secrets.open(stored)).transpose() {
+            Ok(opened) => {
+                session.unreadable.remove(key);
+                self.send(node, object(key, opened.as_deref(), revision));
+            }
             // The event of the shred follows, with the current version.
-            OpenFailure::Shredded => {}
-            OpenFailure::Damaged => tracing::error!(%error, node, "failed to send a Secret"),
-            OpenFailure::Unavailable => {
-                tracing::warn!(%error, node, "closing an agent's session, so that it tries another server");
-                if let Some(session) = self.sessions.get(node) {
-                    session.end.send_replace(true);
-                }
-                self.forget(node);
+            Err(error) if error.failure == OpenFailure::Shredded => {}
+            Err(error) => {
+                Unreadable::record(&mut session.unreadable, node, error);
+                self.retry_at.get_or_insert(Instant::now() + RETRY);
+            }
+        }
+    }
+
+    fn send_current(&mut self, view: &View, node: &str, key: &Key) {
+        let current = view.get(key);
+        let revision = current.map_or(view.revision, |object| object.revision());
+        self.send_object(node, key, current, revision);
+    }
+
+    fn retry_secrets(&mut self, replica: &Replica) {
+        self.retry_at = None;
+        let (view, has_peers) = (replica.view(), replica.node().status().members.len() > 1);
+        self.closed_for_key
+            .retain(|node, _| view.session(node).is_some());
+        let waiting: Vec<(String, Key)> = (self.sessions.iter())
+            .filter(|(_, session)| !session.end.is_closed())
+            .flat_map(|(node, session)| {
+                session
+                    .unreadable
+                    .keys()
+                    .map(|key| (node.clone(), key.clone()))
+            })
+            .collect();
+        for (node, key) in waiting {
+            self.send_current(&view, &node, &key);
+            let Some(session) = self.sessions.get_mut(&node) else {
+                continue;
+            };
+            let Some(secret) = session.unreadable.get_mut(&key) else {
+                self.closed_for_key.remove(&node);
+                continue;
+            };
+            (session.pods.iter())
+                .filter(|(_, refers)| refers.contains(&key))
+                .filter_map(|(pod, _)| secret.warning(view.get(pod)?))
+                .for_each(|event| session.reports.pod_event(event));
+            let closed = self.closed_for_key.entry(node.clone()).or_default();
+            let lacks_key = secret.error.failure == OpenFailure::Unavailable;
+            if has_peers && lacks_key && secret.is_overdue(*closed) {
+                tracing::warn!(error = %secret.error, node, "closing an agent's session, so that it tries another server");
+                *closed += 1;
+                session.end.send_replace(true);
+                self.forget(&node);
             }
         }
     }

@@ -208,17 +208,18 @@ impl Hub {
         {
             return SessionEnd::Closed;
         }
+        let (reports, worker) = report::worker(writer.clone(), outbound.clone());
         let follow = Follow {
             node: node.to_owned(),
             epoch,
             wants_own_node: hello.wants_own_node,
             sender: outbound.clone(),
+            reports: reports.clone(),
             end,
         };
         if self.0.router.send(follow).await.is_err() {
             return SessionEnd::Unavailable("this server is stopping".to_owned());
         }
-        let (reports, worker) = report::worker(writer, outbound.clone());
         if registers_later {
             reports.register(hello);
         }
@@ -259,7 +260,14 @@ impl Hub {
                 agent_message::Kind::PodStatus(status) => reports.pod_status(status),
                 agent_message::Kind::PodGone(gone) => reports.pod_gone(gone),
                 agent_message::Kind::NodeStatus(status) => reports.node_status(status),
-                agent_message::Kind::PodEvent(event) => reports.pod_event(event),
+                agent_message::Kind::PodEvent(event) => {
+                    if !hello.reports_needed_space
+                        && let Some(report) = writer.needed_space(&event)
+                    {
+                        reports.volume(report);
+                    }
+                    reports.pod_event(event);
+                }
                 agent_message::Kind::VolumeReport(report) => reports.volume(report),
             }
             if let Some(reason) = reports.fenced() {

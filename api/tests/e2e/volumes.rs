@@ -1,13 +1,15 @@
 //! Persistent volumes: what containers get of them, and the built-in StorageClass. `restore` follows their data through restores.
 
+mod disk_pressure;
 mod restore;
+mod unreadable_secret;
 
 use std::fs;
 use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options};
+use crate::cluster::{Cluster, Options, said_by};
 use crate::{image, wait};
 
 /// Waits until a JSONPath of an object or a list gives this text.
@@ -42,6 +44,20 @@ fn wait_for_event(cluster: &Cluster, name: &str, part: &str) {
     wait::until(&format!("an Event of {name} with {part:?}"), 60, || {
         let events = cluster.kubectl(&["get", "events", &selector]);
         events.contains(part).then_some(()).ok_or(events)
+    });
+}
+
+/// Waits until the object and `reckon why` name the same deadline.
+fn wait_until_kept(cluster: &Cluster, volume: &str) {
+    let object = format!("pv/{volume}");
+    let deadline = r"-o=jsonpath={.metadata.annotations.reckon\.dev/kept-until}";
+    wait::until(&format!("{volume} to be kept"), 60, || {
+        let expected = format!(
+            "kept until {},",
+            cluster.kubectl(&["get", &object, deadline])
+        );
+        let why = said_by(&cluster.reckon(&["why", &object]));
+        why.contains(&expected).then_some(()).ok_or(why)
     });
 }
 
@@ -148,10 +164,12 @@ fn containers_mount_claims() {
         directory_of(&cluster, "all-scratch"),
     );
     assert!(scratch.join("b").exists());
+    let volume = volume_of(&cluster, "all-scratch");
     cluster.kubectl(&["delete", "pod", "all"]);
-    wait::until("the ephemeral volume to go", 60, || {
-        (!scratch.exists()).then_some(()).ok_or("there")
-    });
+    wait_until_kept(&cluster, &volume);
+    assert!(scratch.join("b").exists());
+    cluster.kubectl(&["delete", "pv", &volume, "--timeout=60s"]);
+    assert!(!scratch.exists());
     assert!(kept.join("part/a").exists() && local.join("file").exists());
     cluster.stop();
 }

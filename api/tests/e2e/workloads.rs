@@ -53,6 +53,8 @@ fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers
 
     assert!(directory.exists());
     cluster.kubectl(&["delete", "pvc", "data-postgres-0", "--timeout=60s"]);
+    becomes(&cluster, "pv", "{.items[*].status.phase}", "Released");
+    cluster.kubectl(&["delete", "pv", "--all", "--timeout=60s"]);
     becomes(&cluster, "pv", "{.items[*].metadata.name}", "");
     assert!(!directory.exists());
 

@@ -3,9 +3,10 @@
 //! The provisioner, the agents' sessions, the agent and a restore all read them here. The node and the directory's id are in the
 //! volume's source, which is immutable. How far the directory has come is an annotation, because a restore resets status.
 
+use encoding::duration::{self, MILLISECOND, Units};
 use serde_json::{Value, json};
 
-use crate::json::text;
+use crate::json::{take_from, text};
 
 /// The `provisioner` of a StorageClass, and the CSI driver's name in its volumes.
 pub const PROVISIONER: &str = "local.reckon.dev";
@@ -14,6 +15,17 @@ pub const FINALIZER: &str = "reckon.dev/local-volume";
 pub const STATE_ANNOTATION: &str = "reckon.dev/directory";
 /// A volume's name is this and its id.
 pub const NAME_PREFIX: &str = "pvc-";
+/// The StorageClass parameter for how long a released volume is kept, so that a restore can bind it again.
+pub const KEEP_PARAMETER: &str = "keepAfterRelease";
+/// The volume's copy of that parameter, because its class may be deleted first.
+pub const KEEP_ANNOTATION: &str = "reckon.dev/keep-after-release";
+pub const DEFAULT_KEEP_MS: i64 = 24 * 60 * 60 * 1000;
+/// When a released volume is deleted, in RFC 3339.
+pub const KEPT_UNTIL_ANNOTATION: &str = "reckon.dev/kept-until";
+/// Set for a node's agent when it needs the space of a kept volume.
+pub const DISK_PRESSURE_ANNOTATION: &str = "reckon.dev/disk-pressure";
+/// These describe one release of a volume, and must not outlive it.
+const RELEASE_ANNOTATIONS: [&str; 2] = [KEPT_UNTIL_ANNOTATION, DISK_PRESSURE_ANNOTATION];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {
@@ -63,6 +75,8 @@ pub struct LocalVolume {
     pub state: State,
     /// It is Released, and its reclaim policy is Delete.
     pub is_reclaimable: bool,
+    /// It is reclaimable, and its deletion is postponed.
+    pub is_kept: bool,
 }
 
 impl LocalVolume {
@@ -74,13 +88,15 @@ impl LocalVolume {
         if source["driver"] != PROVISIONER || source["volumeHandle"] != id || !is_id(id) {
             return None;
         }
+        let is_reclaimable = volume["status"]["phase"] == "Released"
+            && spec["persistentVolumeReclaimPolicy"] == "Delete"
+            && !text(&spec["claimRef"]["uid"]).is_empty();
         Some(Self {
             id: id.to_owned(),
             node: source["volumeAttributes"]["node"].as_str()?.to_owned(),
             state: State::parse(text(&metadata["annotations"][STATE_ANNOTATION])),
-            is_reclaimable: volume["status"]["phase"] == "Released"
-                && spec["persistentVolumeReclaimPolicy"] == "Delete"
-                && !text(&spec["claimRef"]["uid"]).is_empty(),
+            is_reclaimable,
+            is_kept: is_reclaimable && metadata["annotations"][KEPT_UNTIL_ANNOTATION].is_string(),
         })
     }
 }
@@ -90,8 +106,46 @@ pub fn source(id: &str, node: &str) -> Value {
     json!({"driver": PROVISIONER, "volumeHandle": id, "volumeAttributes": {"node": node}})
 }
 
-/// Withdraws the order to delete a volume's directory. The agent then reports whether it still has it.
+/// Parses a value of [`KEEP_PARAMETER`] into milliseconds.
+pub fn parse_keep_ms(period: &str) -> Result<i64, &'static str> {
+    match duration::signed(period, Units::Calendar) {
+        Ok(nanos @ 0..) => Ok(nanos / MILLISECOND),
+        _ => Err(
+            "must be a duration such as 30m, 24h or 7d, or 0 to delete a released volume at once",
+        ),
+    }
+}
+
+/// Gives an earlier version of a volume the present state of its directory and of its deletion. An old deadline would delete it at once.
+pub fn copy_state(current: &Value, restored: &mut Value) {
+    let Some(local) = LocalVolume::read(current) else {
+        return;
+    };
+    local.state.write_to(restored);
+    let (from, to) = (
+        &current["metadata"]["annotations"],
+        &mut restored["metadata"]["annotations"],
+    );
+    for name in RELEASE_ANNOTATIONS {
+        take_from(from, to, name);
+    }
+}
+
+/// Orders the deletion of a volume's directory.
+pub fn start_deletion(volume: &mut Value) {
+    remove_release_annotations(volume);
+    State::Deleting.write_to(volume);
+}
+
+fn remove_release_annotations(volume: &mut Value) {
+    if let Some(Value::Object(annotations)) = volume.pointer_mut("/metadata/annotations") {
+        annotations.retain(|name, _| !RELEASE_ANNOTATIONS.contains(&name.as_str()));
+    }
+}
+
+/// Withdraws the deadline or the order to delete a volume's directory. The agent then reports whether it still has it.
 pub fn cancel_deletion(volume: &mut Value) {
+    remove_release_annotations(volume);
     let state = LocalVolume::read(volume).map(|local| local.state);
     if matches!(state, Some(State::Deleting | State::Deleted)) {
         State::Present.write_to(volume);
@@ -110,6 +164,19 @@ mod tests {
     use super::*;
 
     const ID: &str = "0f8fad5b-d9cb-469f-a165-70867728950e";
+
+    #[test]
+    fn an_earlier_version_gets_the_present_deadline() {
+        let volume = |annotations: Value| json!({"metadata": {"name": format!("pvc-{ID}"), "annotations": annotations}, "spec": {"csi": source(ID, "a")}});
+        let current = volume(
+            json!({STATE_ANNOTATION: "Present", KEPT_UNTIL_ANNOTATION: "2026-02-01T00:00:00Z"}),
+        );
+        let mut restored = volume(
+            json!({KEPT_UNTIL_ANNOTATION: "2026-01-01T00:00:00Z", DISK_PRESSURE_ANNOTATION: "true"}),
+        );
+        copy_state(&current, &mut restored);
+        assert_eq!(restored, current);
+    }
 
     #[test]
     fn a_volume_is_local_only_if_its_name_and_its_id_agree() {

@@ -45,7 +45,7 @@ impl Disks {
         signal.pressure() == Pressure::Disk && (is_image_signal(signal) || !self.separate)
     }
 
-    fn holds_volumes(&self, signal: Signal) -> bool {
+    pub(super) fn holds_volumes(&self, signal: Signal) -> bool {
         !is_image_signal(signal) || !self.separate
     }
 }
@@ -83,6 +83,18 @@ pub(super) fn levels(context: &NodeContext, disks: &Disks) -> Levels {
         .into_iter()
         .filter_map(|(signal, level)| Some((signal, level?)));
     known.collect()
+}
+
+/// The `nodefs` signals of the built-in volumes' directory. Empty unless it has a file system of its own.
+pub(super) fn volume_disk_levels(context: &NodeContext, disks: &Disks) -> Levels {
+    let node_id = host::filesystem(&disks.node).map(|found| found.id);
+    let found = host::filesystem(&context.local_volumes.root);
+    let Some(own) = found.filter(|found| Some(found.id) != node_id) else {
+        return Levels::new();
+    };
+    let mut levels = Levels::from([(Signal::NodeFs, own.bytes)]);
+    levels.extend(own.inodes.map(|level| (Signal::NodeFsInodes, level)));
+    levels
 }
 
 pub(super) async fn candidates(

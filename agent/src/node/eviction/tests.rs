@@ -7,11 +7,12 @@ use super::*;
 use crate::node::garbage::Collector;
 use crate::pods::worker::{self, Handle};
 use crate::proto::agent_message::Kind;
+use crate::proto::{VolumeAction, VolumeOrder};
 use crate::resources::config::ResourcesConfig;
 use crate::resources::host::Level;
-use crate::resources::thresholds::{Signal, parse_thresholds};
+use crate::resources::thresholds::parse_thresholds;
 use crate::runtime::fake::FakeRuntime;
-use crate::storage::volumes::PodDirs;
+use crate::storage::volumes::{Orders, PodDirs};
 
 struct Bench {
     runtime: Arc<FakeRuntime>,
@@ -165,4 +166,48 @@ async fn a_soft_threshold_waits_and_then_allows_a_longer_grace_period() {
     let calls = bench.runtime.calls();
     assert!(calls.contains(&"stop p-0 7".to_owned()), "{calls:?}");
     assert!(bench.removed_images().is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_oldest_kept_volumes_go_before_a_pod_unless_no_server_answers() {
+    let bench = Bench::new();
+    bench.run_pod("p", 0, 16).await;
+    let (volumes, outbox) = (&bench.context.local_volumes, &bench.context.outbox);
+    let mut orders = Orders::default();
+    let kept = [(1, 0), (2, 4096), (3, 4096)].map(|(released, bytes)| {
+        let id = format!("00000000-0000-0000-0000-00000000000{}", 9 - released);
+        std::fs::create_dir_all(volumes.root.join(&id)).unwrap();
+        std::fs::write(volumes.root.join(&id).join("file"), vec![1; bytes]).unwrap();
+        let order = VolumeOrder {
+            id,
+            kept_since_ms: Some(released),
+            ..VolumeOrder::default()
+        };
+        orders.start(volumes, order.clone(), outbox);
+        order
+    });
+    let asked = || {
+        let messages = std::iter::from_fn(|| outbox.take());
+        BTreeSet::from_iter(messages.filter_map(|message| match message.kind? {
+            Kind::VolumeReport(report) if report.needs_space => report.order?.kept_since_ms,
+            _ => None,
+        }))
+    };
+    let mut manager = bench.manager(&EvictionConfig {
+        hard: parse_thresholds("nodefs.available<10%").unwrap(),
+        ..EvictionConfig::default()
+    });
+    hold(&mut manager, Signal::NodeFs, 99, 8).await;
+    assert_eq!(asked(), [1, 2].into());
+    for mut order in kept.into_iter().take(2) {
+        (order.action, order.kept_since_ms) = (VolumeAction::Delete.into(), None);
+        orders.start(volumes, order, outbox);
+    }
+    hold(&mut manager, Signal::NodeFs, 99, 8).await;
+    assert_eq!(asked(), [3].into());
+    assert_eq!(bench.status("p")["phase"], "Running");
+
+    hold(&mut manager, Signal::NodeFs, 99, 10).await;
+    assert_eq!(bench.status("p")["reason"], "Evicted");
+    assert_eq!(std::fs::read_dir(&volumes.root).unwrap().count(), 1);
 }

@@ -150,6 +150,7 @@ impl NodeLoop {
                 tracing::info!(epoch, cluster_id, "session opened");
                 // The snapshot repeats the orders that still stand.
                 self.volume_orders = Orders::default();
+                self.context.local_volumes.kept.clear();
                 self.in_snapshot = true;
                 // A server of an earlier release would never update it.
                 self.context.admission.set_node(None);

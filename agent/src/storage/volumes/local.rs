@@ -13,6 +13,7 @@ use std::time::Duration;
 use tokio_util::task::AbortOnDropHandle;
 use types::local_volume::is_id;
 
+use super::kept::KeptVolumes;
 use super::{VolumeError, at, create_private_dir, remove_tree};
 use crate::proto::{VolumeAction, VolumeOrder, VolumeReport};
 use crate::session::outbox::Outbox;
@@ -23,13 +24,15 @@ const MAX_ATTEMPTS: usize = 120;
 
 #[derive(Debug, Clone)]
 pub struct LocalVolumes {
-    root: PathBuf,
+    pub root: PathBuf,
+    pub kept: KeptVolumes,
 }
 
 impl LocalVolumes {
     pub fn new(data_dir: &Path) -> Self {
         let root = data_dir.join("volumes");
-        Self { root }
+        let kept = KeptVolumes::default();
+        Self { root, kept }
     }
 
     pub(super) fn path(&self, id: &str) -> Result<PathBuf, VolumeError> {
@@ -95,6 +98,7 @@ impl Orders {
             tracing::info!(volume = order.id, "deleting a volume's directory");
             let _ = volumes.condemn(&order.id);
         }
+        volumes.kept.ordered(&order);
         self.0.retain(|_, task| !task.is_finished());
         let id = order.id.clone();
         let task = tokio::spawn(tasks::finite(
@@ -107,8 +111,9 @@ impl Orders {
 
 async fn run(volumes: LocalVolumes, order: VolumeOrder, outbox: Outbox) {
     for _ in 0..MAX_ATTEMPTS {
-        let (volumes, own) = (volumes.clone(), order.clone());
-        let done = tokio::task::spawn_blocking(move || volumes.carry_out(&own)).await;
+        let (local, own) = (volumes.clone(), order.clone());
+        let done = tokio::task::spawn_blocking(move || local.carry_out(&own)).await;
+        volumes.kept.attempted(&order);
         let done = match done {
             Ok(done) => done.map_err(|error| error.to_string()),
             Err(panic) => Err(panic.to_string()),
@@ -117,6 +122,7 @@ async fn run(volumes: LocalVolumes, order: VolumeOrder, outbox: Outbox) {
             order: Some(order.clone()),
             exists: done == Ok(true),
             error: done.clone().err().unwrap_or_default(),
+            needs_space: false,
         });
         let Err(error) = done else {
             return;

@@ -1,11 +1,12 @@
-//! What an agent writes of the built-in volumes on its node: the state of their directories, in answer to an order that still stands.
+//! What an agent writes of the built-in volumes on its node: the state of their directories, in answer to an order that still stands,
+//! and that it needs the space of a kept volume.
 
 use super::{ReportError, Writer};
 use crate::volumes::{self, VOLUMES};
-use agent_protocol::proto::{VolumeAction, VolumeOrder, VolumeReport};
+use agent_protocol::proto::{PodEvent, VolumeAction, VolumeOrder, VolumeReport};
 use eventstore::{Intent, Key, Object};
 use types::events::{InvolvedObject, Severity};
-use types::local_volume::{LocalVolume, NAME_PREFIX, State};
+use types::local_volume::{DISK_PRESSURE_ANNOTATION, LocalVolume, NAME_PREFIX, State};
 use types::write::Operation;
 
 fn key(order: &VolumeOrder) -> Key {
@@ -13,14 +14,48 @@ fn key(order: &VolumeOrder) -> Key {
 }
 
 impl Writer {
+    /// An agent of release 0.2 does not repeat `kept_since_ms`.
     fn is_ordered(&self, volume: &Object, order: &VolumeOrder) -> bool {
-        volumes::order(volume).is_some_and(|(node, own)| node == self.node && own == *order)
+        volumes::order(volume).is_some_and(|(node, own)| {
+            node == self.node && own.uid == order.uid && own.action == order.action
+        })
     }
 
     pub(super) fn has_order(&self, order: &VolumeOrder) -> bool {
         let view = self.replica.view();
         let volume = view.get(&key(order));
         volume.is_some_and(|volume| self.is_ordered(volume, order))
+    }
+
+    /// The report that an agent of release 0.2 cannot make: each time that it is short of disk, it needs the oldest kept volume's space.
+    pub(crate) fn needed_space(&self, event: &PodEvent) -> Option<VolumeReport> {
+        let is_disk = ["ephemeral-storage", "inodes"]
+            .iter()
+            .any(|resource| event.message.ends_with(resource));
+        if event.reason != "EvictionThresholdMet" || !is_disk {
+            return None;
+        }
+        let orders = volumes::orders_of(&self.replica.view(), &self.node);
+        let kept = orders.into_iter().filter(|it| it.kept_since_ms.is_some());
+        Some(VolumeReport {
+            order: Some(kept.min_by_key(|order| order.kept_since_ms)?),
+            needs_space: true,
+            ..VolumeReport::default()
+        })
+    }
+
+    /// The reclaimer then orders the deletion. Nothing is written if a restore has taken the volume since.
+    async fn write_disk_pressure(&self, kept: &VolumeOrder) -> Result<(), ReportError> {
+        self.change(&key(kept), &|current| {
+            let (node, order) = volumes::order(current?)?;
+            if node != self.node || order != *kept || order.kept_since_ms.is_none() {
+                return None;
+            }
+            let mut volume = current?.to_value();
+            volume["metadata"]["annotations"][DISK_PRESSURE_ANNOTATION] = "true".into();
+            Some((Intent::Status, vec![Operation::Update(volume)]))
+        })
+        .await
     }
 
     pub(super) async fn write_volume_report(
@@ -30,6 +65,9 @@ impl Writer {
         let Some(order) = &report.order else {
             return Ok(());
         };
+        if report.needs_space {
+            return self.write_disk_pressure(order).await;
+        }
         let key = key(order);
         let (state, failure) = match (order.action(), report.exists) {
             (VolumeAction::Create, _) => (State::Present, "ProvisioningFailed"),

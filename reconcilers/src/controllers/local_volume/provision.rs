@@ -13,7 +13,9 @@ use eventstore::{Intent, Key, Text, Time};
 use serde_json::{Value, json};
 use types::events::{EventSpec, Severity};
 use types::json::{ensure_map, entries, items, text};
-use types::local_volume::{self, FINALIZER, LocalVolume, NAME_PREFIX, PROVISIONER, State};
+use types::local_volume::{
+    self, FINALIZER, KEEP_ANNOTATION, KEEP_PARAMETER, LocalVolume, NAME_PREFIX, PROVISIONER, State,
+};
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
 
@@ -175,6 +177,9 @@ fn provision(world: &World, cached: &CachedObject, mut claim: Value, now: Time) 
         },
     });
     State::Requested.write_to(&mut volume);
+    if let Some(period) = class["parameters"].get(KEEP_PARAMETER) {
+        volume["metadata"]["annotations"][KEEP_ANNOTATION] = period.clone();
+    }
     let event = EventSpec {
         component: PROVISIONER,
         severity: Severity::Normal,
@@ -216,8 +221,8 @@ fn unsupported(spec: &Value, class: &Value) -> Option<&'static str> {
             "a volume attributes class is not supported",
         ),
         (
-            entries(&class["parameters"]).next().is_some(),
-            "the class has parameters, and the provisioner takes none",
+            entries(&class["parameters"]).any(|(name, _)| name != KEEP_PARAMETER),
+            "the class has an unknown parameter; the provisioner takes only keepAfterRelease",
         ),
         (
             !items(&class["mountOptions"]).is_empty(),

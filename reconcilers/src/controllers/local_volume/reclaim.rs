@@ -1,14 +1,23 @@
 //! Carries out the reclaim policy of a built-in volume: orders the agent to delete the directory of a Released volume whose policy is
 //! Delete, and removes the PersistentVolume once the agent has confirmed that. Every other way for the object to go leaves the data.
+//!
+//! The order waits for the class's period, in which a restore can bind the volume again. No new claim can, because `claimRef` keeps the
+//! old claim's uid. Disk pressure or the deletion of the PersistentVolume ends the period.
 
 use super::{wait, warn};
 use crate::runtime::change::{Write, delete, unchanged, update};
+use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
+use crate::storage::volumes_reserved_for;
 use crate::world::{CachedObject, Index, World, resource};
-use eventstore::{Intent, Key, Text, Time};
-use serde_json::Value;
+use eventstore::{Intent, Key, Text, Time, VERSION_RECOVERY};
+use serde_json::{Value, json};
+use types::events::{EventSpec, Severity};
 use types::json::{ensure_list, text};
-use types::local_volume::{self, FINALIZER, LocalVolume, NAME_PREFIX, State};
+use types::local_volume::{
+    self, DEFAULT_KEEP_MS, DISK_PRESSURE_ANNOTATION, FINALIZER, KEEP_ANNOTATION,
+    KEPT_UNTIL_ANNOTATION, LocalVolume, NAME_PREFIX, PROVISIONER, State,
+};
 
 const BY_NODE: Index = Index {
     resource: resource::PERSISTENT_VOLUMES,
@@ -37,6 +46,12 @@ impl Reconciler for LocalReclaimer {
                 volumes.map(|volume| volume.object.key.clone()).collect()
             })
             .when(|delta, _| delta.update().is_none())
+            // A restored claim may be deleted again before the volume's phase has changed.
+            .watches(resource::PERSISTENT_VOLUME_CLAIMS, |delta, world| {
+                let volumes = volumes_reserved_for(world, &delta.key);
+                volumes.map(|volume| volume.key().clone()).collect()
+            })
+            .when(|delta, _| delta.update().is_none())
     }
 
     fn indexes(&self) -> Vec<Index> {
@@ -63,7 +78,8 @@ impl Reconciler for LocalReclaimer {
             let why = format!("keep the directory on {node}");
             return remove(cached, volume, &why);
         }
-        if matches!(local.state, State::Deleting | State::Deleted) {
+        let has_deadline = cached.meta.annotation(KEPT_UNTIL_ANNOTATION).is_some();
+        if has_deadline || matches!(local.state, State::Deleting | State::Deleted) {
             local_volume::cancel_deletion(&mut volume);
             let why = "keep the directory, because the volume is no longer to be deleted";
             return propose(cached, why, vec![update(cached, volume)]);
@@ -85,11 +101,17 @@ fn has_claim(world: &World, volume: &Value) -> bool {
 fn reclaim(
     world: &World,
     cached: &CachedObject,
-    mut volume: Value,
+    volume: Value,
     local: &LocalVolume,
     now: Time,
 ) -> Decision {
     let node = &local.node;
+    let until = kept_until(world, cached, local, now);
+    if let Some(until) = until
+        && cached.meta.annotation(DISK_PRESSURE_ANNOTATION).is_none()
+    {
+        return keep(cached, volume, until);
+    }
     let has_node = world.node(node).is_some();
     match local.state {
         // No pod has mounted it, and its agent may be one that never answers.
@@ -114,14 +136,82 @@ fn reclaim(
                 warn(world, cached, "VolumeFailedDelete", why, now)
             };
             if local.state != State::Deleting {
-                State::Deleting.write_to(&mut volume);
-                let why = format!("delete the directory on {node}, because the claim is gone");
-                let order = propose(cached, &why, vec![update(cached, volume)]);
+                let order = order_deletion(world, cached, volume, node, until, now);
                 decision.drafts.extend(order.drafts);
             }
             decision
         }
     }
+}
+
+/// The end of a released volume's period, which begins now unless one is recorded. None: the volume is to be deleted.
+fn kept_until(
+    world: &World,
+    cached: &CachedObject,
+    local: &LocalVolume,
+    now: Time,
+) -> Option<Time> {
+    if world.level < VERSION_RECOVERY || cached.object.is_terminating() {
+        return None;
+    }
+    let until = match (local.state, recorded_deadline(cached)) {
+        // A directory that went missing during the period may return with its disk.
+        (State::Present | State::Missing, Some(until)) => until,
+        (State::Present, None) => {
+            let period = cached.meta.annotation(KEEP_ANNOTATION);
+            let ms = period.and_then(|period| local_volume::parse_keep_ms(period).ok());
+            Time::from_s(now.plus_ms(ms.unwrap_or(DEFAULT_KEEP_MS)).s())
+        }
+        _ => return None,
+    };
+    (until > now).then_some(until)
+}
+
+fn recorded_deadline(cached: &CachedObject) -> Option<Time> {
+    Time::parse(cached.meta.annotation(KEPT_UNTIL_ANNOTATION)?)
+}
+
+fn keep(cached: &CachedObject, mut volume: Value, until: Time) -> Decision {
+    let why = format!(
+        "its data is kept until {until}, so that a restore can bind it again; delete the PersistentVolume to free the space now"
+    );
+    let mut decision = wait(why).requeue(until);
+    if recorded_deadline(cached).is_none() {
+        volume["metadata"]["annotations"][KEPT_UNTIL_ANNOTATION] = json!(until.to_string());
+        let why = format!("keep the released volume until {until}");
+        decision.drafts = propose(cached, &why, vec![update(cached, volume)]).drafts;
+    }
+    decision
+}
+
+/// `cut_short` is the end of a period that disk pressure ends early.
+fn order_deletion(
+    world: &World,
+    cached: &CachedObject,
+    mut volume: Value,
+    node: &str,
+    cut_short: Option<Time>,
+    now: Time,
+) -> Decision {
+    let claim = &volume["spec"]["claimRef"];
+    let (namespace, name) = (text(&claim["namespace"]), text(&claim["name"]));
+    let event = cut_short.map(|until| EventSpec {
+        component: PROVISIONER,
+        severity: Severity::Warning,
+        reason: "VolumeDeletedEarly",
+        message: format!(
+            "Deleting the data of the former claim {namespace}/{name} before {until}, because node {node} has disk pressure"
+        ),
+    });
+    let cause = match cut_short {
+        Some(_) => "the node has disk pressure",
+        None => "the claim is gone",
+    };
+    local_volume::start_deletion(&mut volume);
+    let mut writes = vec![update(cached, volume)];
+    writes.extend(event.and_then(|event| record_event(world, cached, &event, now)));
+    let why = format!("delete the directory on {node}, because {cause}");
+    propose(cached, &why, writes)
 }
 
 /// Drops the finalizer, and deletes the object if nobody has yet.

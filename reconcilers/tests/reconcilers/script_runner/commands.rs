@@ -3,6 +3,7 @@
 //! | command | does |
 //! |---|---|
 //! | `node NAME cpu [KEY=VALUE:EFFECT …]` | a Node, ready, with taints; came through the API |
+//! | `level N` | starts over with a cluster at this log level; `raise-level N` raises it |
 //! | `nodes …` | see `nodes.rs` |
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `session NAME open\|lost` | an agent's session |
@@ -34,6 +35,8 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words[..] {
         ["namespace", name] => bed.namespace(name),
+        ["level", level] => *bed = Bed::at_level(level.parse().unwrap()),
+        ["raise-level", level] => bed.raise_level(level.parse().unwrap()),
         ["cidrs", cluster, service] => bed.configure(|config| config.set_ranges(cluster, service)),
         ["node", name, cpu, ref taints @ ..] => {
             let mut object = node(name, cpu);

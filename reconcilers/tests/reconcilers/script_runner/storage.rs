@@ -1,4 +1,4 @@
-//! The commands for claims and volumes. All but `show` write as a user does, and JSON is merged into the new object.
+//! The commands for claims and volumes. All but `show` and `restore` write as a user does, and JSON is merged into the new object.
 //!
 //! | command | does |
 //! |---|---|
@@ -7,10 +7,12 @@
 //! | `storage local NAME CLASS SIZE NODE [JSON]` | a volume that only this node can reach |
 //! | `storage pod NAME CLAIM[,CLAIM…] [JSON]` | a pod that uses these claims |
 //! | `storage provision CLAIM [JSON]` | as an external provisioner, creates `pv-CLAIM` on the claim's selected node |
+//! | `storage restore VOLUME [JSON]` | as a restore, in one event creates the claim of a released volume with a new uid, and points the volume at it |
 //! | `storage show` | the phases and the references of all claims and volumes |
 
 use super::commands::{json_from, key, refused};
 use crate::testbed::{Bed, merge, pod};
+use eventstore::{Body, Change, Key, Mutation};
 use serde_json::{Value, json};
 use std::fmt::Write;
 use types::json::text;
@@ -20,6 +22,7 @@ const HOSTNAME: &str = "kubernetes.io/hostname";
 pub fn run(bed: &mut Bed, words: &[&str], out: &mut String) {
     let (mut object, fields) = match *words {
         ["show"] => return show(bed, out),
+        ["restore", volume, ref fields @ ..] => return restore(bed, volume, &json_from(fields)),
         ["class", name, provisioner, mode, ref fields @ ..] => {
             let class = json!({
                 "apiVersion": "storage.k8s.io/v1", "kind": "StorageClass", "metadata": { "name": name },
@@ -95,6 +98,42 @@ fn provisioned(bed: &Bed, name: &str) -> Value {
     });
     merge(&mut volume, &fields);
     volume
+}
+
+fn restore(bed: &mut Bed, name: &str, fields: &Value) {
+    let volume_key = key(bed, &format!("persistentvolumes//{name}"));
+    let mut volume = bed.get(&volume_key).unwrap();
+    let uid = uuid::Uuid::from_u128(bed.state.view().revision.into());
+    volume["spec"]["claimRef"]["uid"] = json!(uid.to_string());
+    types::local_volume::cancel_deletion(&mut volume);
+    let spec = &volume["spec"];
+    let name = text(&spec["claimRef"]["name"]);
+    let mut claim = json!({
+        "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": name, "namespace": "default" },
+        "spec": {
+            "accessModes": spec["accessModes"], "resources": { "requests": spec["capacity"] }, "volumeMode": "Filesystem",
+            "storageClassName": spec["storageClassName"], "volumeName": &*volume_key.name,
+        },
+        "status": { "phase": "Pending" },
+    });
+    merge(&mut claim, fields);
+    let body = |object| Body::cut(object).unwrap();
+    bed.objects(vec![
+        Change {
+            key: Key::new("persistentvolumeclaims", "default", name),
+            what: Mutation::Create {
+                body: body(&claim),
+                uid,
+            },
+        },
+        Change {
+            key: volume_key,
+            what: Mutation::Put {
+                body: body(&volume),
+                delete_grace_s: None,
+            },
+        },
+    ]);
 }
 
 fn show(bed: &Bed, out: &mut String) {

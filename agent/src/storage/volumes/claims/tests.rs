@@ -41,8 +41,8 @@ impl Node {
     fn order(&self, id: &str, action: VolumeAction) -> Result<bool, VolumeError> {
         self.local.carry_out(&VolumeOrder {
             id: id.to_owned(),
-            uid: String::new(),
             action: action.into(),
+            ..VolumeOrder::default()
         })
     }
 

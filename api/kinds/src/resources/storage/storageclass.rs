@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::error::FieldError;
 use types::json::{ensure_map, entries, items, set_default, text};
+use types::local_volume::{self, KEEP_PARAMETER};
 use types::names;
 
 /// The name in the store.
@@ -94,6 +95,12 @@ fn default(class: &mut Value) {
 fn validate(class: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     validate_provisioner(class, "provisioner", &mut found);
+    if class["provisioner"] == local_volume::PROVISIONER
+        && let Some(period) = class["parameters"][KEEP_PARAMETER].as_str()
+        && let Err(why) = local_volume::parse_keep_ms(period)
+    {
+        found.invalid(format!("parameters[{KEEP_PARAMETER}]"), period, why);
+    }
     if class["reclaimPolicy"] != "" {
         found.supported_if_set(
             "reclaimPolicy",

@@ -1,6 +1,8 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
+mod kept_volumes;
 mod mirror_pods;
+mod unreadable_secrets;
 
 use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
 use crate::harness::{Server, deep_managed_fields, server};
