@@ -20,6 +20,8 @@ use crate::session::{Command, Refusal, Seen, Session, StreamCommand};
 /// The first wait after all servers were tried; doubles up to the longest.
 pub const BACKOFF_FIRST: Duration = Duration::from_millis(100);
 pub const BACKOFF_LONGEST: Duration = Duration::from_secs(5);
+/// A session that ends sooner counts as a failure, because opening each one is a write to the log.
+const STABLE_SESSION: Duration = Duration::from_secs(10);
 /// How long a dial may take.
 pub const DIAL_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a server may take until its Welcome: it writes the session's opening and the Node first, and a thousand nodes may ask at once.
@@ -67,6 +69,7 @@ pub async fn keep(
     let mut session = Session::new(seen);
     let mut next = jitter.below(configured.len() as u64) as usize;
     let mut failures = 0u32;
+    let mut short_sessions = 0u32;
     // By server: the failure that was last logged, so that retries do not repeat it.
     let mut logged = BTreeMap::new();
     while !commands.is_closed() {
@@ -75,6 +78,7 @@ pub async fn keep(
         next += 1;
         session.reopen();
         let hello = session.hello(&node_name, &describe(), simulated);
+        let dialled = Instant::now();
         let ended = match timeout(DIAL_TIMEOUT, dialer.dial(server)).await {
             Err(_) => "timed out while connecting".to_owned(),
             Ok(Err(error)) => error.to_string(),
@@ -91,7 +95,11 @@ pub async fn keep(
             }
         };
         if session.is_open() {
-            failures = 0;
+            if dialled.elapsed() >= STABLE_SESSION {
+                short_sessions = 0;
+            }
+            failures = short_sessions;
+            short_sessions += 1;
             logged.remove(server);
             if commands
                 .send(Command::Stream(StreamCommand::CloseAll))

@@ -234,3 +234,21 @@ async fn an_annotated_pod_exits_after_its_time() {
         task.abort();
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn short_sessions_back_off_until_one_lasts() {
+    let (mut sessions, _, task) = start(1);
+    let mut waits = Vec::new();
+    for epoch in 1..=21 {
+        let ended = Instant::now();
+        let (mut up, down) = sessions.recv().await.unwrap();
+        waits.push(ended.elapsed().as_millis());
+        next(&mut up).await;
+        say(&down, welcome(epoch)).await;
+        let lasts_ms = if epoch == 20 { 11_000 } else { 10 };
+        tokio::time::sleep(Duration::from_millis(lasts_ms)).await;
+    }
+    assert!(waits[1] <= 101 && waits[20] <= 101, "{waits:?}");
+    assert!(waits[13..20].iter().all(|ms| *ms >= 2_500), "{waits:?}");
+    task.abort();
+}
