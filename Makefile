@@ -48,7 +48,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit exchanges \
-	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-console clean target sudo \
+	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-release
 
 help:
@@ -73,6 +73,7 @@ help:
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
 	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
+	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
 # The tour finds kubectl beside the program.
@@ -168,11 +169,14 @@ bench-log: release-pgo
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools
 	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --profile bench --no-capture
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_
 
 bench-node: release tools
 	@$(FETCH) kubelet
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_node
+
+bench-recovery: release tools
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
 
 bench-console: release tools
 	@api/tests/console benchmark $(RELEASE)

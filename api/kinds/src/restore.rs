@@ -86,27 +86,6 @@ pub trait RestoreHooks: Debug + Send + Sync {
     fn may_be_replaced(&self) -> bool {
         true
     }
-
-    /// True if a new cluster has the object with its past status, which nothing could observe again.
-    fn keeps_status_in_new_cluster(&self) -> bool {
-        false
-    }
-
-    /// True if an object stands for processes on a node. In a new cluster such an object gets a new uid, because the old processes may
-    /// still run, and one that has a controller is left to that controller.
-    fn runs_on_node(&self) -> bool {
-        false
-    }
-
-    /// True if running workloads depend on the objects of this kind. A new cluster that keeps its workloads has these objects with their
-    /// uid and status, even if they are observed state.
-    fn is_kept_with_workloads(&self) -> bool {
-        self.runs_on_node()
-    }
-
-    /// Removes the start times of grace periods from an object that is kept with the workloads, so that the time during which the
-    /// cluster was down does not count.
-    fn restart_timers(&self, _object: &mut Value) {}
 }
 
 /// The hooks of a kind that needs no special treatment.
@@ -114,13 +93,3 @@ pub trait RestoreHooks: Debug + Send + Sync {
 pub struct DefaultRestore;
 
 impl RestoreHooks for DefaultRestore {}
-
-/// The hooks of a kind whose only distinction is that running workloads depend on it.
-#[derive(Clone, Copy, Debug)]
-pub struct KeptWithWorkloads;
-
-impl RestoreHooks for KeptWithWorkloads {
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
-}

@@ -1,4 +1,4 @@
-//! Backups as an operator makes them, and clusters made from them: as of a moment, with the whole history, and without what only was.
+//! Backups as an operator makes them, and clusters made from them: as of a moment, with the whole history, and without Nodes and owned pods.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -173,7 +173,7 @@ fn a_cluster_as_of_a_moment() {
     cluster.up();
     assert_eq!(id(&cluster), made["cluster"]);
     assert_ne!(id(&cluster), old);
-    nothing_observed_came_back(&cluster, &observed);
+    only_nodes_and_owned_pods_are_gone(&cluster, &observed);
     cluster.stop();
     cluster.set("--simulated-nodes", "2");
     cluster.up();
@@ -193,15 +193,17 @@ fn a_cluster_as_of_a_moment() {
     let seen = cluster.api(1).get(&watch);
     assert!(seen.body.to_string().contains("Expired"), "{seen:?}");
     let now = get(&cluster, &["pod/bare"]);
-    assert_ne!(of(&now, "uid"), of(bare, "uid"), "it was made anew");
+    assert_eq!(of(&now, "uid"), of(bare, "uid"));
     let now = get(&cluster, &["service/web"]);
     assert_eq!(now["spec"]["clusterIP"], service["spec"]["clusterIP"]);
     let now = get(&cluster, &["deployment/web"]);
-    assert_ne!(
-        of(&now, "uid"),
-        of(deployment, "uid"),
-        "it had been deleted"
-    );
+    for field in ["uid", "creationTimestamp"] {
+        assert_eq!(
+            of(&now, field),
+            of(deployment, field),
+            "although it was deleted"
+        );
+    }
     assert_eq!(now["spec"], deployment["spec"]);
     cluster.kubectl(&["-n", "shop", "get", "secret", "s"]);
     let gone = cluster.kubectl_with(&["-n", "shop", "get", "configmap", "later"], "");
@@ -444,21 +446,24 @@ fn observed(cluster: &Cluster) -> BTreeSet<String> {
     OBSERVED.iter().flat_map(of_kind).collect()
 }
 
-/// No node is there yet: what there is of pods is bound to none and has no status, and what controllers made is new.
-fn nothing_observed_came_back(cluster: &Cluster, before: &BTreeSet<String>) {
+/// No node is there yet: every pod is pending, and the Deployment's are new.
+fn only_nodes_and_owned_pods_are_gone(cluster: &Cluster, before: &BTreeSet<String>) {
     let now = wait::until("the deployment's pods", 30, || {
         let pods = cluster.kubectl_json(&["-n", "shop", "get", "pods"]);
-        match pods["items"].as_array().unwrap().len() {
-            3 => Ok(observed(cluster)),
+        let web = cluster.kubectl_json(&["-n", "shop", "get", "deployment", "web"]);
+        match (
+            pods["items"].as_array().unwrap().len(),
+            web["status"]["readyReplicas"].as_u64(),
+        ) {
+            (3, None | Some(0)) => Ok(observed(cluster)),
             _ => Err(pods),
         }
     });
-    let both: Vec<_> = now.intersection(before).collect();
-    assert!(both.is_empty(), "{both:?} came back");
-    for kind in ["nodes", "leases"] {
-        let some: Vec<_> = now.iter().filter(|one| one.starts_with(kind)).collect();
-        assert!(some.is_empty(), "{some:?}: nobody is there to have made it");
-    }
+    let gone = before
+        .difference(&now)
+        .map(|one| one.split(' ').next().unwrap());
+    assert_eq!(Vec::from_iter(gone), ["nodes", "nodes", "pods", "pods"]);
+    assert!(!now.iter().any(|one| one.starts_with("nodes")), "{now:?}");
     let pods = cluster.kubectl_json(&["-n", "shop", "get", "pods"]);
     for pod in pods["items"].as_array().unwrap() {
         assert_eq!(pod["spec"]["nodeName"], Value::Null, "{pod}");

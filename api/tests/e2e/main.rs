@@ -62,6 +62,8 @@ mod pod_network;
 mod pods;
 mod process;
 mod recovery;
+mod recovery_benchmark;
+mod recovery_exact;
 mod released_upgrade;
 mod replay;
 mod restore;

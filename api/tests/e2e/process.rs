@@ -82,6 +82,10 @@ impl Process {
         Self::start(&cluster.path(folder), &arguments)
     }
 
+    pub fn pid(&self) -> u32 {
+        self.child.id()
+    }
+
     pub fn kill_9(&mut self) {
         self.child.kill().unwrap();
         self.child.wait().unwrap();

@@ -10,13 +10,13 @@ use apiserver::secrets::Secrets;
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::{Archive, StoreSource, merge, write};
-use history::restore::new_cluster::{RestoreOptions, RestoreSeams, Restored, restore_in};
+use history::restore::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
 use history::secret_keys::SecretKeys;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
 const NAME: &str = "restore matches history";
-/// Resources that hold observed state. Their observers recreate them, so they are not restored.
+/// Resources that hold observed state. Their observers recreate them, so a live restore leaves them alone.
 const OBSERVED: [&str; 4] = [
     "coordination.k8s.io/leases",
     "discovery.k8s.io/endpointslices",
@@ -120,35 +120,37 @@ pub async fn check_archive_restore(
         &desired_at(store, secrets, at)?,
         &desired_at(&restored, secrets, summary.revision)?,
     )?;
-    check_no_observed_state(store, at, &restored)
+    check_exact(store, at, &restored, &summary.notes)
 }
 
-/// Checks that the restored cluster has no observed state and no finished or controller-owned pods. Other pods must be unbound and have new
-/// uids, and other objects that were never deleted must keep theirs.
-fn check_no_observed_state(store: &Store, at: u64, restored: &Store) -> Result<(), Violation> {
+/// Checks that the restored cluster has no Nodes and no pods of controllers, and that its other running pods are unbound. Every other object
+/// must be exactly as it was, unless the restore has named it.
+fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Result<(), Violation> {
     let (before, now) = (store.view(), restored.view());
     for object in now.objects().filter(|object| !object.key.hidden()) {
         let (key, value) = (&object.key, object.to_value());
-        let then = store.object_at(key, at).map_err(violated)?;
-        let then = then.filter(|then| !then.is_terminating());
-        let pod = &*key.resource == "pods";
-        let uid = then.as_ref().map(|then| then.uid());
-        let last = before.get(key).filter(|last| !last.is_terminating());
-        let never_deleted = last.is_some_and(|last| Some(last.uid()) == uid);
-        let problem = if OBSERVED.contains(&&*key.resource) {
-            "is observed state, which must not be restored"
-        } else if then.is_none() && !(last.is_some() && is_retained_volume(object, &value)) {
-            "did not exist at the restored revision"
-        } else if then.is_some_and(|then| has_ended(&then, &then.to_value())) {
-            "had already finished"
-        } else if pod && has_controller(&value) {
-            "is owned by a controller"
-        } else if pod && (value["spec"].get("nodeName").is_some() || Some(object.uid()) == uid) {
-            "is bound, or has its old uid"
-        } else if !pod && never_deleted && Some(object.uid()) != uid {
-            "was never deleted but has another uid"
-        } else {
-            continue;
+        let is_pod = key.resource == "pods";
+        let runs = is_pod && !object.is_terminating() && !has_ended(object, &value);
+        let is_retained = is_retained_volume(object, &value);
+        let is_named = notes
+            .not_rolled_back
+            .iter()
+            .any(|note| note.object == key.to_string());
+        // The caller compares the data of Secrets, which may have been sealed since.
+        let may_differ = runs || is_retained || is_named || key.resource == "secrets";
+        let problem = match store.object_at(key, at).map_err(violated)? {
+            _ if key.resource == "nodes" => "is a Node",
+            _ if is_pod && has_controller(&value) => "is owned by a controller",
+            _ if runs && value["spec"].get("nodeName").is_some() => "is bound",
+            None if is_named && before.get(key).is_some() => continue,
+            None => "did not exist at the restored revision",
+            Some(then) if then.at_revision(object.revision()).stamps != object.stamps => {
+                "has another uid or timestamp"
+            }
+            Some(then) if !may_differ && then.body() != object.body() => {
+                "differs from its past version"
+            }
+            Some(_) => continue,
         };
         return Err(violated(format!("{key} {problem}: {value}")));
     }
@@ -361,7 +363,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_restored_observed_state_and_bound_pods() {
+    fn reports_nodes_bound_pods_and_new_uids() {
         let owners = json!([{"controller": true, "uid": "1"}]);
         let metadata = json!({"name": "one", "namespace": "default"});
         let unbound = json!({"metadata": metadata, "spec": {}});
@@ -372,22 +374,18 @@ mod tests {
         for (resource, object, old_uid, problem) in [
             ("configmaps", &unbound, true, None),
             ("configmaps", &unbound, false, Some("has another uid")),
-            (
-                "coordination.k8s.io/leases",
-                &unbound,
-                true,
-                Some("is observed state, which must not be restored"),
-            ),
-            ("pods", &unbound, false, None),
-            ("pods", &unbound, true, Some("has its old uid")),
-            ("pods", &bound, false, Some("is bound")),
-            ("pods", &owned, false, Some("is owned by a controller")),
-            ("pods", &ended, false, Some("had already finished")),
+            ("coordination.k8s.io/leases", &unbound, true, None),
+            ("nodes", &unbound, true, Some("is a Node")),
+            ("pods", &unbound, true, None),
+            ("pods", &unbound, false, Some("has another uid")),
+            ("pods", &bound, true, Some("is bound")),
+            ("pods", &owned, true, Some("is owned by a controller")),
+            ("pods", &ended, true, None),
         ] {
             let before = store(1, resource, object);
             let restored = store(if old_uid { 1 } else { 2 }, resource, object);
             let at = before.view().revision;
-            let reported = check_no_observed_state(&before, at, &restored);
+            let reported = check_exact(&before, at, &restored, &Notes::default());
             let reported = reported.err().map(|violation| violation.detail);
             let valid = match (&reported, problem) {
                 (None, None) => true,

@@ -1,6 +1,7 @@
 //! Decides whether one webhook is asked about a request, asks it, and turns its answer into a verdict.
 
 use super::answers::{Answer, CallFailure, Question};
+use super::former_nodes;
 use super::reviewer::{Halt, Reviewer, Webhooks};
 use super::webhook::{Outcome, Response, Webhook};
 use admission::write::{Review, Stage};
@@ -73,12 +74,22 @@ impl Reviewer<'_> {
             let why = format!("admission webhook {name} does not support dry run");
             return Err(refused(StatusError::bad_request(why)));
         }
+        let (view, env) = (self.cluster.base(), self.env);
+        let ignores_failure = webhook.ignores_failure
+            || former_nodes::is_registration(
+                view,
+                &review.key,
+                review.operation,
+                &env.actor,
+                env.now,
+            );
         let question = self.answers.question(webhook, round, &invocation.request);
         let answer = match (self.answers.get(question), self.mode) {
             (Some(answer), _) => answer,
             (None, Webhooks::Defer) => return Err(Halt::Deferred),
             (None, Webhooks::Call { deadline }) => {
-                self.call(invocation, question, deadline).await?
+                self.call(invocation, question, deadline, ignores_failure)
+                    .await?
             }
         };
         match answer {
@@ -91,7 +102,7 @@ impl Reviewer<'_> {
             }
             Err(failure) => {
                 let why = format!("failed calling webhook {name}: {}", failure.why);
-                match (failure.is_past_deadline, webhook.ignores_failure) {
+                match (failure.is_past_deadline, ignores_failure) {
                     (true, _) => Err(refused(StatusError::timeout(&why, 0))),
                     (false, true) => Ok(None),
                     (false, false) => Err(refused(StatusError::internal(&why))),
@@ -105,6 +116,7 @@ impl Reviewer<'_> {
         invocation: &Invocation<'_>,
         question: Question,
         deadline: Instant,
+        ignores_failure: bool,
     ) -> Result<Answer, Halt> {
         let webhook = invocation.webhook;
         // Not the webhook's failure, so `Ignore` does not let the write in.
@@ -150,7 +162,7 @@ impl Reviewer<'_> {
             Ok(response) if response.denial.is_some() => Outcome::Denied,
             Ok(_) => Outcome::Allowed,
             Err(failure) => {
-                let is_ignored = webhook.ignores_failure && !failure.is_past_deadline;
+                let is_ignored = ignores_failure && !failure.is_past_deadline;
                 let (name, error) = (&webhook.name, &failure.why);
                 tracing::warn!(
                     webhook = name,

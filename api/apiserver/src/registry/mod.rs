@@ -6,6 +6,7 @@ mod admit;
 mod answers;
 mod configured;
 mod dispatch;
+pub mod former_nodes;
 mod handle;
 pub mod outbound;
 pub mod read_at;

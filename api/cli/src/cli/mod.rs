@@ -13,6 +13,7 @@ mod join;
 mod offline;
 mod parent;
 mod progress;
+mod recover;
 mod replay;
 mod restore;
 mod secrets;
@@ -96,6 +97,8 @@ enum Command {
     Blame(blame::Args),
     /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
     Restore(restore::Args),
+    /// Recover a lost cluster from a backup, exactly as it was at a moment
+    Recover(recover::Args),
     /// Create, list and verify backups in a directory or an object store
     Backup(backup::Args),
     /// Show how Secrets are encrypted, enable that, and rotate the key
@@ -146,6 +149,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Diff(args) => block_on(diff::run(args)),
         Command::Blame(args) => block_on(blame::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),
+        Command::Recover(args) => block_on(recover::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
         Command::Secrets(args) => block_on(secrets::run(args)),
         Command::Shred(args) => block_on(shred::run(args)),

@@ -83,6 +83,7 @@ fn recovered(made: &Recovery) -> String {
         gap,
         goes_on_above,
         may_be_missing,
+        retained_volumes,
     } = made;
     let name = before.name.as_deref().unwrap_or("this server");
     let uncertain = match before.uncommitted_entries {
@@ -108,13 +109,14 @@ fn recovered(made: &Recovery) -> String {
     });
     format!(
         "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
-         {}).\n{uncertain}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
+         {}).\n{uncertain}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
          clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
          member add NAME HOST:PORT --promote\n",
         before.whole.time,
         before.whole.index,
         missing.unwrap_or_default(),
-        passed_over.unwrap_or_default()
+        passed_over.unwrap_or_default(),
+        super::recover::text::volumes(retained_volumes)
     )
 }
 
@@ -222,6 +224,7 @@ This server is fenced and serves no requests, because its state diverged from th
                 revision: 27,
                 gap: 1_000,
                 goes_on_above: 1_027,
+                retained_volumes: Vec::new(),
                 may_be_missing,
             };
             assert_eq!(

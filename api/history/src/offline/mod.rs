@@ -111,6 +111,9 @@ pub struct Recovery {
     pub goes_on_above: u64,
     /// None: there was no other member, so nothing is.
     pub may_be_missing: Option<MayBeMissing>,
+    /// The PersistentVolumes whose claims are gone or going. Their reclaim policy is Retain.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retained_volumes: Vec<String>,
 }
 
 /// What others may have acknowledged that the cluster goes on without.
@@ -143,6 +146,7 @@ impl Recovery {
             gap: next.map_or(0, |next| next.gap),
             goes_on_above: next.map_or(0, |next| next.revision),
             may_be_missing,
+            retained_volumes: next.map_or_else(Vec::new, |next| next.retained_volumes.clone()),
             before,
         }
     }

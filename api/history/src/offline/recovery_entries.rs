@@ -1,11 +1,12 @@
 //! The log entries with which a recovered cluster continues.
 //!
 //! The lost servers may have issued revisions that this one never saw. A `restored` event skips them, so that no client sees one revision with
-//! two meanings. From then on the cluster has a new id and its own archive. Unlike after a restore from a backup, it keeps its nodes: agents
+//! two meanings. From then on the cluster has a new id and its own archive. Its objects are those that a recovery from a backup gives. Agents
 //! recognise the unchanged first half of the id, and their sessions are reopened with new epochs.
 
 use super::{OfflineError, RecoveryOptions};
 use crate::local_proposal::{new_id, operator_actor, random};
+use crate::restore::new_cluster::plan;
 use crate::secret_keys::SecretKeys;
 use apiserver::secrets::{SECRETS, records};
 use bytes::Bytes;
@@ -13,6 +14,7 @@ use eventstore::{
     Cause, Change, Command, Entry, Intent, Key, Outcome, Position, Proposal, ProposalId, Salt,
     State, Time, View, encode,
 };
+use replica::membership::record::{self, Record, Wanted};
 use replica::membership::stored;
 use seams::{Clock, Entropy};
 use uuid::Uuid;
@@ -27,6 +29,7 @@ pub(super) struct RecoveryEntries {
     pub revision: u64,
     /// How many are passed over.
     pub gap: u64,
+    pub retained_volumes: Vec<String>,
 }
 
 /// `state`: with all of the log. `at`: where the members' entry stands. None: the cluster was never founded, and will be.
@@ -79,10 +82,28 @@ pub(super) fn recovery_entries(
     for changes in without_lost_secrets(&before, &asked.secrets)?.chunks(MAX_CHANGES) {
         writer.take(Intent::Restore { at }, Command::Objects(changes.to_vec()))?;
     }
+    let planned = plan::from_disk(writer.state.view());
+    let (changes, notes) = planned.map_err(|error| OfflineError::Refused(error.to_string()))?;
+    // One each, because an object may be large.
+    for change in changes {
+        writer.take(Intent::Restore { at }, Command::Objects(vec![change]))?;
+    }
+    // The token of an invitation is a join token too.
+    for invited in record::all(&before) {
+        if invited.is_wanted() && invited.joined.is_none() {
+            let gone = Record {
+                wanted: Wanted::Gone,
+                ..invited
+            };
+            let draft = record::draft(&before, Intent::Restore { at }, &gone, &[]);
+            writer.take(draft.intent, draft.command)?;
+        }
+    }
     Ok(Some(RecoveryEntries {
         entries: writer.entries,
         revision: begins,
         gap: begins - ends,
+        retained_volumes: notes.retained_volumes,
     }))
 }
 

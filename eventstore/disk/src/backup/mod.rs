@@ -4,6 +4,7 @@
 //! This module only makes and reads the bytes. Each file has a checksum, and its header gives its revisions and the digests before and
 //! after them, so files can be ordered and checked for gaps without reading them whole.
 
+mod append;
 mod base;
 mod file;
 mod load;

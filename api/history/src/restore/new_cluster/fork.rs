@@ -1,11 +1,12 @@
 //! Creates the data directory of a fork: a new cluster whose objects are exactly those of another cluster at one moment.
 //!
-//! Unlike a restore, a fork loads nothing after that moment and resets nothing, so every object keeps its uid and status. It drops what
+//! Unlike a recovery, a fork loads nothing after that moment, and so takes nothing from the end of the backup. It drops what
 //! ties it to the real cluster (members, tokens, the lineage that agents follow), and disables outbound calls.
 
 use super::first_start::{MARKER, UNFINISHED};
+use super::plan::timers;
 use super::writer::Writer;
-use super::{RestoreSeams, must_be_unused, refused, start_new_cluster};
+use super::{RestoreSeams, failed, must_be_unused, refused, start_new_cluster};
 use crate::archive::{
     Archive, ArchiveError, Chains, Moment, Progress, Source, Until, select_cluster,
 };
@@ -17,14 +18,12 @@ use apiserver::secrets::{SECRETS, records};
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use eventstore_disk::backup::{Base, Continue, Loader};
 use eventstore_disk::{Store, StoreConfig};
-use kinds::catalog::Catalog;
 use raft_storage::FileDirectory;
 use reconcilers::World;
 use replica::keys;
 use replica::membership::stored;
 use seams::{Directory, SystemClock, SystemEntropy};
 use serde::{Deserialize, Serialize};
-use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -152,9 +151,8 @@ fn detach(
         load_balancer: config.load_balancer,
         missing_secrets: secret_keys::names(&missing),
     };
-    let catalog = Catalog::builtin();
     let changes = source.objects();
-    let mut changes: Vec<Change> = changes.filter_map(|it| change(&catalog, it)).collect();
+    let mut changes: Vec<Change> = changes.filter_map(|it| change(it)).collect();
     changes.extend(missing.into_iter().map(stored::remove));
     changes.extend(keys.state_change(&source));
     for changes in changes.chunks(MAX_CHANGES) {
@@ -174,7 +172,7 @@ fn detach(
 }
 
 /// Removes a hidden object that belongs to the real cluster. Restarts an object's grace periods, because the fork's clock is the present.
-fn change(catalog: &Catalog, object: &Object) -> Option<Change> {
+fn change(object: &Object) -> Option<Change> {
     let key = &object.key;
     if key.hidden() {
         let is_state =
@@ -182,13 +180,12 @@ fn change(catalog: &Catalog, object: &Object) -> Option<Change> {
         let is_state = is_state || records::is_record(key);
         return (!is_state).then(|| stored::remove(key.clone()));
     }
-    let hooks = catalog.by_resource(&key.resource)?.strategy.restore();
-    if !hooks.is_kept_with_workloads() || object.is_terminating() {
+    if !timers::RESOURCES.contains(&key.resource.as_str()) {
         return None;
     }
     let before = object.to_value();
     let mut after = before.clone();
-    hooks.restart_timers(&mut after);
+    timers::restart(key, &mut after);
     if after == before {
         return None;
     }
@@ -198,8 +195,4 @@ fn change(catalog: &Catalog, object: &Object) -> Option<Change> {
     };
     let key = key.clone();
     Some(Change { key, what })
-}
-
-fn failed(error: impl Display) -> ArchiveError {
-    refused(error.to_string())
 }

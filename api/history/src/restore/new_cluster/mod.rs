@@ -1,46 +1,41 @@
-//! Creates a new cluster's data directory from an archive: `reckon restore --from URL --at MOMENT --data-dir DIR`.
+//! Creates a new cluster's data directory from an archive: `reckon recover` and `reckon restore --from URL --data-dir DIR`.
 //!
 //! The chain that contains the moment is loaded, from the newest base before the moment to its end, and becomes the new cluster's history.
-//! A `restored` event then names the old cluster and skips the revisions that it may have issued after its last backup. Ordinary events
-//! make desired state what it was.
+//! A `restored` event then names the old cluster and skips the revisions that it may have issued after its last backup. Further events
+//! make the objects what they were, with the exceptions in `plan`.
 
 mod first_start;
 pub mod fork;
 pub mod lineage;
 mod past;
-mod plan;
+pub(crate) mod plan;
 mod sessions;
-mod volume_data;
 mod writer;
 
 pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
+pub use plan::{Note, Notes};
 
 use crate::archive::{
     Archive, ArchiveError, Chain, Chains, Moment, Progress, Until, select_cluster,
 };
 use crate::local_proposal::new_id;
-use crate::secret_keys::{self, SecretKeys};
-use eventstore::{Command, Intent, Key, MAX_GAP, Proposal, Time, View, encode};
+use crate::secret_keys::SecretKeys;
+use apiserver::registry::former_nodes;
+use eventstore::{Command, Intent, MAX_GAP, Text, Time, View};
 use eventstore_disk::{Store, StoreConfig};
 use first_start::{IDENTITY, MARKER, UNFINISHED};
-use kinds::kind::Context;
-use past::{as_of, base_at, revision_of};
-use plan::PastObjects;
+use past::{PastObjects, as_of, revision_of};
 use raft::DiskIdentity;
 use raft_storage::FileDirectory;
 use seams::{Clock, Directory, Entropy, SystemClock, SystemEntropy};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 use std::path::Path;
 use std::sync::Arc;
 use uuid::Uuid;
 use writer::{Revisions, Writer};
 
-/// Changes of one event, and their bytes: far below what a proposal may have.
-const MAX_CHANGES: usize = 900;
-const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
-/// Plans: each brings back what the one before was waited for by, and owners own owners a few deep.
-const MAX_PLANS: usize = 20;
 /// A server's identity file, and the database that a restore creates.
 const SERVER_DATA: [&str; 2] = [IDENTITY, "state"];
 
@@ -72,7 +67,7 @@ pub struct Restored {
     /// How far its archive reaches: further, if that moment is of an earlier stretch.
     pub archive_revision: u64,
     pub cluster: Uuid,
-    /// Whose desired state was restored.
+    /// The revision of the moment.
     pub at: u64,
     pub at_time: String,
     /// Revisions that were passed over, for the old cluster may have given out more than its backup has.
@@ -85,15 +80,8 @@ pub struct Restored {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub base: Option<u64>,
     pub objects: usize,
-    /// The PersistentVolumes whose claims the new cluster lacks. Their reclaim policy is Retain.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub retained_volumes: Vec<String>,
-    /// The Secrets whose version of that moment is shredded, and which are as the backup's end has them.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub newer_secrets: Vec<String>,
-    /// The Secrets that cannot be decrypted.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub missing_secrets: Vec<String>,
+    #[serde(flatten)]
+    pub notes: Notes,
     /// The number of objects of each resource.
     #[serde(skip)]
     pub resources: BTreeMap<String, usize>,
@@ -117,8 +105,7 @@ pub async fn restore(
     // Before anything is made.
     let chain = chains.holding(Moment::parse(asked.at.as_deref())?)?;
     revision_gap(chain, &chains, asked)?;
-    let directory: Arc<dyn Directory> =
-        Arc::new(FileDirectory::open(data_dir).map_err(|error| refused(error.to_string()))?);
+    let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(data_dir).map_err(failed)?);
     must_be_unused(&*directory, data_dir)?;
     let outside = RestoreSeams {
         directory,
@@ -156,25 +143,29 @@ async fn restore_from_chains(
     let moment = Moment::parse(asked.at.as_deref())?;
     let gap = revision_gap(chains.holding(moment)?, &chains, asked)?;
     let directory = &outside.directory;
-    directory
-        .write_file(MARKER, UNFINISHED)
-        .map_err(|error| refused(error.to_string()))?;
-    let database =
-        replica::current_database(&**directory).map_err(|error| refused(error.to_string()))?;
+    directory.write_file(MARKER, UNFINISHED).map_err(failed)?;
+    let database = replica::current_database(&**directory).map_err(failed)?;
     let on_progress = |progress: Progress| on_progress(progress.done, progress.total);
     let extent = (moment, Until::EndOfChain);
     let loading = chains.load(archive, extent, &**directory, &database, on_progress);
     let (chains, loaded) = loading.await?;
     let chain = chains.holding(moment)?;
-    let store = Store::open(directory.clone(), &database, StoreConfig::default())
-        .map_err(|error| refused(error.to_string()))?;
+    let base = loaded.begins.as_ref().map(|view| view.revision);
+    // The store reads its own copy of every object.
+    drop(loaded.view);
+    let begins = loaded.begins.filter(|_| asked.at.is_some());
+    let store =
+        Store::open(directory.clone(), &database, StoreConfig::default()).map_err(failed)?;
     let at = revision_of(moment, chain, &store)?;
-    let mut then = match base_at(chain, &loaded, at) {
-        Some(then) => then,
+    // The store cannot read the revision of its base.
+    let then = match begins.filter(|view| view.revision == at) {
+        Some(view) => past::of_view(&view),
         None => as_of(&store, at)?,
     };
     let before = store.view();
-    let (newer, missing) = replace_unreadable_secrets(&mut then, &before, &asked.secrets)?;
+    let nodes = known_nodes(&then, &before);
+    let (steps, mut notes) = plan::from_backup(&store, at, then, asked)?;
+    notes.missing_resources = chain.without().iter().map(Text::to_string).collect();
     let mut writer = Writer {
         store: &store,
         outside,
@@ -185,12 +176,15 @@ async fn restore_from_chains(
         not_before: chains.latest,
     };
     let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
-    apply_plans(&mut writer, &then, asked.keep_workloads)?;
+    writer.steps(steps)?;
     sessions::reopen(&mut writer, &before)?;
     let mut records = vec![lineage::record(&before, store.view().clock)];
     records.extend(asked.secrets.state_change(&before));
+    if !asked.keep_workloads && !nodes.is_empty() {
+        records.push(former_nodes::record(nodes, store.view().clock));
+    }
     writer.objects(records)?;
-    store.flush().map_err(|error| refused(error.to_string()))?;
+    store.flush().map_err(failed)?;
     let now = store.view();
     let installed = asked.secrets.install(&now, &**directory, outside.entropy);
     installed.map_err(refused)?;
@@ -205,7 +199,6 @@ async fn restore_from_chains(
             .entry(object.key.resource.to_string())
             .or_default() += 1;
     }
-    let base = loaded.begins.as_ref().map(|view| view.revision);
     let restored = Restored {
         from: archive.url().to_owned(),
         before: before.cluster,
@@ -221,39 +214,22 @@ async fn restore_from_chains(
         events_loaded: loaded.events,
         base: base.filter(|_| chains.omits_earlier_files),
         objects: resources.values().sum(),
-        retained_volumes: volume_data::unclaimed(&now),
-        newer_secrets: secret_keys::names(&newer),
-        missing_secrets: secret_keys::names(&missing),
+        notes,
         resources,
     };
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();
-    directory
-        .write_file(MARKER, &marker)
-        .map_err(|error| refused(error.to_string()))?;
+    directory.write_file(MARKER, &marker).map_err(failed)?;
     Ok(restored)
 }
 
-/// Takes the last version of each Secret whose past one cannot be decrypted, or else drops it. Returns the replaced and the dropped.
-fn replace_unreadable_secrets(
-    then: &mut PastObjects,
-    end: &View,
-    keys: &SecretKeys,
-) -> Result<(Vec<Key>, Vec<Key>), ArchiveError> {
-    let (secrets, mut newer, mut missing) = (keys.secrets(end), Vec::new(), Vec::new());
-    for key in keys.unreadable(&secrets, then.values()).map_err(refused)? {
-        let last = end.get(&key).filter(|last| !last.is_terminating());
-        match last.filter(|last| secrets.open(last).is_ok()) {
-            Some(last) => {
-                then.insert(key.clone(), last.clone());
-                newer.push(key);
-            }
-            None => {
-                then.remove(&key);
-                missing.push(key);
-            }
-        }
-    }
-    Ok((newer, missing))
+/// The Nodes of the moment and of the backup's end, and those that an earlier restore was still waiting for.
+fn known_nodes(then: &PastObjects, end: &View) -> BTreeSet<Text> {
+    let past = then
+        .values()
+        .filter(|object| object.key.resource == "nodes");
+    let nodes = past.chain(end.list("nodes", None));
+    let names = nodes.map(|node| node.key.name.clone());
+    names.chain(former_nodes::names(end, end.clock)).collect()
 }
 
 /// Writes the `restored` event, and returns the new cluster's id and the skipped revisions.
@@ -308,6 +284,10 @@ fn refused(why: String) -> ArchiveError {
     ArchiveError::Refused(why)
 }
 
+fn failed(error: impl Display) -> ArchiveError {
+    refused(error.to_string())
+}
+
 /// Fails where [`restore`] would refuse the directory. Creates and locks nothing.
 pub fn check_unused(data_dir: &Path) -> Result<(), ArchiveError> {
     let mut paths = SERVER_DATA.iter().map(|name| data_dir.join(name));
@@ -325,57 +305,11 @@ fn already_used(path: &Path) -> ArchiveError {
 }
 
 fn must_be_unused(directory: &dyn Directory, path: &Path) -> Result<(), ArchiveError> {
-    let used = DiskIdentity::read(directory)
-        .map_err(|error| refused(error.to_string()))?
-        .is_some();
-    let database =
-        replica::current_database(directory).map_err(|error| refused(error.to_string()))?;
-    let there = directory
-        .exists(&database)
-        .map_err(|error| refused(error.to_string()))?;
+    let used = DiskIdentity::read(directory).map_err(failed)?.is_some();
+    let database = replica::current_database(directory).map_err(failed)?;
+    let there = directory.exists(&database).map_err(failed)?;
     if used || there {
         return Err(already_used(path));
     }
     Ok(())
-}
-
-/// Makes desired state what it was, in as many events as it takes.
-fn apply_plans(
-    writer: &mut Writer,
-    then: &PastObjects,
-    keep_workloads: bool,
-) -> Result<(), ArchiveError> {
-    let context = Context {
-        now: writer.store.view().clock.to_string(),
-        user: writer.user.to_owned(),
-        suffix: String::new(),
-    };
-    let catalog = super::definitions::of_objects(then.values());
-    for _ in 0..MAX_PLANS {
-        let steps = plan::plan(
-            &catalog,
-            then,
-            &writer.store.view(),
-            &context,
-            keep_workloads,
-        )
-        .map_err(|error| refused(error.message.clone()))?;
-        if steps.is_empty() {
-            return Ok(());
-        }
-        let (mut changes, mut bytes) = (Vec::new(), 0);
-        for step in steps {
-            let len = encode(&step).len();
-            if !changes.is_empty() && (bytes + len > MAX_BYTES || changes.len() >= MAX_CHANGES) {
-                writer.objects(std::mem::take(&mut changes))?;
-                bytes = 0;
-            }
-            bytes += len;
-            changes.extend(step);
-        }
-        writer.objects(changes)?;
-    }
-    Err(refused(format!(
-        "the restore did not converge after {MAX_PLANS} plans"
-    )))
 }

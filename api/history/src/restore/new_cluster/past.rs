@@ -1,9 +1,14 @@
 //! Finds the revision that a restore asks for in the loaded history, and reads every object as of that revision.
 
-use super::plan::PastObjects;
-use super::refused;
-use crate::archive::{ArchiveError, Chain, Loaded, Moment};
+use super::{failed, refused};
+use crate::archive::{ArchiveError, Chain, Moment};
+use eventstore::{Key, Object, View};
 use eventstore_disk::{ReadError, Store};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// Every object as of one revision.
+pub(super) type PastObjects = BTreeMap<Key, Arc<Object>>;
 
 const PAGE_OBJECTS: usize = 10_000;
 
@@ -21,7 +26,7 @@ pub(super) fn revision_of(
         (Moment::Revision(revision), _) => store
             .not_lost(revision)
             .and_then(|()| store.event_end(revision))
-            .map_err(|error| refused(error.to_string())),
+            .map_err(failed),
         (Moment::Time(time), base) => match (store.revision_at(time), base) {
             (Ok(Some(revision)), _) => match store.lost_since(revision, time) {
                 Ok(None) => Ok(revision),
@@ -43,22 +48,19 @@ pub(super) fn revision_of(
     }
 }
 
-/// Every object as the chain's base has it, which no read of the past can tell any more. None: that is not the moment.
-pub(super) fn base_at(chain: &Chain, loaded: &Loaded, at: u64) -> Option<PastObjects> {
-    let begins = loaded.begins.as_ref().filter(|view| view.revision == at)?;
-    let without = chain.without();
-    let objects = begins.objects();
-    let objects = objects.filter(|object| !without.contains(&object.key.resource));
-    Some(
-        objects
-            .map(|object| (object.key.clone(), object.clone()))
-            .collect(),
-    )
+pub(super) fn of_view(view: &View) -> PastObjects {
+    let objects = view.objects();
+    objects
+        .map(|object| (object.key.clone(), object.clone()))
+        .collect()
 }
 
-/// Every object as it was; of resources whose past is not all there, none: they are observed.
+/// Leaves out the resources whose history the backup lacks.
 pub(super) fn as_of(store: &Store, at: u64) -> Result<PastObjects, ArchiveError> {
     let view = store.view();
+    if at == view.revision {
+        return Ok(of_view(&view));
+    }
     let mut then = PastObjects::new();
     for resource in view.resources() {
         if view.retention.horizon_of(resource) > at {
@@ -70,7 +72,7 @@ pub(super) fn as_of(store: &Store, at: u64) -> Result<PastObjects, ArchiveError>
             let range = (start, std::ops::Bound::Unbounded);
             let page = store
                 .list_at(resource, None, at, range, PAGE_OBJECTS)
-                .map_err(|error| refused(error.to_string()))?;
+                .map_err(failed)?;
             after = page
                 .objects
                 .last()

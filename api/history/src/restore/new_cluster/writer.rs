@@ -1,12 +1,19 @@
-//! Applies a restore's proposals directly to the store, which has no Raft log yet.
+//! Writes a restore's events directly to the store, which has no Raft log yet.
 
-use super::{RestoreSeams, refused};
+use super::plan::Step;
+use super::{RestoreSeams, failed, refused};
 use crate::archive::ArchiveError;
 use crate::local_proposal::{operator_actor, random};
 use eventstore::{
-    Cause, Change, Command, Entry, Intent, Outcome, Position, Proposal, ProposalId, Salt, Time,
+    Archived, Cause, Change, ChangeRecord, Command, Digest, Entry, Envelope, EventKind, Intent,
+    Outcome, Position, Proposal, ProposalId, Salt, Time, encode,
 };
 use eventstore_disk::Store;
+use std::mem::discriminant;
+
+/// Changes of one event, and their bytes: far below what a proposal may have.
+const MAX_CHANGES: usize = 900;
+const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 
 /// The revisions of an event.
 pub(super) struct Revisions {
@@ -34,6 +41,84 @@ impl Writer<'_> {
         self.take(intent, Command::Objects(changes)).map(drop)
     }
 
+    /// Writes a plan in as many events as it takes. Removals get events of their own, so that no event changes a key twice.
+    pub fn steps(&mut self, steps: Vec<Step>) -> Result<(), ArchiveError> {
+        let (mut batch, mut bytes) = (Vec::new(), 0);
+        for step in steps {
+            let (Step::Put(object) | Step::Remove(object)) = &step;
+            let is_full = bytes + object.bytes.len() > MAX_BYTES || batch.len() == MAX_CHANGES;
+            if batch
+                .last()
+                .is_some_and(|last| is_full || discriminant(last) != discriminant(&step))
+            {
+                self.append(&std::mem::take(&mut batch))?;
+                bytes = 0;
+            }
+            bytes += object.bytes.len();
+            batch.push(step);
+        }
+        match batch.is_empty() {
+            true => Ok(()),
+            false => self.append(&batch),
+        }
+    }
+
+    /// Builds the event without apply, which would stamp the objects anew. Every log level has such events.
+    fn append(&mut self, steps: &[Step]) -> Result<(), ArchiveError> {
+        let (view, salt) = (self.store.view(), Salt(random(self.outside.entropy)));
+        let (mut records, mut bodies) = (Vec::new(), Vec::new());
+        for (index, step) in (0..).zip(steps) {
+            let (Step::Put(object) | Step::Remove(object)) = step;
+            let body = matches!(step, Step::Put(_)).then(|| (salt.of_change(index), object.body()));
+            records.push(ChangeRecord {
+                key: object.key.clone(),
+                revision: view.revision + 1 + u64::from(index),
+                before: view.get(&object.key).map_or(0, |before| before.revision()),
+                uid: object.uid(),
+                created: object.stamps.created,
+                deletion: object.stamps.deletion,
+                hash: body
+                    .as_ref()
+                    .map(|(salt, body)| Digest::of_body(*salt, body)),
+            });
+            bodies.extend(body.map(Some));
+        }
+        let (position, time) = self.next_entry();
+        let last = view.revision + records.len() as u64;
+        let envelope = Envelope {
+            first: view.revision + 1,
+            last,
+            position,
+            slot: 0,
+            time,
+            id: self.id,
+            actor: operator_actor(self.user),
+            cause: Cause {
+                revision: self.before,
+                round: 0,
+            },
+            intent: Intent::Restore { at: self.at },
+            happened: EventKind::Objects(records),
+        };
+        let envelope = encode(&envelope).into();
+        self.store
+            .append(Archived { envelope, bodies })
+            .map_err(failed)?;
+        self.id.attempt += 1;
+        self.before = last;
+        Ok(())
+    }
+
+    fn next_entry(&self) -> (Position, Time) {
+        let view = self.store.view();
+        let position = Position {
+            term: view.position.term,
+            index: view.position.index + 1,
+        };
+        let now = Time::from_ms(self.outside.clock.wall_ms() as i64);
+        (position, now.max(view.clock).max(self.not_before))
+    }
+
     pub fn take(&mut self, intent: Intent, command: Command) -> Result<Revisions, ArchiveError> {
         let view = self.store.view();
         let salt = Salt(random(self.outside.entropy));
@@ -50,12 +135,7 @@ impl Writer<'_> {
             expectations: Vec::new(),
             command,
         };
-        let position = Position {
-            term: view.position.term,
-            index: view.position.index + 1,
-        };
-        let now = Time::from_ms(self.outside.clock.wall_ms() as i64);
-        let now = now.max(view.clock).max(self.not_before);
+        let (position, now) = self.next_entry();
         let entry = Entry {
             clock: now,
             proposals: vec![proposal],
@@ -63,7 +143,7 @@ impl Writer<'_> {
         let applied = self
             .store
             .apply(vec![(position, Some(entry))], &[])
-            .map_err(|error| refused(error.to_string()))?;
+            .map_err(failed)?;
         match applied.first().and_then(|applied| applied.outcomes.first()) {
             Some((_, Outcome::Accepted { first, last })) => {
                 self.id.attempt += 1;

@@ -4,7 +4,6 @@ use crate::kind::{Column, Context, Hooks, KindRow, NameRule, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::core::persistentvolumeclaim;
 use crate::resources::core::pod::workload::{self, CONTAINERS, IMAGES, WorkloadRestore, count};
-use crate::restore::{Dependents, RestoreHooks};
 use crate::table::{AGE, NAME, age, column, containers_and_images, name};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
@@ -33,7 +32,7 @@ pub static KIND: KindRow = KindRow {
         validate_status,
         warnings,
         cells,
-        restore: &StatefulSetRestore,
+        restore: &WorkloadRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT
@@ -262,24 +261,6 @@ fn warnings(old: Option<&Value>, new: &Value) -> Vec<String> {
         warnings.push("spec.revisionHistoryLimit: a negative value retains all historical revisions; a value >= 0 is recommended".into());
     }
     warnings
-}
-
-/// Like any workload, but a new cluster keeps the status: only `currentRevision` names the template of the pods below a partition.
-#[derive(Debug)]
-struct StatefulSetRestore;
-
-impl RestoreHooks for StatefulSetRestore {
-    fn keeps_status_in_new_cluster(&self) -> bool {
-        true
-    }
-
-    fn dependents(&self, resource: &str) -> Dependents {
-        WorkloadRestore.dependents(resource)
-    }
-
-    fn is_history(&self, owner: &Value, dependent: &Value, present: usize) -> bool {
-        WorkloadRestore.is_history(owner, dependent, present)
-    }
 }
 
 #[cfg(test)]

@@ -220,11 +220,6 @@ impl RestoreHooks for CronJobRestore {
         });
         Some(Value::Object(times.collect()))
     }
-
-    /// Its status lists the Jobs that are running.
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
 }
 
 #[cfg(test)]

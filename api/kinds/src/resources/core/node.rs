@@ -1,7 +1,5 @@
 //! Node: a machine. Its spec is what people and controllers decide about it, its status what its agent reports.
 
-mod restore;
-
 use crate::kind::{Column, Context, Hooks, KindRow, Nature, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::strategy::{keep_all_but_status, keep_status};
@@ -32,7 +30,6 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         cells,
         field,
-        restore: &restore::NodeRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT

@@ -4,7 +4,6 @@ use crate::kind::{Column, Context, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, range};
 use crate::resources::core::endpoints::validate_reachable;
 use crate::resources::strategy::count_generation;
-use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
@@ -27,21 +26,10 @@ pub static KIND: KindRow = KindRow {
         validate,
         validate_update,
         cells,
-        restore: &EndpointSliceRestore,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT
 };
-
-#[derive(Debug)]
-struct EndpointSliceRestore;
-
-impl RestoreHooks for EndpointSliceRestore {
-    /// Without its slices, agents would reject a Service's traffic until the controller has written new ones.
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
-}
 
 const ENDPOINTS_MAX: usize = 1000;
 const PORTS_MAX: usize = 20000;

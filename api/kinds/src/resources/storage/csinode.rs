@@ -4,7 +4,6 @@ use super::ROW;
 use crate::kind::{Column, Hooks, KindRow, Nature};
 use crate::resources::checks::{Findings, IMMUTABLE};
 use crate::resources::formats::indexed;
-use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +25,6 @@ pub static KIND: KindRow = KindRow {
         validate,
         validate_update,
         cells,
-        restore: &KeptWithWorkloads,
         ..Hooks::NONE
     },
     ..ROW

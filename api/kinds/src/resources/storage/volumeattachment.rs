@@ -7,7 +7,6 @@ use crate::resources::checks::{Findings, range};
 use crate::resources::core::persistentvolume::validation::validate_inline;
 use crate::resources::status::keep_all_but_status_and_managers;
 use crate::resources::strategy::keep_status;
-use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use std::borrow::Cow;
@@ -35,7 +34,6 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         validate_status,
         cells,
-        restore: &KeptWithWorkloads,
         ..Hooks::NONE
     },
     ..ROW

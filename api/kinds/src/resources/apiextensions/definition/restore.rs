@@ -36,9 +36,4 @@ impl RestoreHooks for Restore {
     fn may_be_replaced(&self) -> bool {
         false
     }
-
-    /// The status says which names are accepted and which versions are stored.
-    fn keeps_status_in_new_cluster(&self) -> bool {
-        true
-    }
 }

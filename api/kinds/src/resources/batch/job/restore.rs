@@ -57,11 +57,6 @@ impl RestoreHooks for JobRestore {
             .map(|(field, value)| (field.clone(), value.clone()));
         Some(Value::Object(fields.collect()))
     }
-
-    /// Its status counts the pods that have finished already.
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
 }
 
 fn for_each_uid_label(job: &mut Value, edit: impl Fn(&mut Map<String, Value>, &str)) {

@@ -252,8 +252,4 @@ impl RestoreHooks for VolumeRestore {
             claim.shift_remove("resourceVersion");
         }
     }
-
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
 }

@@ -224,8 +224,4 @@ impl RestoreHooks for ClaimRestore {
             annotations.retain(|key, _| !BINDING_ANNOTATIONS.contains(&key.as_str()));
         }
     }
-
-    fn is_kept_with_workloads(&self) -> bool {
-        true
-    }
 }

@@ -36,10 +36,6 @@ impl RestoreHooks for PodRestore {
     fn has_completed(&self, pod: &Value) -> bool {
         matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed")
     }
-
-    fn runs_on_node(&self) -> bool {
-        true
-    }
 }
 
 /// Two pods created from one manifest differ only in the random name of this volume, which is not a change to restore.

@@ -10,7 +10,6 @@ use crate::kind::{Column, Hooks, KindRow, Subresource};
 use crate::resources::checks::Findings;
 use crate::resources::metadata;
 use crate::resources::strategy::keep_status;
-use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::error::FieldError;
@@ -32,7 +31,6 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         validate_status: status::validate,
         cells,
-        restore: &KeptWithWorkloads,
         ..Hooks::NONE
     },
     ..ROW

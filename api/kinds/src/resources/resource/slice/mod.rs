@@ -11,7 +11,6 @@ use crate::resources::checks::Findings;
 use crate::resources::core::node_labels;
 use crate::resources::formats::{ABOVE_ZERO, items_mut};
 use crate::resources::strategy::count_generation;
-use crate::restore::KeptWithWorkloads;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::error::FieldError;
@@ -42,7 +41,6 @@ pub static KIND: KindRow = KindRow {
         warnings,
         cells,
         field: |slice, name| Some(text(&slice["spec"][name.strip_prefix("spec.")?]).to_owned()),
-        restore: &KeptWithWorkloads,
         ..Hooks::NONE
     },
     ..ROW

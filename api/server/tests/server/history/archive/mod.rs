@@ -8,6 +8,7 @@ mod integrity;
 mod merge;
 mod new_base;
 mod new_cluster;
+mod recovery;
 mod repair;
 
 use crate::harness::{Server, cluster, server};

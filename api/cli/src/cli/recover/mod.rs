@@ -1,0 +1,113 @@
+//! `reckon recover`: creates the data directory of a cluster that is a lost one as of a moment.
+
+pub(super) mod data_dir;
+mod keys;
+pub(super) mod text;
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use anyhow::Result;
+use uuid::Uuid;
+
+use super::REVISION_GAP;
+use crate::secret_keys::KeyArgs;
+use client::connection::{Connection, DATA_DIR};
+use client::input;
+use client::output::Format;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon recover --from s3://backups/reckon --dry-run
+  reckon recover --from s3://backups/reckon
+  reckon recover --from s3://backups/reckon --at 2026-11-21T08:00:00Z
+
+Every object comes back as it was at that moment, with its uid, creation time and status. What must not go back is taken from the end \
+of the backup: revocations, shreds, retired keys, holds, finished Jobs, and the locks and volume attachments of running pods. Old join \
+tokens are invalid, and no volume's data is deleted.
+
+Stop all old servers first, and leave the agents running: they rejoin and keep their containers. Afterwards run 'reckon server --init' \
+and join the other servers, or, on one machine, run 'reckon up --data-dir DIR'.")]
+pub struct Args {
+    /// The URL of the backup
+    #[arg(long, value_name = "URL")]
+    from: String,
+    /// The revision or time to recover to, such as 1042, 10m or 2026-11-21T08:00+01:00 [default: the end of the backup]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    at: Option<String>,
+    /// The data directory to create for the first server
+    #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
+    data_dir: PathBuf,
+    /// The id of the cluster to recover, if the URL has backups of several
+    #[arg(long, value_name = "ID")]
+    cluster: Option<Uuid>,
+    /// The number of revisions to skip, because the old cluster may have issued more than were backed up
+    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP)]
+    revision_gap: u64,
+    /// Also load the history before the newest base that precedes the moment, which takes longer
+    #[arg(long)]
+    full_history: bool,
+    /// The file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
+    #[arg(long, value_name = "FILE")]
+    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    keys: KeyArgs,
+    /// If the key of the backup's Secrets is lost, recover everything else
+    #[arg(long)]
+    without_secrets: bool,
+    /// Recover in a temporary directory, show the result, and keep nothing
+    #[arg(long)]
+    dry_run: bool,
+    /// Print machine-readable output in this format
+    #[arg(short, long, value_name = "FORMAT", value_enum)]
+    output: Option<Format>,
+}
+
+/// What `reckon recover` or `reckon restore --from` asks for.
+pub struct Request {
+    pub url: String,
+    pub cluster: Option<Uuid>,
+    /// A revision or an RFC 3339 time.
+    pub at: Option<String>,
+    /// Only a dry run needs none.
+    pub data_dir: Option<PathBuf>,
+    pub revision_gap: u64,
+    pub keep_workloads: bool,
+    pub full_history: bool,
+    pub passphrase_file: Option<PathBuf>,
+    pub keys: KeyArgs,
+    pub without_secrets: bool,
+    /// Further directories that may have the key of the Secrets.
+    pub pki: Vec<PathBuf>,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let at = match &args.at {
+        Some(at) => Some(input::time::for_writing(at, None).await?),
+        None => None,
+    };
+    let connection = Connection {
+        kubeconfig: None,
+        context: None,
+        output: None,
+    };
+    // A drill on a running server must not fail because that server uses the default directory.
+    let is_drill = args.dry_run && args.data_dir.as_os_str() == DATA_DIR;
+    let mut pki = connection.pki_directories();
+    pki.extend(is_drill.then(|| args.data_dir.join("pki")));
+    let request = Request {
+        url: args.from,
+        cluster: args.cluster,
+        at,
+        data_dir: (!is_drill).then_some(args.data_dir),
+        revision_gap: args.revision_gap,
+        keep_workloads: true,
+        full_history: args.full_history,
+        passphrase_file: args.passphrase_file,
+        keys: args.keys,
+        without_secrets: args.without_secrets,
+        pki,
+    };
+    data_dir::run(&request, args.dry_run, args.output).await
+}

@@ -1,0 +1,77 @@
+//! Describes a new cluster to the operator.
+
+use history::restore::new_cluster::{Note, Notes, RestoreOptions, Restored};
+
+/// Objects that are named as not rolled back. Credentials are always named in full.
+const MAX_NAMED: usize = 20;
+
+pub(super) fn summary(restored: &Restored) -> String {
+    let ends = match (restored.before_revision, restored.archive_revision) {
+        (loaded, reaches) if loaded < reaches => format!(
+            "whose history was loaded up to revision {loaded}, the end of that contiguous range; the backup ends at revision {reaches}"
+        ),
+        (loaded, _) => format!("whose backup ends at revision {loaded}"),
+    };
+    format!(
+        "{} objects as of revision {} ({}) of cluster {}, {ends}",
+        restored.objects, restored.at, restored.at_time, restored.before
+    )
+}
+
+fn workloads(options: &RestoreOptions) -> &'static str {
+    match options.keep_workloads {
+        true => {
+            "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
+        }
+        false => {
+            "Nodes and running pods are not kept: agents that rejoin replace all their containers. --keep-workloads avoids that."
+        }
+    }
+}
+
+pub(super) fn notes(options: &RestoreOptions, notes: &Notes) -> String {
+    let newer = "These Secrets are as the backup's end has them, because the versions of that moment were shredded";
+    let missing = "These Secrets are left out, because they cannot be decrypted";
+    let pruned =
+        "These resources are left out, because their history was pruned before it was backed up";
+    let kept = "These objects follow the end of the backup, in whole or in part";
+    let revived = "Warning: these credentials were deleted or changed after that moment, and are valid again; delete those that were revoked";
+    [
+        workloads(options).to_owned(),
+        volumes(&notes.retained_volumes),
+        line(newer, &notes.newer_secrets),
+        line(missing, &notes.missing_secrets),
+        line(pruned, &notes.missing_resources),
+        list(kept, &notes.not_rolled_back, MAX_NAMED),
+        list(revived, &notes.credentials, usize::MAX),
+    ]
+    .concat()
+}
+
+pub fn volumes(retained: &[String]) -> String {
+    let heading = "These PersistentVolumes have no claim in the new cluster, or one that is being deleted, and keep their data under the \
+                   reclaim policy Retain";
+    line(heading, retained)
+}
+
+fn line(heading: &str, names: &[String]) -> String {
+    match names {
+        [] => String::new(),
+        names => format!("\n{heading}: {}.", names.join(", ")),
+    }
+}
+
+fn list(heading: &str, notes: &[Note], limit: usize) -> String {
+    if notes.is_empty() {
+        return String::new();
+    }
+    let named = notes.iter().take(limit);
+    let mut lines = Vec::from_iter(named.map(|note| format!("{}: {}", note.object, note.what)));
+    if notes.len() > limit {
+        lines.push(format!(
+            "and {} more, which -o json lists",
+            notes.len() - limit
+        ));
+    }
+    format!("\n{heading}:\n  {}", lines.join("\n  "))
+}
