@@ -10,7 +10,7 @@ use raft::how_to_rebuild;
 pub fn recovery_advice(name: &str) -> String {
     format!(
         "Damaged data is not served. To rebuild {name} from the other servers, {}. If it is the only server, restore a \
-         backup into a new cluster: 'reckon restore --from URL --data-dir DIR'",
+         backup into a new cluster: 'reckon recover --from URL --data-dir DIR'",
         how_to_rebuild(name)
     )
 }
@@ -64,7 +64,7 @@ mod tests {
             "reckon member remove server-2",
             "reckon member add NAME HOST:PORT",
             "empty directory",
-            "reckon restore --from URL --data-dir DIR",
+            "reckon recover --from URL --data-dir DIR",
         ] {
             assert!(text.contains(part), "{part:?} is not in {text:?}");
         }

@@ -174,6 +174,14 @@ fn a_cluster_as_of_a_moment() {
     assert_eq!(id(&cluster), made["cluster"]);
     assert_ne!(id(&cluster), old);
     only_nodes_and_owned_pods_are_gone(&cluster, &observed);
+    let slices = [&moment, &made["revision"]].map(|revision| {
+        let list = cluster.api(1).get(&format!(
+            "/at/{revision}/apis/discovery.k8s.io/v1/endpointslices"
+        ));
+        let items = list.body["items"].as_array().unwrap().iter();
+        Vec::from_iter(items.map(|slice| json!([slice["metadata"]["uid"], slice["endpoints"]])))
+    });
+    assert_eq!(slices[0], slices[1]);
     cluster.stop();
     cluster.set("--simulated-nodes", "2");
     cluster.up();
@@ -461,6 +469,8 @@ fn only_nodes_and_owned_pods_are_gone(cluster: &Cluster, before: &BTreeSet<Strin
     });
     let gone = before
         .difference(&now)
+        // Their controller replaces the slices that have become empty.
+        .filter(|one| !one.starts_with("endpointslices"))
         .map(|one| one.split(' ').next().unwrap());
     assert_eq!(Vec::from_iter(gone), ["nodes", "nodes", "pods", "pods"]);
     assert!(!now.iter().any(|one| one.starts_with("nodes")), "{now:?}");

@@ -1,6 +1,9 @@
 //! Each way in which a recovery differs from its moment. Every object that no row names must be exactly as it was.
 
 use super::*;
+use apiserver::secrets::records::State;
+use apiserver::secrets::{KeyFile, Keyring, SEALED, Wrappers};
+use seams::SystemEntropy;
 use std::collections::BTreeMap;
 
 enum Is {
@@ -433,4 +436,31 @@ async fn credentials_that_come_back_are_listed() {
         {"object": "serviceaccounts/a/ci", "what": "the unexpired tokens of a service account"},
     ]);
     assert_eq!(told["credentials"], expected);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_secret_from_before_encryption_is_sealed() {
+    let (mut old, name) = (History::new(5), "secrets a/s");
+    old.put(name, json!({"data": {"word": "aHVzaA=="}}));
+    let (at, was) = (old.view().revision, old.get(name));
+    let file = KeyFile::Text(KeyFile::new_line(&SystemEntropy));
+    let wrappers = Wrappers {
+        key_file: Some(Arc::new(file)),
+        kms: None,
+    };
+    let keyring = Keyring::generate(1, &wrappers, &SystemEntropy)
+        .await
+        .unwrap();
+    let state = State::On(keyring.header().active.clone());
+    old.keys.keyring = Some(keyring);
+    old.apply(Command::Objects(vec![state.change()]));
+    old.remove(name);
+    let (new, _) = old.recover(at, true).await;
+    let (view, stored) = (new.view(), new.get(name));
+    assert!(
+        stored[SEALED].is_string() && stored["data"].is_null(),
+        "{stored}"
+    );
+    let opened = old.keys.secrets(&view).show_value(&key(name), stored);
+    assert_eq!((opened, State::of(&view)), (was, state));
 }

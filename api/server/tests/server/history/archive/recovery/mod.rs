@@ -9,6 +9,7 @@ use eventstore::{Actor, Body, Change, Command, Key, Mutation, Object, Position, 
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::{Archive, SEGMENT_BYTES, StoreSource, write};
 use history::restore::new_cluster::{RestoreOptions, Restored, restore};
+use history::secret_keys::SecretKeys;
 use raft_storage::FileDirectory;
 use serde_json::{Value, json};
 use std::sync::Arc;
@@ -20,6 +21,7 @@ struct History {
     store: Store,
     /// The user who writes the next events. Empty for the cluster itself.
     user: &'static str,
+    keys: SecretKeys,
     _folder: TempDir,
 }
 
@@ -42,6 +44,7 @@ impl History {
         Self {
             store,
             user: "",
+            keys: SecretKeys::default(),
             _folder: folder,
         }
     }
@@ -150,7 +153,7 @@ impl History {
             user: "tester".to_owned(),
             keep_workloads,
             full_history: false,
-            secrets: Default::default(),
+            secrets: self.keys.clone(),
         };
         let restored = restore(&archive, folder.path(), &options, |_, _| {})
             .await
