@@ -39,7 +39,7 @@ pub use disk_usage::{DiskUsage, disk_usage};
 pub use env_file::env_file_value;
 pub use image::{Ctr, ImageSupport};
 pub use local::{LocalVolumes, Orders};
-pub use mount_table::{is_mount_point, mounts_below, unmount_below};
+pub use mount_table::{is_mount_point, mounts_below, unmount_below, unmount_below_except};
 pub use ownership::apply_fs_group;
 pub use prepared::{Prepared, is_prepared, prepared_dir, record_prepared};
 

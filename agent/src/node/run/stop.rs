@@ -37,8 +37,10 @@ pub(super) async fn remove_all(
     }
     network.remove().await;
     let (cgroups, data_dir) = (context.facts.resources.cgroups.clone(), data_dir.to_owned());
+    // A disk at `volumes/` is the administrator's. Without it, the next start would report every volume as lost.
+    let disk = context.local_volumes.root.canonicalize().ok();
     let removed = tokio::task::spawn_blocking(move || {
-        if let Err(error) = volumes::unmount_below(&data_dir) {
+        if let Err(error) = volumes::unmount_below_except(&data_dir, disk.as_deref()) {
             tracing::warn!(%error, "failed to remove the pods' mounts");
         }
         cgroups.remove_all();

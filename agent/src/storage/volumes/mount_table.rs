@@ -87,7 +87,17 @@ pub fn mounts_below(dir: &Path) -> io::Result<Vec<PathBuf>> {
 
 /// Unmounts everything below a directory. After `Ok`, removing the directory cannot reach into another file system.
 pub fn unmount_below(dir: &Path) -> io::Result<()> {
-    let mounted = mounts_below(dir)?;
+    unmount_below_except(dir, None)
+}
+
+/// The same, but leaves the mount at `kept`, which must be a canonical path.
+pub fn unmount_below_except(dir: &Path, kept: Option<&Path>) -> io::Result<()> {
+    let find = || {
+        let mut found = mounts_below(dir)?;
+        found.retain(|path| Some(path.as_path()) != kept);
+        io::Result::Ok(found)
+    };
+    let mounted = find()?;
     if mounted.is_empty() {
         return Ok(());
     }
@@ -98,7 +108,7 @@ pub fn unmount_below(dir: &Path) -> io::Result<()> {
             let _ = umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
         }
     }
-    match mounts_below(dir)?.first() {
+    match find()?.first() {
         Some(left) => Err(io::Error::other(format!(
             "failed to unmount {}",
             left.display()

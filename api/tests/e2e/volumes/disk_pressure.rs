@@ -39,5 +39,6 @@ fn full_disk_pressure_deletes_the_oldest_kept_volume_and_evicts_no_pod() {
         assert!(!older.1.exists() && newer.1.join("file").exists());
         assert_eq!(shell(&cluster, "running", "ls /data"), "file\n");
         cluster.stop();
+        assert!(newer.1.exists(), "the agent unmounted {mount_point}");
     }
 }
