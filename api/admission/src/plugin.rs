@@ -99,6 +99,15 @@ pub enum Origin {
     Server,
     /// A restore. Its objects were admitted once, so it skips defaults, mutation and webhooks.
     Restore,
+    /// The dry run of a restore by a user who is not a cluster administrator. The object is not mutated either, but must pass every
+    /// check of a client's request.
+    RestoreCheck,
+}
+
+impl Origin {
+    pub fn is_restore(self) -> bool {
+        matches!(self, Self::Restore | Self::RestoreCheck)
+    }
 }
 
 /// What a proposal must carry besides the object itself.

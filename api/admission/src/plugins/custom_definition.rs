@@ -1,7 +1,7 @@
 //! CustomResourceDefinitions and their objects: nothing is created under a definition that is missing or terminating, and no definition
 //! takes a name of a built-in resource.
 
-use crate::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
+use crate::{Attributes, Effects, Overlay, Plugin, Verb};
 use eventstore::{Expectation, Expected, Key};
 use kinds::catalog::Catalog;
 use kinds::kind::Checked;
@@ -41,7 +41,7 @@ fn check_active(request: &Attributes, uid: &str, cluster: &Overlay) -> Checked<E
     let name = name_of(&request.key.resource).unwrap_or_default();
     let key = Key::new(DEFINITIONS, "", name.as_str());
     // A restore compiles its kinds from past definitions, which it creates again under new uids.
-    let is_restore = request.origin == Origin::Restore;
+    let is_restore = request.origin.is_restore();
     let definition = cluster.get(&key);
     let Some(definition) = definition.filter(|found| is_restore || found.uid().to_string() == uid)
     else {

@@ -30,6 +30,8 @@ mod storage_protection;
 
 pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
 pub use pod_security::PodSecurityConfig;
+pub use policy_version::key as policy_version_key;
+pub use resource_quota::recounted_quota;
 
 use crate::{Attributes, Overlay, Plugin, dynamic};
 use kinds::kind::Checked;

@@ -11,7 +11,7 @@ use types::quota::QUOTAS;
 
 pub(super) struct PolicyVersion;
 
-pub(super) fn key(namespace: &str) -> Key {
+pub fn key(namespace: &str) -> Key {
     Key::new("~policies", "", namespace)
 }
 

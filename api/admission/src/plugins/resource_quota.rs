@@ -1,7 +1,7 @@
 //! ResourceQuota: refuses a write that would exceed a quota of its namespace, and otherwise charges the quota in the same proposal.
 //!
 //! The limits are those of `spec.hard`, and usage that the controller has not reported yet is counted here, so a quota holds from the
-//! moment it is stored. A restore is neither checked nor charged; the controller counts its objects afterwards.
+//! moment it is stored. A restore is not charged here: a team's is checked as a dry run, and then stores a recount.
 
 use super::policy_version;
 use crate::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
@@ -119,10 +119,7 @@ impl UsageChange {
             && limited.iter().all(|name| quota.used.contains_key(*name));
         let used = match is_reported {
             true => quota.used.clone(),
-            false => quota.count(&mut |resource| {
-                let objects = cluster.list(resource, &stored.key.namespace);
-                Vec::from_iter(objects.map(|object| usage(resource, &object.bytes, cluster)))
-            }),
+            false => count(quota, &stored.key.namespace, cluster),
         };
         let mut total = used.clone();
         amounts::add(&mut total, &requested);
@@ -142,6 +139,23 @@ impl UsageChange {
             "exceeded quota: {name}, requested: {requested}, used: {used}, limited: {limited}"
         )))
     }
+}
+
+/// A stored quota with the usage of the objects in `cluster`. None: it cannot be read.
+pub fn recounted_quota(stored: &Object, cluster: &Overlay) -> Option<Value> {
+    let (quota, mut recounted) = (Quota::decode(&stored.bytes).ok()?, stored.to_value());
+    quota.write_status(
+        &count(&quota, &stored.key.namespace, cluster),
+        &mut recounted,
+    );
+    Some(recounted)
+}
+
+fn count(quota: &Quota, namespace: &str, cluster: &Overlay) -> ResourceList {
+    quota.count(&mut |resource| {
+        let objects = cluster.list(resource, namespace);
+        Vec::from_iter(objects.map(|object| usage(resource, &object.bytes, cluster)))
+    })
 }
 
 fn usage(resource: &str, json: &[u8], cluster: &Overlay) -> Usage {

@@ -4,7 +4,7 @@
 //! owner no longer holds it counts as free, and is taken over at its revision.
 
 use super::address_range::{AddressRange, pick};
-use super::{Environment, Origin, ip_addresses};
+use super::{Environment, ip_addresses};
 use crate::{Effects, Overlay};
 use eventstore::{Body, Change, Expectation, Expected, Key, Mutation, Object, View};
 use kinds::kind::{Checked, Claim, Kind, Want};
@@ -172,7 +172,7 @@ impl Allocator<'_> {
         }
         let ranges = AddressRange::parse_all(&self.env.service_cidr)?;
         let cluster = Vec::from_iter(ranges.into_iter().map(AddressRange::is_ipv6));
-        let restored = self.env.origin == Origin::Restore;
+        let restored = self.env.origin.is_restore();
         service::admit_families(old, new, &cluster, restored).map_err(|errors| {
             StatusError::invalid(&self.kind.group, &self.kind.kind, &self.owner.name, &errors)
         })

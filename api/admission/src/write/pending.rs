@@ -67,7 +67,7 @@ impl Pending {
         opened.map_err(|error| Stage::Precondition.refuses(error))?;
         // Other writers update an object by editing the stored one, which has its defaults.
         let from_outside = match pending.step {
-            Step::Create => env.origin != Origin::Restore,
+            Step::Create => !env.origin.is_restore(),
             Step::Update | Step::Status | Step::Finalize => {
                 env.origin == Origin::Client && pending.subresource != "scale"
             }
@@ -96,7 +96,7 @@ impl Pending {
 
     /// Runs the mutating plugins.
     pub(super) fn mutate(&mut self, env: &Environment, cluster: &Overlay) -> Result<(), Refusal> {
-        if env.origin == Origin::Restore || matches!(self.step, Step::Delete(_)) {
+        if env.origin.is_restore() || matches!(self.step, Step::Delete(_)) {
             return Ok(());
         }
         let mut object = self.object.take();

@@ -10,7 +10,7 @@ use kinds::resources::core::{namespace, pod};
 use kinds::resources::{metadata, strategy};
 use serde_json::Value;
 use types::error::StatusError;
-use types::json::{items, text};
+use types::json::{items, take_from, text};
 
 /// Names tried for a `generateName`, as in Kubernetes.
 const GENERATED_NAMES_MAX: usize = 8;
@@ -56,21 +56,7 @@ impl Pending {
         };
         let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
             context.suffix = self.free_suffix(env, cluster);
-            // A controller may choose the uid, so that the same draft can refer to it.
-            let has_uid =
-                env.origin == Origin::Controller && self.object["metadata"]["uid"].is_string();
-            if self.kind.strategy.needs_uid() && !has_uid {
-                self.object["metadata"]["uid"] = env.random.uid().to_string().into();
-            }
-            let hooks = self.kind.strategy.restore();
-            let carried = match env.origin {
-                Origin::Restore => hooks.carried_status(&self.object, &self.object),
-                _ => None,
-            };
-            let warnings = strategy::create(&self.kind, &mut self.object, &context)?;
-            if let Some(status) = carried {
-                self.object["status"] = status;
-            }
+            let warnings = self.prepare_create(env, &context)?;
             self.key.name = text(&self.object["metadata"]["name"]).into();
             return Ok(warnings);
         };
@@ -86,7 +72,7 @@ impl Pending {
             Step::Create | Step::Bind | Step::Delete(_) => return Ok(Vec::new()),
         };
         let error = match update(&self.kind, old, &mut self.object, &context) {
-            Err(error) if env.origin != Origin::Client => error,
+            Err(error) if !matches!(env.origin, Origin::Client | Origin::RestoreCheck) => error,
             result => return result,
         };
         // An object that an earlier release stored may break today's rules. Its status and finalizers must still be writable.
@@ -102,6 +88,39 @@ impl Pending {
             }
             _ => Ok(Vec::new()),
         }
+    }
+
+    fn prepare_create(&mut self, env: &Environment, context: &Context) -> Checked<Vec<String>> {
+        let (kind, object) = (&self.kind, &mut self.object);
+        // A controller or a restore may choose the uid, so that the same proposal can refer to it.
+        let may_choose = env.origin == Origin::Controller || env.origin.is_restore();
+        if kind.strategy.needs_uid() && !(may_choose && object["metadata"]["uid"].is_string()) {
+            object["metadata"]["uid"] = env.random.uid().to_string().into();
+        }
+        if !env.origin.is_restore() {
+            return strategy::create(kind, object, context);
+        }
+        let given = object.clone();
+        let warnings = strategy::create(kind, object, context)?;
+        take_from(&given["metadata"], &mut object["metadata"], "uid");
+        if let Some(status) = kind.strategy.restore().carried_status(&given, &given) {
+            object["status"] = status;
+        } else if kind.definition.is_some() && !given["status"].is_null() {
+            // The status may name the generation that it describes.
+            take_from(&given["metadata"], &mut object["metadata"], "generation");
+            let created = object.clone();
+            take_from(&given, object, "status");
+            let errors = kind.strategy.validate_status(&created, object);
+            if !errors.is_empty() {
+                return Err(StatusError::invalid(
+                    &kind.group,
+                    &kind.kind,
+                    &self.key.name,
+                    errors,
+                ));
+            }
+        }
+        Ok(warnings)
     }
 
     /// A suffix for `generateName` that gives an unused name, if one is found.

@@ -119,6 +119,10 @@ async fn mutate(
     let mut rounds = Rounds::default();
     loop {
         reviewer.mutate(review, &mut rounds).await?;
+        // A mutating webhook may deny a restore, but what is validated must be what the restore stores.
+        if reviewer.env.origin == Origin::RestoreCheck {
+            return Ok(());
+        }
         pending.take_mutations(review)?;
         if !rounds.reinvoke() {
             return Ok(());
