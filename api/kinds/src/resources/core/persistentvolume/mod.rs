@@ -13,7 +13,7 @@ use crate::restore::RestoreHooks;
 use crate::table::{AGE, NAME, age, column, name};
 use serde_json::{Value, json};
 use types::json::{items, object_at, set_default, set_default_zero, take_from, text};
-use types::local_volume::{self, LocalVolume};
+use types::local_volume;
 
 /// The annotation that named the class before there was `spec.storageClassName`.
 pub const CLASS_ANNOTATION: &str = "volume.beta.kubernetes.io/storage-class";
@@ -232,9 +232,7 @@ struct VolumeRestore;
 impl RestoreHooks for VolumeRestore {
     /// A restore neither takes a volume from its claim nor undoes its expansion, and the state of a built-in volume's directory stays.
     fn keep_assigned(&self, current: &Value, restored: &mut Value) {
-        if let Some(local) = LocalVolume::read(current) {
-            local.state.write_to(restored);
-        }
+        local_volume::copy_state(current, restored);
         let (current, restored) = (&current["spec"], &mut restored["spec"]);
         if !current["claimRef"].is_null() {
             take_from(current, restored, "claimRef");
