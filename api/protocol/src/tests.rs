@@ -37,7 +37,7 @@ fn answers_of_other_releases_are_read_and_printed_unchanged() {
 
 #[test]
 fn unset_fields_are_not_sent() {
-    assert_eq!(to_json(&RestoreRequest::default()), r#"{"at":""}"#);
+    assert_eq!(to_json(&RestoreRequest::default()), "{}");
     assert_eq!(to_json(&JoinRequest::default()), "{}");
 }
 

@@ -69,6 +69,9 @@ impl Restores {
     }
 }
 
+/// An undo is stored as an `Intent::Reconcile` whose text begins with this, so it must not change.
+pub(crate) const UNDO: &str = "Undo ";
+
 /// None: it is not a restore.
 fn restored_revision(intent: &Intent) -> Option<u64> {
     match intent {
@@ -221,6 +224,7 @@ fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Reconcile { what } if BackupSource::of(intent).is_some() => {
             ("Restore", what.to_string())
         }
+        Intent::Reconcile { what } if what.starts_with(UNDO) => ("Undo", what.to_string()),
         Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),

@@ -1,15 +1,17 @@
 //! Reads from a backup the objects that a restore of one namespace or one object needs.
 
+use super::dependents::{Dependents, RECORDS, owner_uids};
+use super::desired::contains;
+use super::{definitions, needs};
 use crate::archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
+use apiserver::registry::read_at;
 use eventstore::{Key, Object, View};
-use kinds::catalog::Catalog;
 use kinds::kind::Nature;
 use raft_storage::FileDirectory;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
 use types::definition::{DEFINITIONS, name_of};
-use types::json::{items, text};
 use uuid::Uuid;
 
 pub enum Selection {
@@ -37,7 +39,7 @@ pub async fn read(
     Ok((cluster, view.revision, select(&view, selection)?))
 }
 
-/// The objects in scope. Their owners and the definitions of their resources are added, because the planner consults them.
+/// The objects in scope. Their owners, definitions and related cluster-scoped objects are added, because the planner consults them.
 fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, ArchiveError> {
     let named = match selection {
         Selection::Namespace(name) => Key::namespace_object(name.as_str()),
@@ -53,12 +55,14 @@ fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, Archiv
     if root.is_terminating() {
         return Err(missing("is being deleted"));
     }
-    let catalog = Catalog::builtin();
+    let catalog = definitions::of_objects(view.list(DEFINITIONS, None));
     let is_desired = |object: &&Arc<Object>| {
         let kind = catalog.by_resource(&object.key.resource);
         !object.key.hidden()
             && !object.is_terminating()
-            && kind.is_none_or(|kind| kind.nature == Nature::Desired)
+            && !RECORDS.contains(&&*object.key.resource)
+            // Only clients' writes are recorded there.
+            && (kind.is_none_or(|kind| kind.nature == Nature::Desired) || contains(object, "\"managedFields\""))
     };
     let desired: Vec<&Arc<Object>> = view.objects().filter(is_desired).collect();
     let mut selected = match selection {
@@ -67,11 +71,37 @@ fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, Archiv
             all.filter(|object| *object.key.namespace == **name)
                 .collect()
         }
-        Selection::Object(_) => dependents(view, root, &desired),
+        Selection::Object(_) => {
+            let found = Dependents::default().of(
+                &catalog,
+                &read_at::Moment::now(view.clone()),
+                root,
+                false,
+            );
+            let found = found.map_err(|error| ArchiveError::Refused(error.message))?;
+            Vec::from_iter(
+                found
+                    .iter()
+                    .filter_map(|it| view.get(&it.object.key))
+                    .filter(is_desired),
+            )
+        }
     };
     selected.push(root);
     let owners: BTreeSet<Uuid> = selected.iter().flat_map(|it| owner_uids(it)).collect();
     selected.extend(desired.iter().filter(|it| owners.contains(&it.uid())));
+    if let Selection::Namespace(name) = selection {
+        let is_related =
+            |it: &&&Arc<Object>| it.key.namespace.is_empty() && needs::serves(it, name, &|_| true);
+        selected.extend(desired.iter().filter(is_related));
+    }
+    let needed = BTreeSet::from_iter(selected.iter().flat_map(|it| needs::of(it)));
+    selected.extend(
+        needed
+            .iter()
+            .filter_map(|key| view.get(key))
+            .filter(is_desired),
+    );
     let resources: BTreeSet<&str> = selected.iter().map(|it| &*it.key.resource).collect();
     let definitions = resources.into_iter();
     let definitions = definitions.filter_map(|resource| view.get(&definition_key(resource)?));
@@ -84,34 +114,4 @@ fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, Archiv
 
 fn definition_key(resource: &str) -> Option<Key> {
     Some(Key::new(DEFINITIONS, "", name_of(resource)?))
-}
-
-/// What `root` owns, directly or through others. A CustomResourceDefinition counts as the owner of its custom resources.
-fn dependents<'a>(view: &View, root: &Object, objects: &[&'a Arc<Object>]) -> Vec<&'a Arc<Object>> {
-    let namespace = &root.key.namespace;
-    let mut by_owner: BTreeMap<Uuid, Vec<&Arc<Object>>> = BTreeMap::new();
-    for &object in objects {
-        if namespace.is_empty() || object.key.namespace == *namespace {
-            let definition = definition_key(&object.key.resource);
-            let definition = definition.and_then(|key| Some(view.get(&key)?.uid()));
-            for owner in owner_uids(object).into_iter().chain(definition) {
-                by_owner.entry(owner).or_default().push(object);
-            }
-        }
-    }
-    let (mut found, mut owners) = (Vec::new(), vec![root.uid()]);
-    // Each owner's entry is removed when it is visited, so a cycle of references ends too.
-    while let Some(owner) = owners.pop() {
-        let owned = by_owner.remove(&owner).unwrap_or_default();
-        owners.extend(owned.iter().map(|object| object.uid()));
-        found.extend(owned);
-    }
-    found
-}
-
-fn owner_uids(object: &Object) -> Vec<Uuid> {
-    let value = object.to_value();
-    let references = items(&value["metadata"]["ownerReferences"]).iter();
-    let uids = references.filter_map(|reference| text(&reference["uid"]).parse().ok());
-    uids.collect()
 }

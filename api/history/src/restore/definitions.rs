@@ -32,7 +32,7 @@ impl RestoreCatalog {
         let past = past.chunk(DEFINITIONS, None, None, usize::MAX)?.objects;
         for was in &past {
             let is_restored =
-                !was.is_terminating() && scope.is_some_and(|scope| covers(scope, &was.key));
+                !was.is_terminating() && scope.is_some_and(|scope| scope.covers(&was.key));
             if is_restored || !chosen.contains_key(&was.key) {
                 chosen.insert(&was.key, was.clone());
             }
@@ -43,20 +43,7 @@ impl RestoreCatalog {
     }
 }
 
-fn covers(scope: &Scope, definition: &Key) -> bool {
-    match scope {
-        Scope::Cluster => true,
-        Scope::Namespace(_) => false,
-        Scope::Object { key, dependents } => {
-            key == definition
-                || dependents
-                    .as_ref()
-                    .is_some_and(|keys| keys.contains(definition))
-        }
-    }
-}
-
-/// The catalog of a new cluster that is restored from these objects.
+/// The catalog of a backup that has these objects.
 pub(super) fn of_objects<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Catalog {
     let definitions =
         objects.filter(|one| &*one.key.resource == DEFINITIONS && !one.is_terminating());

@@ -1,8 +1,10 @@
 //! Separates an object's desired state from what the cluster observed or assigned.
 
+use eventstore::{Body, Object};
 use kinds::kind::Kind;
-use serde_json::Value;
-use types::json::take_from;
+use serde_json::{Value, json};
+use types::error::StatusError;
+use types::json::{ensure_map, entries, take_from};
 
 /// Top-level fields that are not copied whole from the past version.
 const NOT_DESIRED: &[&str] = &["apiVersion", "kind", "metadata", "status"];
@@ -11,17 +13,7 @@ const DESIRED_METADATA: &[&str] = &["annotations", "finalizers", "labels"];
 /// The live object `current` with the desired state of `past`, and with the given owner references.
 pub(super) fn rolled_back(kind: &Kind, past: &Value, current: &Value, owners: Vec<Value>) -> Value {
     let mut restored = current.clone();
-    if let (Some(past), Some(fields)) = (past.as_object(), restored.as_object_mut()) {
-        fields.retain(|field, _| NOT_DESIRED.contains(&field.as_str()) || past.contains_key(field));
-        for (field, value) in past {
-            if !NOT_DESIRED.contains(&field.as_str()) {
-                fields.insert(field.clone(), value.clone());
-            }
-        }
-    }
-    for field in DESIRED_METADATA {
-        take_from(&past["metadata"], &mut restored["metadata"], field);
-    }
+    set_desired_state(&mut restored, past);
     restored["metadata"]["ownerReferences"] = Value::Array(owners);
     kind.strategy
         .restore()
@@ -40,6 +32,48 @@ pub(super) fn recreated(kind: &Kind, mut past: Value, owners: Vec<Value>) -> Val
     kind.strategy.restore().prepare_recreate(&mut past);
     drop_empty_metadata(&mut past);
     past
+}
+
+/// Only the fields that a restore writes.
+pub(super) fn desired_state(object: &Value) -> Value {
+    let fields = entries(object).filter(|(field, _)| !NOT_DESIRED.contains(&field.as_str()));
+    let mut desired = Value::from_iter(fields.map(|(field, value)| (field.clone(), value.clone())));
+    desired["metadata"] = json!({});
+    for field in DESIRED_METADATA.iter().chain(&["ownerReferences"]) {
+        take_from(&object["metadata"], &mut desired["metadata"], field);
+    }
+    drop_empty_metadata(&mut desired);
+    desired
+}
+
+/// Gives `object` the desired state of `source`.
+pub(super) fn set_desired_state(object: &mut Value, source: &Value) {
+    let fields = ensure_map(object);
+    fields.retain(|field, _| NOT_DESIRED.contains(&field.as_str()) || source.get(field).is_some());
+    for (field, value) in
+        entries(source).filter(|(field, _)| !NOT_DESIRED.contains(&field.as_str()))
+    {
+        fields.insert(field.clone(), value.clone());
+    }
+    for field in DESIRED_METADATA.iter().chain(&["ownerReferences"]) {
+        take_from(&source["metadata"], &mut object["metadata"], field);
+    }
+}
+
+/// A version that was never stored, with the key and the stamps of `object`.
+pub(super) fn with_body(object: &Object, value: &Value) -> Result<Object, StatusError> {
+    let body = Body::cut(value).map_err(|error| StatusError::internal(&error.to_string()))?;
+    Ok(Object::stamp(
+        object.key.clone(),
+        &body,
+        object.stamps,
+        object.salt,
+    ))
+}
+
+/// Whether the object's JSON contains this text. It avoids parsing objects that cannot have a field.
+pub(super) fn contains(object: &Object, part: &str) -> bool {
+    str::from_utf8(&object.bytes).is_ok_and(|json| json.contains(part))
 }
 
 /// Stored metadata has no empty maps or lists, so they must not count as a difference.

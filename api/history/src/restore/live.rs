@@ -3,31 +3,29 @@
 //! A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
-use super::batch::next_event;
-use super::definitions::RestoreCatalog;
+use super::batch::{detach, next_event};
+use super::goal::Goal;
 use super::plan::{Inputs, plan};
 use super::report::Report;
-use super::request::{self, check_exists};
-use super::resume;
 use super::rights::Rights;
-use super::scope::Scope;
 use super::sink::{Sink, copy_state};
-use super::step::{Note, Plan, Restored, Step};
+use super::step::{Action, Note, Plan, Restored, Step};
 use super::terminating::{MAX_WAIT_S, Wait};
-use super::upload;
+use super::volumes::{CLAIMS, VOLUMES};
+use super::writers::Writers;
+use super::{quota, reallocate, request, resume};
 use crate::audit::viewer::Viewer;
 use crate::backup_source::BackupSource;
 use admission::write::Origin;
-use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use bytes::Bytes;
-use eventstore::{Intent, Key, Rejection, View};
+use eventstore::{Rejection, View};
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use protocol::{RestoreLine, RestoreProgress, RestoreResult, to_line};
-use replica::ProposeError;
+use protocol::{RestoreLine, RestoreProgress, RestoreRequest, RestoreResult, to_line};
+use replica::{Draft, ProposeError};
 use seams::blocking;
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
@@ -57,39 +55,8 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let rights = Rights::new(call, Viewer::of(call).await?);
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
-    let uploaded = blocking(|| upload::take(&mut body, is_upload, &call.catalog))?;
-    let (resource, name) = (body.resource.as_deref(), body.name.as_deref());
-    let (then, source) = match uploaded {
-        Some((view, source)) => (Moment::now(view), Some(source)),
-        None => (
-            Moment::named(call.replica(), &body.at, call.deadline).await?,
-            None,
-        ),
-    };
-    let mut catalog = RestoreCatalog::default();
-    let view = now(call).await?;
-    let known = blocking(|| catalog.build(call.api.catalogs(), &then, &view, None))?;
-    if let (Some(resource), Some(name)) = (resource, name) {
-        // Before the resource is looked up, because only the past may have it.
-        let kind = known.by_resource(resource);
-        let namespace = body.namespace.as_deref().unwrap_or_default();
-        let is_namespaced = kind.is_none_or(|kind| kind.namespaced);
-        let key = Key::new(resource, if is_namespaced { namespace } else { "" }, name);
-        rights.check_namespace(&key.namespace).await?;
-        rights.viewer.require(&key).await?;
-    }
-    let scope = Scope::new(&known, body.namespace.as_deref(), resource, name)?;
-    let unserved = match &then {
-        Moment::Now(uploaded) if is_upload => {
-            upload::check_scope(&scope, uploaded)?;
-            upload::unserved(uploaded, &scope, &known)
-        }
-        _ => Vec::new(),
-    };
-    // A restore that is being resumed may have deleted the object already.
-    if body.id.is_none() {
-        check_exists(&scope, &then, &view)?;
-    }
+    let goal = Goal::new(call, &rights, &mut body, is_upload, &now(call).await?).await?;
+    let resumed = body.id.filter(|_| !body.dry_run);
     let own = call.with(call.request());
     let mut restore = Restore {
         sink: match body.dry_run {
@@ -98,17 +65,14 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         },
         call: own,
         rights,
-        at: then.revision(),
-        then,
-        source,
-        unserved,
-        scope,
-        catalog,
-        dry_run: body.dry_run,
-        delete_volume_data: body.delete_volume_data,
+        goal,
         restored: Restored::new(),
         wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
+        request: body,
         warnings: Vec::new(),
+        without_data: Vec::new(),
+        live_state: Vec::new(),
+        conflicts: Vec::new(),
         revisions: Vec::new(),
         is_resumed: false,
         events: 0,
@@ -116,11 +80,17 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         report: Report::default(),
         lines: None,
     };
-    if let Some(id) = body.id.filter(|_| !body.dry_run) {
-        let intent = restore.intent();
+    if let Some(id) = resumed {
+        let intent = restore.goal.intent();
         let viewer = &restore.rights.viewer;
-        let begun =
-            resume::begin(call, viewer, id, (restore.at, &intent), &mut restore.report).await?;
+        let begun = resume::begin(
+            call,
+            viewer,
+            id,
+            (restore.goal.at, &intent),
+            &mut restore.report,
+        )
+        .await?;
         restore.sink = Sink::Log(begun.1);
         restore.restored = begun.0.restored;
         restore.revisions = begun.0.revisions;
@@ -138,20 +108,15 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
 struct Restore {
     call: RequestContext,
     rights: Rights,
-    at: u64,
-    then: Moment,
-    /// The backup that `then` was uploaded from.
-    source: Option<BackupSource>,
-    /// Uploaded objects that no plan can see.
-    unserved: Vec<Note>,
-    scope: Scope,
-    catalog: RestoreCatalog,
-    dry_run: bool,
-    delete_volume_data: bool,
+    request: RestoreRequest,
+    goal: Goal,
     sink: Sink,
     restored: Restored,
     wait: Wait,
     warnings: Vec<Note>,
+    without_data: Vec<Note>,
+    live_state: Vec<Note>,
+    conflicts: Vec<Note>,
     revisions: Vec<u64>,
     /// It broke off before. Who was asked then may have been at one more event when it was asked for again.
     is_resumed: bool,
@@ -188,36 +153,45 @@ impl Restore {
         Reply::stream("application/json", StreamBody::new(lines).boxed_unsync())
     }
 
-    /// All of it, and how it ended.
     async fn run(&mut self) -> Result<RestoreResult, StatusError> {
-        let skipped = self.plan_and_apply().await;
-        let mut skipped = skipped.map_err(|error| with_progress(error, &self.revisions))?;
-        skipped.append(&mut self.unserved);
+        let last = self.plan_and_apply().await;
+        let last = last.map_err(|error| with_progress(error, self.id(), &self.revisions))?;
+        let timed_out = last
+            .terminating
+            .into_iter()
+            .map(|note| self.wait.timed_out(note));
+        let mut left = Vec::from_iter(timed_out.chain(last.skipped).chain(last.waiting));
+        self.without_data
+            .retain(|note| left.iter().all(|other| other.key != note.key));
+        left.append(&mut self.without_data);
+        left.append(&mut self.goal.unserved);
+        self.warnings.extend(last.warnings);
         let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::describe));
-        let is_one_object = matches!(self.scope, Scope::Object { .. });
         Ok(RestoreResult {
             id: self.id(),
-            at: self.at,
-            dry_run: self.dry_run,
+            at: self.goal.at,
+            dry_run: self.request.dry_run,
             revisions: self.revisions.clone(),
-            left: notes(&skipped),
+            left: notes(&left),
             plans: self.plans,
             warnings: notes(&self.warnings),
-            only_readable: !self.rights.viewer.sees_everything() && !is_one_object,
-            source: self.source.as_ref().map(BackupSource::backup),
-            ..RestoreResult::default()
+            live_state: notes(&self.live_state),
+            differences: notes(&last.differences),
+            undone: self
+                .goal
+                .undo
+                .iter()
+                .flat_map(|undo| undo.events.clone())
+                .collect(),
+            conflicts: notes(&self.conflicts),
+            only_readable: !self.rights.viewer.sees_everything() && self.request.include.is_empty(),
+            source: self.goal.source.as_ref().map(BackupSource::backup),
+            items: None,
         })
     }
 
-    fn intent(&self) -> Intent {
-        let of_history = Intent::Restore { at: self.at };
-        self.source
-            .as_ref()
-            .map_or(of_history, BackupSource::intent)
-    }
-
-    /// Plan by plan, until there is nothing more to do; what is left then.
-    async fn plan_and_apply(&mut self) -> Result<Vec<Note>, StatusError> {
+    /// Returns the first plan that has nothing to do and nothing to wait for.
+    async fn plan_and_apply(&mut self) -> Result<Plan, StatusError> {
         self.send_progress(0).await;
         let mut conflicts = 0;
         while self.events < MAX_EVENTS {
@@ -228,19 +202,19 @@ impl Restore {
             self.catch_up()?;
             let mut plan = self.allowed_plan(&view).await?;
             self.plans += 1;
-            self.notify(std::mem::take(&mut plan.notices));
+            add_new(&mut self.warnings, &mut plan.notices);
+            add_new(&mut self.without_data, &mut plan.without_data);
+            add_new(&mut self.conflicts, &mut plan.conflicts);
+            add_new(&mut self.live_state, &mut plan.live_state);
             if plan.steps.is_empty() {
                 if !plan.terminating.is_empty() && !self.wait.is_over() {
                     self.wait_for(plan.terminating, &view).await?;
                     continue;
                 }
-                self.warnings.extend(plan.warnings);
-                let terminating = plan.terminating.into_iter();
-                let timed_out = terminating.map(|note| self.wait.timed_out(note));
-                return Ok(timed_out.chain(plan.skipped).chain(plan.waiting).collect());
+                return Ok(plan);
             }
             let before = self.events;
-            self.apply_steps(plan.steps.into(), plan.waiting.len())
+            self.apply_steps(plan.steps.into(), plan.waiting.len(), &view)
                 .await?;
             conflicts = if self.events > before {
                 0
@@ -257,17 +231,10 @@ impl Restore {
         )))
     }
 
-    /// Adds those notices to the warnings that an earlier plan has not given.
-    fn notify(&mut self, mut notices: Vec<Note>) {
-        let given: BTreeSet<_> = self.warnings.iter().map(|it| (&it.key, &it.why)).collect();
-        notices.retain(|it| !given.contains(&(&it.key, &it.why)));
-        self.warnings.extend(notices);
-    }
-
     /// Waits until it is worth planning again. A dry run goes on as if the objects were gone.
     async fn wait_for(&mut self, objects: Vec<Note>, view: &View) -> Result<(), StatusError> {
-        if self.dry_run {
-            let gone = self.sink.assume_gone(self.at, &objects);
+        if self.request.dry_run {
+            let gone = self.sink.assume_gone(self.goal.at, &objects);
             gone.map_err(propose_error)?;
             self.events += 1;
             // The restore's own deletions are among its items already.
@@ -300,7 +267,7 @@ impl Restore {
                 continue;
             }
             let plan = plan?;
-            if self.rights.admit(&plan.steps, view).await {
+            if self.rights.admit(&plan, view).await? {
                 return Ok(plan);
             }
         }
@@ -311,28 +278,65 @@ impl Restore {
 
     fn plan(&mut self, view: &View) -> Result<Plan, StatusError> {
         let registry = self.call.registry();
-        let catalog =
-            self.catalog
-                .build(registry.catalogs(), &self.then, view, Some(&self.scope))?;
-        self.scope.add_dependents(&catalog, &self.then, view)?;
+        let (goal, writers) = (&mut self.goal, Writers::new(self.call.replica().store()));
+        let mut catalog =
+            goal.catalog
+                .build(registry.catalogs(), &goal.past, view, Some(&goal.scope))?;
+        let (mut conflicts, mut merged) = (Vec::new(), BTreeSet::new());
+        if let Some(undo) = &mut goal.undo {
+            let inverse = undo.invert(&catalog, &writers, view, &self.restored, &mut goal.scope)?;
+            add_new(&mut self.warnings, &mut undo.outside);
+            (goal.past, conflicts, merged) = (inverse.past, inverse.conflicts, inverse.merged);
+            if !conflicts.is_empty() && !undo.skip_conflicts {
+                return Ok(Plan {
+                    conflicts,
+                    ..Plan::default()
+                });
+            }
+        } else {
+            goal.scope.expand(&catalog, &goal.past, view)?;
+        }
+        // The scope may now cover more definitions.
+        if !goal.scope.is_whole {
+            catalog =
+                goal.catalog
+                    .build(registry.catalogs(), &goal.past, view, Some(&goal.scope))?;
+        }
         let mut env = registry.environment(Origin::Restore, &self.call.request().actor);
         env.requester = Some(self.call.requester.clone());
-        plan(&Inputs {
+        let plan = plan(&Inputs {
             env: &env,
             rights: &self.rights,
             catalog: &catalog,
             view,
-            past: &self.then,
-            store: self.call.replica().store(),
-            scope: &self.scope,
+            past: &goal.past,
+            since: goal.since,
+            is_upload: goal.source.is_some(),
+            merged: &merged,
+            writers: &writers,
+            scope: &goal.scope,
             restored: &self.restored,
-            delete_volume_data: self.delete_volume_data,
-        })
+            request: &self.request,
+        })?;
+        Ok(Plan { conflicts, ..plan })
+    }
+
+    /// The proposal of one event. `view` is its plan's.
+    fn draft(&self, event: &[Step], view: &View) -> Result<Draft, StatusError> {
+        let mut expectations =
+            Vec::from_iter(event.iter().flat_map(|step| step.expectations.clone()));
+        let mut changes = reallocate::changes(event);
+        if !self.rights.viewer.is_administrator() {
+            let charges = blocking(|| quota::charges(&self.call, view, event, &changes))?;
+            expectations.extend(charges.expectations);
+            changes.extend(charges.changes);
+        }
+        Ok(Draft::objects(self.goal.intent(), expectations, changes))
     }
 
     /// Takes over what was done under its id by whoever was asked before. True: there was something.
     fn catch_up(&mut self) -> Result<bool, StatusError> {
-        let intent = self.intent();
+        let intent = self.goal.intent();
         let Sink::Log(request) = &mut self.sink else {
             return Ok(false);
         };
@@ -345,7 +349,7 @@ impl Restore {
             store,
             &self.rights.viewer,
             id,
-            (self.at, &intent),
+            (self.goal.at, &intent),
             &self.revisions,
             &mut self.report,
         )?;
@@ -364,19 +368,23 @@ impl Restore {
         &mut self,
         mut steps: VecDeque<Step>,
         waiting: usize,
+        view: &View,
     ) -> Result<(), StatusError> {
-        let mut is_whole = true;
+        let (mut is_whole, mut created) = (true, BTreeSet::new());
         self.send_progress(steps.len() + waiting).await;
         while !steps.is_empty() && self.events < MAX_EVENTS {
             self.check_client_connected()?;
-            let event = next_event(&mut steps, &self.restored);
+            let mut event = next_event(&mut steps, &self.restored);
+            detach(&mut event, &created)?;
             is_whole &= steps.is_empty();
-            let intent = self.intent();
-            match self.sink.apply(&self.call, intent, &event).await {
+            let draft = self.draft(&event, view)?;
+            match self.sink.apply(&self.call, draft).await {
                 Ok(revision) => {
                     self.events += 1;
                     self.revisions.extend(revision);
                     self.report.extend(&event);
+                    created.extend(event.iter().filter_map(Step::chosen_uid));
+                    event.retain(|step| !step.is_silent);
                     self.restored
                         .extend(event.into_iter().map(|step| (step.key, step.action)));
                     self.send_progress(steps.len() + waiting).await;
@@ -391,11 +399,24 @@ impl Restore {
                     return Ok(());
                 }
                 Err(ProposeError::Rejected(Rejection::Expectation { key, .. })) => {
-                    let expects = |step: &Step| step.expectations.iter().any(|it| it.key == key);
-                    let exchanges = event.iter().any(|step| step.swaps_claims && expects(step));
-                    let goes = |step: &Step| expects(step) || (exchanges && step.swaps_claims);
-                    let stay = event.into_iter().chain(steps).filter(|step| !goes(step));
-                    steps = stay.collect();
+                    // Only a step that no other relies on can be left to the next plan.
+                    let is_independent = |step: &Step| {
+                        step.action != Action::Create
+                            && !step.swaps_claims
+                            && !matches!(&*step.key.resource, CLAIMS | VOLUMES)
+                    };
+                    if self.goal.undo.is_some()
+                        || !event
+                            .iter()
+                            .any(|step| step.key == key && is_independent(step))
+                    {
+                        return Ok(());
+                    }
+                    steps = event
+                        .into_iter()
+                        .chain(steps)
+                        .filter(|step| step.key != key)
+                        .collect();
                 }
                 Err(ProposeError::Rejected(Rejection::NotNow(why))) => {
                     return Err(StatusError::new(409, "Conflict", why, Value::Null));
@@ -420,7 +441,7 @@ impl Restore {
         let done = self.restored.len();
         RestoreProgress {
             id: self.id(),
-            at: self.at,
+            at: self.goal.at,
             done,
             of: done + to_do,
             revisions: self.revisions.clone(),
@@ -454,11 +475,18 @@ impl Restore {
     }
 }
 
+/// Moves into `known` the notes that an earlier plan has not given.
+fn add_new(known: &mut Vec<Note>, notes: &mut Vec<Note>) {
+    let given: BTreeSet<_> = known.iter().map(|it| (&it.key, &it.why)).collect();
+    notes.retain(|it| !given.contains(&(&it.key, &it.why)));
+    known.append(notes);
+}
+
 /// What went wrong, and what was done before.
-fn with_progress(mut error: StatusError, revisions: &[u64]) -> StatusError {
+fn with_progress(mut error: StatusError, id: Uuid, revisions: &[u64]) -> StatusError {
     if !revisions.is_empty() {
         error.message += &format!(
-            "; the restore was partly applied, in revision {}: run it again to continue, or restore an earlier revision to undo it",
+            "; the restore was partly applied, in revision {}: run it again to continue, or take it back with 'reckon undo --id {id}'",
             numbers(revisions)
         );
     }

@@ -1,9 +1,9 @@
-//! Points a restored object's owner references at the uids that its owners have now.
+//! Finds the objects that owner references name.
 
-use eventstore::{Key, View};
+use eventstore::Key;
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
-use serde_json::{Value, json};
+use serde_json::Value;
 use types::json::{items, text};
 
 /// An owner as a past version of its dependent names it.
@@ -32,45 +32,12 @@ pub(super) fn resolve<'a>(
     })
 }
 
-/// The references of `past` to those owners that exist in `view` and pass `may_own`. A reference to an unknown kind is kept as
-/// it is, because the garbage collector keeps its dependent too.
-///
-/// The error is the key of a missing owner for which `is_restorable` holds: the object must wait for that owner's new uid.
-pub(super) fn references(
-    catalog: &Catalog,
-    past: &Value,
-    view: &View,
-    may_own: impl Fn(&Owner) -> bool,
-    is_restorable: impl Fn(&Owner) -> bool,
-) -> Result<Vec<Value>, Key> {
-    let mut references = Vec::new();
-    for reference in items(&past["metadata"]["ownerReferences"]) {
-        let Some(owner) = resolve(catalog, past, reference) else {
-            references.push(reference.clone());
-            continue;
-        };
-        if !may_own(&owner) {
-            continue;
-        }
-        match view.get(&owner.key).filter(|live| !live.is_terminating()) {
-            Some(live) => {
-                let mut reference = reference.clone();
-                reference["uid"] = json!(live.uid());
-                references.push(reference);
-            }
-            None if is_restorable(&owner) => return Err(owner.key),
-            // A dangling reference would make the garbage collector delete the restored object.
-            None => {}
-        }
-    }
-    Ok(references)
+/// The owners of an object whose kinds are served.
+pub(super) fn all<'a>(catalog: &'a Catalog, object: &'a Value) -> impl Iterator<Item = Owner<'a>> {
+    let references = items(&object["metadata"]["ownerReferences"]).iter();
+    references.filter_map(|reference| resolve(catalog, object, reference))
 }
 
 pub(super) fn is_owned(object: &Value) -> bool {
     !items(&object["metadata"]["ownerReferences"]).is_empty()
-}
-
-pub(super) fn has_controller(object: &Value) -> bool {
-    let owners = items(&object["metadata"]["ownerReferences"]);
-    owners.iter().any(|owner| owner["controller"] == true)
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeSet;
 const MAX_SWAP_BYTES: usize = 2 << 20;
 
 /// The claims that a step releases.
-fn released(step: &Step) -> impl Iterator<Item = &Key> {
+pub(super) fn released(step: &Step) -> impl Iterator<Item = &Key> {
     let removed = |change: &&Change| matches!(change.what, Mutation::Remove);
     claims(step).filter(removed).map(|change| &change.key)
 }

@@ -15,12 +15,12 @@ pub(super) struct Report {
 
 impl Report {
     pub fn extend(&mut self, steps: &[Step]) {
-        for step in steps {
-            self.push(&step.key, step.action, &step.diff);
+        for step in steps.iter().filter(|step| !step.is_silent) {
+            self.push(&step.key, step.action, &step.diff, &step.discards);
         }
     }
 
-    pub fn push(&mut self, key: &Key, action: Action, diff: &[FieldChange]) {
+    pub fn push(&mut self, key: &Key, action: Action, diff: &[FieldChange], discards: &[String]) {
         self.diff_bytes += to_json(&diff).len();
         let fits = self.diff_bytes <= MAX_DIFF_BYTES;
         self.items.push(RestoreItem {
@@ -28,7 +28,7 @@ impl Report {
             change: action.change(),
             diff: if fits { diff.to_vec() } else { Vec::new() },
             diff_left_out: !fits,
-            discards: Vec::new(),
+            discards: discards.to_vec(),
         });
     }
 }

@@ -11,6 +11,7 @@ use replica::Request;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
+use types::quota::QUOTAS;
 use uuid::Uuid;
 
 /// The server that was asked before may not have heard yet that nobody waits for it, and others may be asked to go on at the same time. So
@@ -90,6 +91,13 @@ pub(super) fn done(
         })?;
         done.revisions.push(last);
         for (key, (before, after)) in objects(&event) {
+            // Neither a quota's charge nor the link to an owner that came later is a step of its own.
+            let spec = |version: Version| version.map(|object| object.to_value()["spec"].take());
+            if done.restored.get(key) == Some(&Action::Create)
+                || (key.resource == QUOTAS && spec(before) == spec(after))
+            {
+                continue;
+            }
             let action = show(viewer, key, before, after, report);
             done.restored.insert(key.clone(), action);
         }
@@ -125,7 +133,7 @@ fn show(
         (false, _) => Action::Create,
     };
     if viewer.sees(key) {
-        report.push(key, action, &action.diff(&old, &new));
+        report.push(key, action, &action.diff(&old, &new), &[]);
     }
     action
 }

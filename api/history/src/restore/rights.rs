@@ -1,9 +1,9 @@
 //! What a restore by a user who is not a cluster administrator must pass, beyond the checks of every restore.
 //!
-//! The user needs the right to each write. A restore skips quotas, limit ranges and webhooks, so each write is also admitted as a
-//! dry run of that user's own request.
+//! The user needs the right to each write. The exact object to be stored must also pass webhooks, limit ranges and quotas, in a dry run.
 
-use super::step::{Note, Step};
+use super::quota;
+use super::step::{Note, Plan};
 use crate::audit::viewer::{Viewer, access_to};
 use admission::write::{Origin, Overlay, Refusal, Stage, Transaction, Write};
 use apiserver::filters::authorization::{authorize, forbidden};
@@ -12,6 +12,7 @@ use apiserver::registry::{Answers, Webhooks};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{Key, View};
+use seams::blocking;
 use std::collections::BTreeMap;
 use tokio::time::Instant;
 use types::access::Decision;
@@ -68,15 +69,28 @@ impl Rights {
         }
     }
 
-    /// Admits the steps as the user's own requests, in one transaction so that quotas count them all. False if the restore must plan
-    /// again, because one was refused.
-    pub async fn admit(&mut self, steps: &[Step], view: &View) -> bool {
+    /// False if the restore must plan again, because a write was refused.
+    pub async fn admit(&mut self, plan: &Plan, view: &View) -> Result<bool, StatusError> {
+        if plan.checks.is_empty() {
+            return Ok(true);
+        }
+        let checks = plan.checks.iter();
+        let (deletions, others) =
+            checks.partition(|write| matches!(write.operation, Operation::Delete(_)));
+        if !self.admit_all(deletions, view.clone()).await {
+            return Ok(false);
+        }
+        let net = blocking(|| quota::net_view(&self.call, view, plan))?;
+        Ok(self.admit_all(others, net).await)
+    }
+
+    /// In one transaction, so that quotas count them all.
+    async fn admit_all(&mut self, mut writes: Vec<&Write>, view: View) -> bool {
         let registry = self.call.registry();
-        let mut env = registry.environment(Origin::Client, &self.call.request().actor);
+        let mut env = registry.environment(Origin::RestoreCheck, &self.call.request().actor);
         env.requester = Some(self.call.requester.clone());
         env.dry_run = true;
-        let mut transaction = Transaction::new(&env, Overlay::new(view.clone()));
-        let mut writes = Vec::from_iter(steps.iter().filter_map(|step| step.write.as_deref()));
+        let mut transaction = Transaction::new(&env, Overlay::new(view));
         let mut errors = Vec::new();
         // A write may need a later one, as a pod needs its ServiceAccount. So those that are refused get a second pass.
         for _ in 0..2 {

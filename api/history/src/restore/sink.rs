@@ -1,8 +1,9 @@
 //! Where a restore's events go: into the log, or for a dry run into a copy of the state.
 
 use super::batch::MAX_CHANGES;
-use super::reallocate;
-use super::step::{Note, Step};
+use super::dependents::owner_uids;
+use super::desired::with_body;
+use super::step::Note;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{
@@ -13,6 +14,8 @@ use replica::{Draft, ProposeError, Request};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
+use types::deletion::ORPHAN;
+use types::json::{ensure_list, items};
 
 pub(super) enum Sink {
     /// All events of a restore share one request id.
@@ -22,15 +25,12 @@ pub(super) enum Sink {
 }
 
 impl Sink {
-    /// Applies the steps as one event, and returns its revision. A dry run has none.
+    /// Applies one event, and returns its revision. A dry run has none.
     pub async fn apply(
         &mut self,
         call: &RequestContext,
-        intent: Intent,
-        steps: &[Step],
+        draft: Draft,
     ) -> Result<Option<u64>, ProposeError> {
-        let expectations = steps.iter().flat_map(|step| step.expectations.clone());
-        let draft = Draft::objects(intent, expectations.collect(), reallocate::changes(steps));
         match self {
             Self::Log(request) => {
                 let deadline = Instant::now() + REQUEST_TIMEOUT;
@@ -65,6 +65,9 @@ impl Sink {
         let Self::DryRun(state, request) = self else {
             return Ok(());
         };
+        objects
+            .iter()
+            .for_each(|note| orphan_dependents(state, &note.key));
         let gone: BTreeSet<&Key> = objects.iter().map(|note| &note.key).collect();
         let is_gone = |key: &&Key| {
             gone.contains(key) || gone.contains(&Key::namespace_object(key.namespace.clone()))
@@ -82,6 +85,43 @@ impl Sink {
         }
         Ok(())
     }
+}
+
+/// Does the garbage collector's part, if `owner` is being deleted without its dependents.
+fn orphan_dependents(state: &mut State, owner: &Key) {
+    let view = state.view().clone();
+    let owner = view.get(owner).filter(|owner| {
+        items(&owner.to_value()["metadata"]["finalizers"]).contains(&ORPHAN.into())
+    });
+    let Some(uid) = owner.map(|owner| owner.uid()) else {
+        return;
+    };
+    for dependent in view
+        .objects()
+        .filter(|it| !it.key.hidden() && owner_uids(it).contains(&uid))
+    {
+        let mut value = dependent.to_value();
+        ensure_list(&mut value["metadata"]["ownerReferences"])
+            .retain(|reference| reference["uid"] != uid.to_string());
+        if let Ok(orphan) = with_body(dependent, &value) {
+            state.insert_base_object(orphan);
+        }
+    }
+}
+
+/// A copy of `view` after these changes.
+pub(super) fn after(
+    view: &View,
+    request: &Request,
+    changes: Vec<Change>,
+) -> Result<State, ProposeError> {
+    let mut state = copy_state(view.clone());
+    fold(
+        &mut state,
+        request,
+        Draft::objects(Intent::Update, Vec::new(), changes),
+    )?;
+    Ok(state)
 }
 
 pub(super) fn copy_state(view: View) -> State {

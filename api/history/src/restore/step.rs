@@ -2,11 +2,12 @@
 
 use crate::audit::diff::{full_diff, without_noise};
 use admission::write::Write;
-use eventstore::{Change, Expectation, Key, encode};
+use eventstore::{Change, Expectation, Key, Mutation, encode};
 use kinds::restore::RestoreOrder;
 use protocol::{ChangeType, FieldChange, RestoreNote};
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use uuid::Uuid;
 
 /// The last thing that a restore has done to each object.
 pub(super) type Restored = BTreeMap<Key, Action>;
@@ -23,6 +24,17 @@ pub(super) struct Plan {
     pub warnings: Vec<Note>,
     /// Warnings that a later plan may not repeat. Those of every plan are reported.
     pub notices: Vec<Note>,
+    /// Claims that the steps bring back, but perhaps without their data. A later plan could not tell.
+    pub without_data: Vec<Note>,
+    pub live_state: Vec<Note>,
+    /// What differs from the past and is in no other list. Only a plan without steps has these.
+    pub differences: Vec<Note>,
+    /// What an undo cannot invert.
+    pub conflicts: Vec<Note>,
+    /// The writes that must pass a team's checks before any step is applied. They include those that a later plan will make.
+    pub checks: Vec<Write>,
+    /// The objects that the restore deletes, and the addresses and ports that it releases.
+    pub freed: BTreeSet<Key>,
 }
 
 /// The write of one object, as the write path admitted it.
@@ -37,11 +49,31 @@ pub(super) struct Step {
     pub swaps_claims: bool,
     /// Kept if it must still be admitted as the user's own request.
     pub write: Option<Box<Write>>,
+    /// The owners that the same plan creates, with the uids that it chose for them.
+    pub new_owners: Vec<(Key, Uuid)>,
+    /// The steps of an owner and its dependents have the same number, and go into one event if they fit.
+    pub family: usize,
+    /// It must be in the same event as the step before it.
+    pub joins_previous: bool,
+    /// A deletion that leaves the object's dependents.
+    pub orphans: bool,
+    /// It only completes another step, and is not reported.
+    pub is_silent: bool,
+    /// The users whose later changes it discards.
+    pub discards: Vec<String>,
 }
 
 impl Step {
     pub fn bytes(&self) -> usize {
         encode(&self.changes).len()
+    }
+
+    /// The uid that the plan chose for the object that this step creates.
+    pub fn chosen_uid(&self) -> Option<Uuid> {
+        self.changes.iter().find_map(|change| match change.what {
+            Mutation::Create { uid, .. } => Some(uid),
+            Mutation::Put { .. } | Mutation::Remove => None,
+        })
     }
 
     /// Steps are applied in this order. Deletions come last, so that an interrupted restore has removed as little as possible.
@@ -85,6 +117,7 @@ impl Action {
 }
 
 /// What the operator is told about an object that is not as it was.
+#[derive(Clone)]
 pub(super) struct Note {
     pub key: Key,
     pub why: String,

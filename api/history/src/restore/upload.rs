@@ -139,19 +139,35 @@ fn stamped(resource: &str, value: &Value, revision: u64) -> Result<Object, Strin
 }
 
 /// What is in scope and not uploaded gets deleted, so an upload that lacks the named object is taken for a mistake.
-pub(super) fn check_scope(scope: &Scope, uploaded: &View) -> Result<(), StatusError> {
-    let Some(key) = scope.named() else {
+pub(super) fn check_scope(
+    scope: &Scope,
+    uploaded: &View,
+    catalog: &Catalog,
+) -> Result<(), StatusError> {
+    let roots = scope.roots();
+    if roots.is_empty() {
         return Err(invalid("specify a namespace, or a resource and a name"));
+    }
+    let is_inside = |resource: &str| {
+        scope.namespace.is_some()
+            && catalog
+                .by_resource(resource)
+                .is_some_and(|kind| kind.namespaced)
     };
-    match uploaded.get(&key) {
-        Some(_) => Ok(()),
-        None => Err(invalid(&format!("{key} is not among the objects"))),
+    if let Some(resource) = scope.resources.iter().find(|resource| !is_inside(resource)) {
+        return Err(invalid(&format!(
+            "restore {resource} from a backup one at a time, by name"
+        )));
+    }
+    match roots.iter().find(|key| uploaded.get(key).is_none()) {
+        Some(key) => Err(invalid(&format!("{key} is not among the objects"))),
+        None => Ok(()),
     }
 }
 
 /// The planner sees only the resources in `catalog`. The backup of a cluster of a later release may have more.
 pub(super) fn unserved(uploaded: &View, scope: &Scope, catalog: &Catalog) -> Vec<Note> {
-    let Scope::Namespace(namespace) = scope else {
+    let Some(namespace) = scope.namespace.as_ref().filter(|_| scope.is_whole) else {
         return Vec::new();
     };
     let resources = uploaded.resources();

@@ -5,7 +5,7 @@ use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Object, Text};
 use eventstore_disk::{ReadError, Store};
 use seams::Order;
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
 use uuid::Uuid;
@@ -118,7 +118,14 @@ impl Version {
     }
 }
 
-pub(super) fn is_deployment_tool(name: &str) -> bool {
+/// The users who made these changes, without those who only reported status.
+pub(super) fn editors<'a>(versions: impl IntoIterator<Item = &'a Version>) -> Vec<String> {
+    let edits = versions.into_iter().filter(|version| version.is_edit());
+    let users = edits.filter_map(|version| Some(version.identity()?.0.to_string()));
+    Vec::from_iter(BTreeSet::from_iter(users))
+}
+
+fn is_deployment_tool(name: &str) -> bool {
     let mut words = name.split(|letter: char| !letter.is_ascii_alphanumeric());
     words.any(|word| {
         DEPLOYMENT_TOOLS
@@ -170,6 +177,32 @@ impl<'a> Writers<'a> {
             Some(revision) => self.chain(&object.key, revision, after, limit),
             None => Ok(Vec::new()),
         }
+    }
+
+    /// The newest version of the same object that passes `wanted`, or else `object` itself.
+    pub fn last(
+        &self,
+        object: &Arc<Object>,
+        wanted: impl Fn(&Version) -> bool,
+    ) -> Result<Arc<Object>, StatusError> {
+        let live = self.store.view().get(&object.key).cloned();
+        let live = live.filter(|live| live.uid() == object.uid());
+        // A deletion usually takes only a few versions.
+        for limit in [8, MAX_VERSIONS] {
+            let versions = match &live {
+                Some(live) => self.up_to(live, object.revision(), limit)?,
+                None => self.up_to_removal(object, object.revision(), limit)?,
+            };
+            if let Some(found) = versions.iter().find(|version| wanted(version))
+                && let Some(last) = self.object(&object.key, found.record.revision)?
+            {
+                return Ok(last);
+            }
+            if versions.len() < limit {
+                break;
+            }
+        }
+        Ok(object.clone())
     }
 
     /// The object as one of its changes left it.

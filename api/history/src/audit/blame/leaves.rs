@@ -2,7 +2,8 @@
 //!
 //! A list item is named by its keys where the schema has them (`containers[name=web]`), so inserting an item does not move the others.
 
-use schema::{ListType, Schema, Type};
+use crate::audit::described::{Described, item_name};
+use schema::Schema;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::error::StatusError;
@@ -18,31 +19,6 @@ const LEFT_OUT: [&str; 4] = [
 /// The total length of all paths. Each repeats its parents' keys, so it can far exceed the object's size.
 const PATH_BYTES_MAX: usize = 16 << 20;
 
-/// What the schema says about a value. Nothing is known below a field that it does not describe.
-#[derive(Clone, Copy, Default)]
-struct Described<'a> {
-    schema: Option<&'a Schema>,
-    element: Option<&'a Type>,
-    list: Option<&'a ListType>,
-}
-
-impl<'a> Described<'a> {
-    fn of(ty: Option<&'a Type>, list: Option<&'a ListType>) -> Self {
-        Self {
-            schema: ty.and_then(Type::schema),
-            element: ty.and_then(Type::element),
-            list,
-        }
-    }
-
-    fn child(self, key: &str) -> Self {
-        match self.schema.and_then(|schema| schema.field(key)) {
-            Some(field) => Self::of(Some(&field.ty), Some(&field.list)),
-            None => Self::of(self.element, None),
-        }
-    }
-}
-
 #[derive(Default)]
 struct Leaves {
     found: Vec<(String, Value)>,
@@ -52,11 +28,7 @@ struct Leaves {
 /// In the object's own order. An empty map or list is a leaf.
 pub(super) fn leaves(schema: &Schema, object: Value) -> Result<Vec<(String, Value)>, StatusError> {
     let mut leaves = Leaves::default();
-    let root = Described {
-        schema: Some(schema),
-        ..Described::default()
-    };
-    leaves.walk(String::new(), object, root)?;
+    leaves.walk(String::new(), object, Described::root(schema))?;
     Ok(leaves.found)
 }
 
@@ -87,35 +59,12 @@ impl Leaves {
                     let name =
                         item_name(described.list, &item).filter(|name| taken.insert(name.clone()));
                     let name = name.unwrap_or_else(|| index.to_string());
-                    self.walk(
-                        format!("{path}[{name}]"),
-                        item,
-                        Described::of(described.element, None),
-                    )?;
+                    self.walk(format!("{path}[{name}]"), item, described.item())?;
                 }
             }
             leaf => self.found.push((path, leaf)),
         }
         Ok(())
-    }
-}
-
-/// `name=web` in a list with keys, `=value` in a set, and `None` where only the position identifies an item.
-fn item_name(list: Option<&ListType>, item: &Value) -> Option<String> {
-    let text = |value: &Value| {
-        value
-            .as_str()
-            .map_or_else(|| value.to_string(), str::to_owned)
-    };
-    match list? {
-        ListType::Atomic => None,
-        ListType::Set => Some(format!("={}", text(item))),
-        ListType::Map(keys) => {
-            let pairs = keys
-                .iter()
-                .filter_map(|key| Some(format!("{key}={}", text(item.get(key)?))));
-            Some(pairs.collect::<Vec<_>>().join(",")).filter(|name| !name.is_empty())
-        }
     }
 }
 

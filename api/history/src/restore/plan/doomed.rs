@@ -3,9 +3,10 @@
 //! It errs towards yes, which only makes a volume outlive its claim.
 
 use super::Inputs;
-use super::set_claims::{self, STATEFUL_SETS};
+use super::live_state::AUTOSCALERS;
 use crate::restore::definitions::definition_key;
 use crate::restore::owners;
+use crate::restore::set_claims::{self, STATEFUL_SETS};
 use crate::restore::step::{Action, Step};
 use admission::write::Overlay;
 use eventstore::Key;
@@ -14,7 +15,6 @@ use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use types::json::{items, text};
 
-const AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
 /// Owners of one claim that are followed. A claim with more counts as doomed.
 const MAX_OWNERS: usize = 64;
 
@@ -40,7 +40,7 @@ impl<'a> Doomed<'a> {
             let key = &step.key;
             let in_spec = |line: &FieldChange| line.path.starts_with("spec");
             if step.action == Action::Delete {
-                doomed.deleted.insert(key);
+                doomed.deleted.extend((!step.orphans).then_some(key));
                 continue;
             }
             if !step.diff.iter().any(in_spec) {

@@ -2,13 +2,15 @@
 
 use super::Planner;
 use crate::restore::owners::{self, Owner};
-use eventstore::{Key, View};
+use crate::restore::scope::list;
+use eventstore::{Key, Text, View};
 use kinds::kind::Kind;
 use kinds::restore::Dependents;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::error::StatusError;
 use types::json::{items, text};
+use types::selector::LabelSelector;
 
 /// The owner whose built-in controller manages an object.
 pub(super) struct Manager {
@@ -25,10 +27,48 @@ impl Manager {
     }
 }
 
-/// Live and planned dependents: by their resource and namespace, then by the uid of their controller.
+/// Live and planned dependents: by their resource and namespace, then by the uid of their controller, or its key if it is absent.
 pub(super) type Counts = BTreeMap<(String, String), BTreeMap<String, usize>>;
 
+/// The selectors of the past workloads in scope, by the resource and namespace of the objects that they adopt.
+pub(super) type Adopters = BTreeMap<(Text, Text), Vec<LabelSelector>>;
+
 impl Planner<'_> {
+    pub(super) fn is_left_to_controller(&self, kind: &Kind, object: &Value) -> bool {
+        self.manager(kind, object).is_some() || kind.strategy.restore().is_derived(object)
+    }
+
+    /// Whether the object is an orphan that a restored workload will adopt.
+    pub(super) fn awaits_adoption(
+        &mut self,
+        key: &Key,
+        object: &Value,
+    ) -> Result<bool, StatusError> {
+        if controller(object).is_some() {
+            return Ok(false);
+        }
+        let (inputs, place) = (self.inputs, (key.resource.clone(), key.namespace.clone()));
+        if !self.adopters.contains_key(&place) {
+            let mut selectors = Vec::new();
+            let kinds = inputs.catalog.stored();
+            for kind in kinds.filter(|kind| {
+                kind.strategy.restore().dependents(&key.resource) != Dependents::Restored
+            }) {
+                let mut workloads = list(inputs.past, &kind.resource(), Some(&key.namespace))?;
+                workloads.retain(|it| !it.is_terminating() && inputs.scope.covers(&it.key));
+                selectors.extend(
+                    workloads
+                        .iter()
+                        .filter_map(|it| selector_of(&it.to_value())),
+                );
+            }
+            self.adopters.insert(place.clone(), selectors);
+        }
+        Ok(self.adopters[&place]
+            .iter()
+            .any(|selector| selector.matches(&object["metadata"]["labels"])))
+    }
+
     pub(super) fn manager(&self, kind: &Kind, object: &Value) -> Option<Manager> {
         let owner = owners::resolve(self.inputs.catalog, object, controller(object)?)?;
         let Owner { key, uid, .. } = owner;
@@ -83,12 +123,28 @@ impl Planner<'_> {
             counts
         };
         let place = (resource.clone(), namespace.to_owned());
-        let counts = self.counts.entry(place).or_insert_with(count);
-        let uid = view.get(&manager.key).map(|owner| owner.uid());
-        counts
-            .entry(uid.unwrap_or_default().to_string())
+        let uid = view
+            .get(&manager.key)
+            .map_or_else(|| manager.key.to_string(), |owner| owner.uid().to_string());
+        self.counts
+            .entry(place)
+            .or_insert_with(count)
+            .entry(uid)
             .or_default()
     }
+}
+
+/// A workload's selector. None if it selects nothing, or only pods that carry the workload's uid.
+pub(super) fn selector_of(workload: &Value) -> Option<LabelSelector> {
+    let selector = workload["spec"].get("selector")?;
+    let selector = match text(&workload["kind"]) {
+        "Job" if workload["spec"]["manualSelector"] != true => return None,
+        "ReplicationController" => json!({"matchLabels": selector}),
+        _ => selector.clone(),
+    };
+    LabelSelector::from_object(Some(&selector))
+        .ok()
+        .filter(|selector| !selector.is_empty())
 }
 
 fn controller(object: &Value) -> Option<&Value> {

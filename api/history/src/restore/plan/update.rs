@@ -2,33 +2,42 @@
 
 use super::claims::ClaimUpdate;
 use super::create::COMPLETED;
+use super::observed::NODES;
 use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
-use crate::restore::desired::{recreated, rolled_back};
+use crate::restore::desired::rolled_back;
 use crate::restore::step::Action;
-use crate::restore::terminating::MAX_WAIT_S;
-use admission::write::{Refusal, SECRETS, Stage, Write};
-use eventstore::Object;
+use admission::write::{SECRETS, Stage, Write};
+use eventstore::{Key, Object};
 use kinds::kind::Kind;
 use serde_json::Value;
-use types::deletion::DeleteOptions;
+use std::sync::Arc;
 use types::error::StatusError;
-use types::json::take_from;
+use types::json::{items, take_from, text};
 use types::write::Operation;
 
-/// The default grace period is as long as the restore's whole wait, so a replacement shortens it to this. A longer one is respected.
-const REPLACEMENT_GRACE_S: i64 = MAX_WAIT_S as i64 - 5;
+/// The field managers of tools that keep applying a repository.
+const GITOPS_MANAGERS: [&str; 4] = [
+    "argocd-application-controller",
+    "argocd-controller",
+    "helm-controller",
+    "kustomize-controller",
+];
 
 impl Planner<'_> {
     /// Plans the update, unless it changes the object's claims: that is returned, to be planned together with the others that do.
     pub(super) fn update(
         &mut self,
         kind: &Kind,
-        past: &Object,
-        current: &Object,
+        past: &Arc<Object>,
+        current: &Arc<Object>,
     ) -> Result<Option<ClaimUpdate>, StatusError> {
         let key = &current.key;
         // An unchanged Secret needs no key.
-        if key.resource == SECRETS && past.body() == current.body() && !current.is_terminating() {
+        if key.resource == SECRETS
+            && past.body() == current.body()
+            && !current.is_terminating()
+            && self.has_all_owners(&current.to_value())
+        {
             return Ok(None);
         }
         let Some(was) = self.open_or_skip(kind, past)? else {
@@ -50,6 +59,10 @@ impl Planner<'_> {
             }
             return Ok(None);
         }
+        if self.manager(kind, &was).is_some() && self.awaits_adoption(key, &old)? {
+            self.skip_if_named(key, CONTROLLED);
+            return Ok(None);
+        }
         if current.is_terminating() {
             self.wait_until_gone(current);
             return Ok(None);
@@ -58,18 +71,35 @@ impl Planner<'_> {
             self.skip(key, NAMESPACE_TERMINATING);
             return Ok(None);
         }
-        let Some(owners) = self.owners(key, &was) else {
+        let Some(owners) = self.owners(key, &self.without_absent_set(key, &was)) else {
             return Ok(None);
         };
-        let mut new = rolled_back(kind, &was, &old, owners.clone());
+        let mut new = rolled_back(kind, &was, &old, owners);
         self.update_storage(key, &was, &old, &mut new);
+        self.keep_count(kind, past, Some(&old), &mut new)?;
         if new == old {
             return Ok(None);
         }
+        if self.is_live_state(kind, Some(past), current)? {
+            self.reattach(kind, &was, current)?;
+            return Ok(None);
+        }
         take_from(&was["metadata"], &mut new["metadata"], "managedFields");
+        self.write_update(kind, (past, &was), (current, old), new)
+    }
+
+    fn write_update(
+        &mut self,
+        kind: &Kind,
+        (past, was): (&Arc<Object>, &Value),
+        (current, old): (&Arc<Object>, Value),
+        new: Value,
+    ) -> Result<Option<ClaimUpdate>, StatusError> {
+        let (key, hooks) = (&current.key, kind.strategy.restore());
+        let is_merged = self.inputs.merged.contains(key) || key.resource == NODES;
         // The same object has had these values before. A different one may have acted on its own, such as a selector or a command.
         let allow_immutable =
-            past.uid() == current.uid() || kind.strategy.restore().may_overwrite_replacement();
+            !is_merged && (past.uid() == current.uid() || hooks.may_overwrite_replacement());
         let write = Write {
             allow_immutable,
             ..Write::new(kind, key.clone(), Operation::Update(new))
@@ -78,19 +108,19 @@ impl Planner<'_> {
             Ok(new) if kind.strategy.claims(&old) != kind.strategy.claims(&new) => {
                 return Ok(Some(ClaimUpdate::new(write, old, new)));
             }
-            Ok(_) => self.write_or_skip(Action::Update, write),
-            Err(refusal) if refusal.stage == Stage::Validation => {
-                let hooks = kind.strategy.restore();
+            Ok(new) => match self.write(Action::Update, write) {
+                Ok(()) => self.warn_of_update(key, &old, &new),
+                Err(refusal) => self.skip(key, &refusal.status.message),
+            },
+            Err(refusal) if refusal.stage == Stage::Validation && !is_merged => {
                 let was_replaced = self.inputs.restored.get(key) == Some(&Action::Delete);
-                if hooks.has_completed(&was) {
+                if hooks.has_completed(was) {
                     self.leave_out(key, COMPLETED);
                 } else if was_replaced || hooks.is_permanent(&key.name) || !hooks.may_be_replaced()
                 {
                     self.skip(key, &refusal.status.message);
-                } else if let Err(refusal) =
-                    self.replace(kind, current, recreated(kind, was, owners))
-                {
-                    self.skip(key, &refusal.status.message);
+                } else {
+                    self.replace(kind, past, was, current)?;
                 }
             }
             Err(refusal) => self.skip(key, &refusal.status.message),
@@ -98,19 +128,18 @@ impl Planner<'_> {
         Ok(None)
     }
 
-    /// Plans the deletion of `current`, but only if the write path would accept `new` in its place.
-    fn replace(&mut self, kind: &Kind, current: &Object, new: Value) -> Result<(), Refusal> {
-        let write = |operation| Write::new(kind, current.key.clone(), operation);
-        self.prepared(write(Operation::Create(new)))?;
-        let own_grace_s = kind.strategy.delete_grace(&current.to_value(), None);
-        let options = DeleteOptions {
-            grace_s: own_grace_s
-                .filter(|grace_s| *grace_s <= MAX_WAIT_S as i64)
-                .map(|grace_s| grace_s.min(REPLACEMENT_GRACE_S)),
-            ..super::with_dependents(kind)
-        };
-        let deletion = self.admit(Action::Delete, write(Operation::Delete(options)))?;
-        self.replacements.extend(deletion.map(|(step, _)| step));
-        Ok(())
+    fn warn_of_update(&mut self, key: &Key, old: &Value, new: &Value) {
+        if old["data"] != new["data"] {
+            self.warn_of_credential(key, new);
+        }
+        let mut managers = items(&old["metadata"]["managedFields"])
+            .iter()
+            .map(|entry| text(&entry["manager"]));
+        if let Some(tool) = managers.find(|manager| GITOPS_MANAGERS.contains(manager)) {
+            self.notify(
+                key,
+                format!("{tool} manages it, and may change it again; correct its source too"),
+            );
+        }
     }
 }

@@ -1,22 +1,28 @@
 //! Restores on one server without sockets, its reconcilers running.
 
 mod batches;
+mod checks;
 mod definitions;
 mod hooks;
 mod jobs;
+mod live_state;
 mod owned;
+mod properties;
 mod reallocate;
 mod replace;
 mod revisions;
 mod rollout_history;
+mod scope;
 mod several_events;
 mod skipped;
 mod stateful_sets;
 mod terminating;
+mod together;
+mod undo;
 mod upload;
 mod write_path;
 
-use crate::harness::{Server, server};
+use crate::harness::{Server, caller_as, server};
 use eventstore::{Actor, Cause, Command, Intent};
 use replica::Draft;
 use serde_json::{Value, json};
@@ -28,6 +34,84 @@ const SHOP: &str = "/api/v1/namespaces/shop";
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const DEPLOYMENTS: &str = "/apis/apps/v1/namespaces/default/deployments";
 const REPLICA_SETS: &str = "/apis/apps/v1/namespaces/default/replicasets";
+const SECRETS: &str = "/api/v1/namespaces/default/secrets";
+const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
+const RUNS: &str = "/apis/example.com/v1/namespaces/default/runs";
+
+/// Sends `METHOD PATH` with all rights. `who` is `USER` with kubectl, or `USER CLIENT`.
+async fn try_as(server: &Server, who: &str, request: &str, body: Value) -> (u16, Value) {
+    let (user, client) = who.split_once(' ').unwrap_or((who, "kubectl/v1.36.0"));
+    let (method, path) = request.split_once(' ').unwrap();
+    let content_type = if method == "PATCH" {
+        "application/merge-patch+json"
+    } else {
+        "application/json"
+    };
+    let request = http::Request::builder()
+        .method(method)
+        .uri(path)
+        .header("content-type", content_type)
+        .header("user-agent", client);
+    let request = request
+        .body(http_body_util::Full::new(body.to_string().into()))
+        .unwrap();
+    let (code, _, answer) = server
+        .ask(request, caller_as(Some((user, "system:masters"))))
+        .await;
+    (code, answer)
+}
+
+async fn write_as(server: &Server, who: &str, request: &str, body: Value) -> Value {
+    let (code, answer) = try_as(server, who, request, body).await;
+    assert!(code < 300, "{who}: {request}: {answer}");
+    answer
+}
+
+/// Defines the kind Run, which takes any fields and has the subresource `status`.
+async fn define_runs(server: &Server) {
+    let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+    let version = json!({"name": "v1", "served": true, "storage": true, "subresources": {"status": {}}, "schema": {"openAPIV3Schema": schema}});
+    let spec = json!({"group": "example.com", "scope": "Namespaced", "names": {"plural": "runs", "kind": "Run"}, "versions": [version]});
+    let definitions = crate::apiserver::catalog::definitions::DEFINITIONS;
+    put(
+        server,
+        definitions,
+        json!({"metadata": {"name": "runs.example.com"}, "spec": spec}),
+    )
+    .await;
+    there(server, RUNS).await;
+}
+
+fn a_run(name: &str) -> Value {
+    json!({"apiVersion": "example.com/v1", "kind": "Run", "metadata": {"name": name}, "spec": {"size": 1}})
+}
+
+fn claim(name: &str) -> Value {
+    let spec = json!({"storageClassName": "", "accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}});
+    json!({"metadata": {"name": name}, "spec": spec})
+}
+
+/// A request that restores the namespace `default` to the present.
+async fn moment(server: &Server) -> Value {
+    furnished(server, "default").await;
+    json!({"at": newest(server).await.to_string(), "namespace": "default"})
+}
+
+fn with(request: &Value, field: &str, value: Value) -> Value {
+    let mut request = request.clone();
+    request[field] = value;
+    request
+}
+
+/// Null if the object or the field is absent.
+async fn field(server: &Server, path: &str, pointer: &str) -> Value {
+    let (code, object) = server.get(path).await;
+    object
+        .pointer(pointer)
+        .filter(|_| code == 200)
+        .cloned()
+        .unwrap_or_default()
+}
 
 pub(crate) async fn put(server: &Server, path: &str, object: Value) -> Value {
     let (code, made) = server.json("POST", path, object).await;
@@ -108,7 +192,7 @@ pub(crate) fn items(done: &Value) -> Vec<String> {
 fn notes(list: &Value) -> Vec<String> {
     let text = |value: &Value| value.as_str().unwrap().to_owned();
     let note = |note: &Value| format!("{}: {}", text(&note["key"]), text(&note["why"]));
-    let mut notes: Vec<_> = list.as_array().unwrap().iter().map(note).collect();
+    let mut notes: Vec<_> = types::json::items(list).iter().map(note).collect();
     notes.sort();
     notes
 }
@@ -296,7 +380,7 @@ async fn one_object_and_its_limits() {
             json!({"at": "1", "resource": "configmaps", "name": "a"}),
             400,
         ),
-        (json!({"at": "1", "resource": "nodes", "name": "n"}), 400),
+        (json!({"at": "1", "resource": "nodes", "name": "n"}), 404),
         (
             json!({"at": "1", "namespace": "default", "resource": "events", "name": "e"}),
             400,

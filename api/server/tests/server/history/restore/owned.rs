@@ -3,8 +3,6 @@
 use super::*;
 use crate::harness::MAPS;
 
-const SECRETS: &str = "/api/v1/namespaces/default/secrets";
-
 #[tokio::test(flavor = "multi_thread")]
 async fn controlled_objects_are_restored_if_no_built_in_controller_manages_them() {
     let server = server().await;

@@ -1,4 +1,4 @@
-//! Restores that need more than one event, because of their size or because dependents wait for their owners.
+//! A restore takes several events only if it is too large for one.
 
 use super::*;
 
@@ -41,6 +41,13 @@ async fn what_is_too_large_for_one_event_is_a_sequence_that_says_so() {
             let event = &events["items"][0];
             assert_eq!(event["revision"], *revision, "{event}");
             let restore = &event["restore"];
+            if let Some(next) = restore["continuedIn"].as_u64() {
+                let text = event["intentText"].as_str().unwrap();
+                assert!(
+                    text.ends_with(&format!(", continued in revision {next}")),
+                    "{text}"
+                );
+            }
             said.push((restore["continues"].clone(), restore["continuedIn"].clone()));
             ids.insert(event["id"].as_str().unwrap().to_owned());
         }
@@ -131,9 +138,8 @@ async fn a_namespace_that_went_comes_back_with_what_was_in_it() {
     let done = restore(&server, json!({"at": at.to_string()})).await;
     assert_eq!(items(&done), all, "{done}");
     assert_eq!(done["left"], json!([]), "{done}");
-    // One event, and one more for what is owned: its owner's uid is the log's to give.
     let revisions = done["revisions"].as_array().unwrap();
-    assert_eq!(revisions.len(), 2, "{done}");
+    assert_eq!(revisions.len(), 1, "{done}");
     assert!(revisions[0].as_u64() > Some(before), "{done}");
     let of = async |name: &str| {
         let path = "/reckon/v1/history?resource=configmaps&namespace=shop&limit=1&name=";
@@ -142,19 +148,10 @@ async fn a_namespace_that_went_comes_back_with_what_was_in_it() {
     };
     let (first, second) = (of("owner").await, of("owned").await);
     assert_eq!(
-        (&first["restore"], &second["restore"]),
-        (
-            &json!({"at": at, "continues": null, "continuedIn": revisions[1]}),
-            &json!({"at": at, "continues": revisions[0], "continuedIn": null}),
-        )
+        first["restore"],
+        json!({"at": at, "continues": null, "continuedIn": null})
     );
-    assert_eq!(
-        first["intentText"],
-        json!(format!(
-            "Restore as of revision {at}, continued in revision {}",
-            revisions[1]
-        ))
-    );
+    assert_eq!(first["intentText"], format!("Restore as of revision {at}"));
     assert_eq!(first["id"], second["id"], "one request");
     let id = first["id"].as_str().unwrap();
     let (_, outcome) = server.get(&format!("/reckon/v1/history?id={id}")).await;

@@ -3,7 +3,6 @@
 use super::*;
 
 const SETS: &str = "/apis/apps/v1/namespaces/default/statefulsets";
-const CLAIMS: &str = "/api/v1/namespaces/default/persistentvolumeclaims";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_newer_claim_stays_if_the_restored_set_uses_it() {

@@ -1,0 +1,160 @@
+//! Turns a request into the state that a restore works towards: a moment of history, uploaded objects, or the present without the
+//! changes that an undo selects.
+
+use super::definitions::RestoreCatalog;
+use super::request::check_exists;
+use super::rights::Rights;
+use super::scope::Scope;
+use super::step::Note;
+use super::undo::Undo;
+use super::upload;
+use crate::backup_source::BackupSource;
+use apiserver::registry::read_at::Moment;
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use eventstore::{Intent, Key, View};
+use kinds::catalog::Catalog;
+use protocol::RestoreRequest;
+use seams::blocking;
+use types::error::StatusError;
+
+pub(super) struct Goal {
+    /// The response's `at`.
+    pub at: u64,
+    /// The changes after this revision of the cluster count as later ones.
+    pub since: u64,
+    /// An undo replaces it for each plan.
+    pub past: Moment,
+    pub scope: Scope,
+    pub catalog: RestoreCatalog,
+    /// The backup that `past` was uploaded from.
+    pub source: Option<BackupSource>,
+    pub undo: Option<Undo>,
+    /// Uploaded objects that no plan can see.
+    pub unserved: Vec<Note>,
+}
+
+impl Goal {
+    /// `is_upload`: the past objects come with the request, not from this cluster's history.
+    pub async fn new(
+        call: &RequestContext,
+        rights: &Rights,
+        request: &mut RestoreRequest,
+        is_upload: bool,
+        view: &View,
+    ) -> Result<Self, StatusError> {
+        let store = call.replica().store();
+        let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))?
+        {
+            Some((uploaded, source)) => (Moment::now(uploaded), Some(source)),
+            None => (moment(call, request, view).await?, None),
+        };
+        let at = past.revision();
+        let undo = match &request.undo {
+            Some(selection) => Some(Undo::new(call, &rights.viewer, request, selection, at).await?),
+            None => None,
+        };
+        if let Some(undo) = &undo {
+            past = Moment::at(store, undo.since)?;
+        }
+        let mut catalog = RestoreCatalog::default();
+        let known = blocking(|| catalog.build(call.api.catalogs(), &past, view, None))?;
+        authorize(rights, request, &known).await?;
+        let scope = Scope::new(&known, request)?;
+        let unserved = match &past {
+            Moment::Now(uploaded) if is_upload => {
+                upload::check_scope(&scope, uploaded, &known)?;
+                upload::unserved(uploaded, &scope, &known)
+            }
+            _ => Vec::new(),
+        };
+        // A restore that is being resumed may have deleted the object already.
+        if request.id.is_none() && undo.is_none() {
+            check_exists(&scope, &past, view)?;
+        }
+        let is_foreign = source
+            .as_ref()
+            .is_some_and(|source| source.cluster != view.cluster);
+        let since = if is_foreign { 0 } else { past.revision() };
+        Ok(Self {
+            at,
+            since,
+            past,
+            scope,
+            catalog,
+            source,
+            undo,
+            unserved,
+        })
+    }
+
+    pub fn intent(&self) -> Intent {
+        match (&self.undo, &self.source) {
+            (Some(undo), _) => undo.intent.clone(),
+            (None, Some(source)) => source.intent(),
+            (None, None) => Intent::Restore { at: self.at },
+        }
+    }
+}
+
+async fn moment(
+    call: &RequestContext,
+    request: &RestoreRequest,
+    view: &View,
+) -> Result<Moment, StatusError> {
+    let store = call.replica().store();
+    match request.before {
+        Some(revision) => {
+            store.not_lost(revision).map_err(past_error)?;
+            match store.recorded_at(revision).map_err(past_error)? {
+                Some(event) if event.envelope.first > 1 => {
+                    Moment::at(store, event.envelope.first - 1)
+                }
+                _ => Err(StatusError::bad_request(format!(
+                    "before must be a revision from 2 to {}, not {revision}",
+                    view.revision
+                ))),
+            }
+        }
+        None if request.at.is_empty() => Ok(Moment::now(view.clone())),
+        None => Moment::named(call.replica(), &request.at, call.deadline).await,
+    }
+}
+
+/// It precedes the check that a resource is known, because only the past may have it.
+async fn authorize(
+    rights: &Rights,
+    request: &RestoreRequest,
+    catalog: &Catalog,
+) -> Result<(), StatusError> {
+    for target in &request.include {
+        let is_namespaced = catalog
+            .by_resource(&target.resource)
+            .is_none_or(|kind| kind.namespaced);
+        let namespace = request
+            .namespace
+            .as_deref()
+            .filter(|_| is_namespaced)
+            .unwrap_or_default();
+        rights.check_namespace(namespace).await?;
+        match target
+            .name
+            .as_deref()
+            .filter(|_| request.include.len() == 1)
+        {
+            Some(name) => {
+                rights
+                    .viewer
+                    .require(&Key::new(target.resource.as_str(), namespace, name))
+                    .await?
+            }
+            None => {
+                rights
+                    .viewer
+                    .require_collection(&target.resource, namespace)
+                    .await?
+            }
+        }
+    }
+    Ok(())
+}

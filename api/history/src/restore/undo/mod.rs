@@ -1,0 +1,168 @@
+//! Undo inverts selected changes and keeps all others. It computes what the changed objects would be without them, and gives that to
+//! the restore's planner as the past, so the same rules and rights apply.
+//!
+//! `select` and `helm` find the changes, `cascade` what their deletions took along, and `invert` the resulting objects.
+
+mod cascade;
+mod helm;
+mod invert;
+mod scan;
+mod select;
+
+use super::dependents::RECORDS;
+use super::step::Note;
+use super::writers::Writers;
+use crate::audit::event_json::UNDO;
+use crate::audit::viewer::Viewer;
+use apiserver::filters::own_routes::{RESTORES, own};
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use apiserver::secrets::Secrets;
+use cascade::Cascade;
+use eventstore::{Folded, Intent, Key, Object};
+use protocol::{RestoreRequest, UndoSelection};
+use seams::blocking;
+use select::Selector;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::error::StatusError;
+
+/// The size of the selected changes' versions, which stay in memory.
+const MAX_BYTES: usize = 512 << 20;
+
+pub(super) struct Undo {
+    pub intent: Intent,
+    /// The selected events.
+    pub events: BTreeSet<u64>,
+    /// The revision before the first of them.
+    pub since: u64,
+    pub skip_conflicts: bool,
+    /// The changed objects that are outside the request's namespace or the caller's rights.
+    pub outside: Vec<Note>,
+    /// The newest revision that could be selected.
+    at: u64,
+    /// Oldest first.
+    changes: BTreeMap<Key, Vec<Folded>>,
+    cascades: Vec<Cascade>,
+    /// What the last plan was to make of each object. None: delete it.
+    targets: BTreeMap<Key, Option<Arc<Object>>>,
+    viewer: Viewer,
+    secrets: Secrets,
+}
+
+impl Undo {
+    pub async fn new(
+        call: &RequestContext,
+        viewer: &Viewer,
+        request: &RestoreRequest,
+        selection: &UndoSelection,
+        at: u64,
+    ) -> Result<Self, StatusError> {
+        let selector = Selector::new(call, selection, request.namespace.as_deref())?;
+        loop {
+            let undo = blocking(|| Self::select(call, viewer, request, &selector, at));
+            if !viewer.confirm().await {
+                return undo.map(|undo| Self {
+                    skip_conflicts: selection.skip_conflicts,
+                    ..undo
+                });
+            }
+        }
+    }
+
+    fn select(
+        call: &RequestContext,
+        viewer: &Viewer,
+        request: &RestoreRequest,
+        selector: &Selector,
+        at: u64,
+    ) -> Result<Self, StatusError> {
+        let store = call.replica().store();
+        let mut versions = selector.versions(&Writers::new(store), viewer, at)?;
+        let mut outside = BTreeSet::new();
+        let mut is_inside = |key: &Key| {
+            if key.hidden() || RECORDS.contains(&&*key.resource) || !viewer.sees(key) {
+                return false;
+            }
+            let namespace = if key.resource == "namespaces" {
+                &key.name
+            } else {
+                &key.namespace
+            };
+            // A release is named by its namespace, and may have objects anywhere.
+            let limit = request
+                .namespace
+                .as_deref()
+                .filter(|_| !matches!(selector, Selector::Release { .. }));
+            let is_inside = limit.is_none_or(|limit| namespace == limit)
+                && viewer.may(&own("create", RESTORES, namespace));
+            outside.extend((!is_inside).then(|| key.clone()));
+            is_inside
+        };
+        // An undo that is being resumed does not select its own events.
+        versions.retain(|version| {
+            Some(version.event.id.uuid) != request.id && is_inside(&version.record.key)
+        });
+        versions.sort_by_key(|version| version.record.revision);
+        let Some(first) = versions.first() else {
+            let place = request
+                .namespace
+                .as_ref()
+                .map_or(String::new(), |name| format!(" in the namespace {name}"));
+            let why = format!(
+                "cannot undo {selector}: found no change of desired state{place} that you may see"
+            );
+            return Err(StatusError::new(
+                404,
+                "NotFound",
+                why,
+                serde_json::Value::Null,
+            ));
+        };
+        let (mut loaded, mut bytes) = (Vec::new(), 0);
+        for version in &versions {
+            let change = store.change_objects(&version.record).map_err(past_error)?;
+            bytes += change
+                .before
+                .iter()
+                .chain(&change.after)
+                .map(|object| object.bytes.len())
+                .sum::<usize>();
+            if bytes > MAX_BYTES {
+                return Err(scan::too_much());
+            }
+            // The later steps of a deletion add nothing to its start.
+            if change
+                .before
+                .as_ref()
+                .is_none_or(|before| !before.is_terminating())
+            {
+                loaded.push((version.event.first - 1, change));
+            }
+        }
+        let mut cascades = cascade::find(call, &loaded)?;
+        for cascade in &mut cascades {
+            cascade.retain(&mut is_inside);
+        }
+        let mut changes = BTreeMap::<_, Vec<_>>::new();
+        for (_, change) in loaded {
+            changes.entry(change.key.clone()).or_default().push(change);
+        }
+        let why = "its change is not undone, because it is outside the namespace";
+        Ok(Self {
+            intent: Intent::Reconcile {
+                what: format!("{UNDO}{selector}").into(),
+            },
+            events: versions.iter().map(|version| version.event.last).collect(),
+            since: first.event.first - 1,
+            skip_conflicts: false,
+            outside: outside.iter().map(|key| Note::new(key, why)).collect(),
+            at,
+            changes,
+            cascades,
+            targets: BTreeMap::new(),
+            viewer: viewer.clone(),
+            secrets: call.registry().secrets().clone(),
+        })
+    }
+}
