@@ -28,7 +28,7 @@ use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
 use client::commands::{
     apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
-    revocation, shred, status, token, token_key, version, why,
+    revocation, shred, status, token, token_key, undo, version, why,
 };
 
 /// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
@@ -95,6 +95,8 @@ enum Command {
     Diff(diff::Args),
     /// Show who set each field of an object, and when
     Blame(blame::Args),
+    /// Invert one change, one user's changes or a Helm operation, and keep all others
+    Undo(undo::Args),
     /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
     Restore(restore::Args),
     /// Recover a lost cluster from a backup, exactly as it was at a moment
@@ -148,6 +150,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Fork(args) => fork::run(args),
         Command::Diff(args) => block_on(diff::run(args)),
         Command::Blame(args) => block_on(blame::run(args)),
+        Command::Undo(args) => block_on(undo::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),
         Command::Recover(args) => block_on(recover::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),

@@ -6,8 +6,7 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use protocol::RestoreRequest;
 
-use client::commands::live_restore;
-use client::commands::resource::Target;
+use client::commands::live_restore::{self, targets};
 use client::connection::Connection;
 use client::exit_code::INTERRUPTED;
 use client::rest::Client;
@@ -21,49 +20,45 @@ mod upload;
 #[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
 #[command(mut_arg("secrets_key_file", |file| file.requires("from")))]
 #[command(mut_arg("kms_endpoint", |endpoint| endpoint.requires("from")))]
+#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["delete_volume_data", "exclude", "include_live_state", "selector", "without_status"])))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
-  reckon restore configmap/a --at 120
-  reckon restore --namespace shop --at 2026-11-21T08:00:00Z
-  reckon restore --all-namespaces --at 1042  all desired state in the cluster
+  reckon restore --namespace shop --at 2026-11-21T08:00:00Z --exclude secrets
+  reckon restore deployments,configmaps -l app=web --before 1042
+  reckon restore --all-namespaces --at 1042
   reckon restore --from s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
   reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
-  reckon restore --from s3://backups/reckon --keep-workloads --data-dir /var/lib/reckon
 
-Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required.
+Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required. \
+A restore discards everybody's later changes; 'reckon undo' inverts only some.
 
-Objects that changed since that moment are reverted, deleted objects are recreated with what they owned, and newer objects are deleted. \
-An object whose immutable fields differ is deleted and recreated. On a terminal, deletions are listed and need your confirmation. \
-Status, Nodes, Leases and Events are not restored, and what a built-in controller recreates is left to it. A terminating namespace or \
-object is waited for, up to 30 s. If any object is skipped, the exit code is 1. The data of volumes is neither restored nor, without \
---delete-volume-data, deleted. A restore is an ordinary change: 'reckon history' shows \
-who ran it, and restoring the revision before it undoes it.
+Objects that changed since that moment are reverted, deleted objects return with what they owned, and newer objects are deleted. \
+An object whose immutable fields differ is replaced. On a terminal, deletions are listed and need your confirmation. \
+What the cluster itself wrote is left to it, and so are locks and autoscalers' counts. A terminating object is waited for, up to 30 s. \
+Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. If an object is skipped, or a claim \
+lacks its data, the exit code is 1.
 
-A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id, each \
-referring to the previous one. Dependents of an owner that must be recreated also go into a later event, because the owner's new uid is \
-known only then. Ctrl-C stops between two events and reports the progress; run the same command to resume.
+A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id. \
+Ctrl-C stops between two events and reports the progress; run the same command to resume.
 
 With --from and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
 and uploads the objects, up to 64 MiB, to the running cluster.
 
-With --from and --data-dir, the command creates the data directory of the first server of a new cluster. That cluster has the old \
-cluster's history from the newest base before the moment on (see 'reckon backup list' and --full-history). It starts from the \
-desired state at that moment, without controller-owned or finished pods, Nodes, Leases or status; --keep-workloads keeps the Nodes and \
-pods. The old cluster's agents rejoin it. Its revisions continue above any that the old cluster may have issued (--revision-gap); \
-clients at a skipped revision must relist. Start it with 'reckon server --init --data-dir DIR' and join the other servers, or, on one \
-machine, with 'reckon up --data-dir DIR'.")]
+With --from and --data-dir, the command creates the first server of a new cluster, as 'reckon recover' does. Unless you give \
+--keep-workloads, that cluster starts without Nodes and without the pods of controllers.")]
 pub struct Args {
-    /// The object to restore [default: all objects in the namespace, or in the cluster]
-    #[arg(value_name = "KIND/NAME")]
-    object: Option<String>,
-    /// The object's name, if the first argument is only a kind
-    name: Option<String>,
+    /// What to restore: KIND/NAME..., KIND NAME... or KIND[,KIND...] [default: all objects in the namespace, or in the cluster]
+    #[arg(value_name = "KIND[/NAME]")]
+    object: Vec<String>,
+    /// Only the objects that have these labels, now or at the moment, such as app=web
+    #[arg(short = 'l', long)]
+    selector: Option<String>,
     /// The namespace to restore or, with KIND/NAME, the object's namespace
     #[arg(short, long)]
     namespace: Option<String>,
     /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
-    #[arg(short = 'A', long, conflicts_with_all = ["object", "namespace"])]
+    #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
     /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
     /// --from: the end of the backup]
@@ -71,9 +66,12 @@ pub struct Args {
         long,
         value_name = "REVISION|TIME",
         allow_hyphen_values = true,
-        required_unless_present = "from"
+        required_unless_present_any = ["from", "before"]
     )]
     at: Option<String>,
+    /// Restore to the moment just before the change that has this revision
+    #[arg(long, value_name = "REVISION", conflicts_with_all = ["at", "from"])]
+    before: Option<u64>,
     #[command(flatten)]
     backup: from_backup::Flags,
     /// Show what would change, without changing anything
@@ -86,7 +84,7 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let is_scoped = args.object.is_some() || args.namespace.is_some();
+    let is_scoped = !args.object.is_empty() || args.namespace.is_some();
     if let Some(url) = args.backup.from.as_ref().filter(|_| !is_scoped) {
         let (at, format) = (args.moment(None).await?, args.connection.output);
         let pki = args.connection.pki_directories();
@@ -96,21 +94,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let clock = args.backup.from.is_none().then_some(&client);
     let mut asked = RestoreRequest {
         at: args.moment(clock).await?.unwrap_or_default(),
+        before: args.before,
+        label_selector: args.selector.clone(),
         dry_run: args.dry_run,
         ..RestoreRequest::default()
     };
-    match &args.object {
-        Some(object) => {
-            let object = input::object::join(object, args.name.as_deref())?;
-            let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
-            asked.resource = Some(target.resource());
-            asked.name = Some(target.name);
-            asked.namespace = Some(target.namespace).filter(|name| !name.is_empty());
-        }
-        None => {
-            let namespace = args.whole_namespace(client.namespace.as_deref())?;
-            asked.namespace = namespace.map(str::to_owned);
-        }
+    targets::include(&client, &mut asked, &args.object, args.namespace.as_deref()).await?;
+    if args.object.is_empty() || args.all_namespaces {
+        asked.namespace = args
+            .whole_namespace(client.namespace.as_deref())?
+            .map(str::to_owned);
     }
     if let Some(url) = &args.backup.from {
         // The loaded history contains Secrets, so an interruption must remove it too.
@@ -138,6 +131,12 @@ impl Args {
     /// What to restore where no object is named; None: the cluster. Whoever has chosen a namespace for all commands does not expect this
     /// one to go beyond it, and to delete what is new there.
     fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {
+        if let Some(named) = targets::words(&self.object)?
+            .iter()
+            .find(|word| word.contains('/'))
+        {
+            bail!("'--all-namespaces' cannot be used with the object {named}");
+        }
         match (self.namespace.as_deref(), of_context) {
             (None, Some(namespace)) if !self.all_namespaces => bail!(
                 "the kubeconfig context sets the namespace {namespace}: use '-n {namespace}' to restore that namespace, or \
@@ -163,6 +162,14 @@ mod tests {
         for (flags, of_context, expected) in [
             ("--at 1", None, Ok("*")),
             ("--at 1 -A", None, Ok("*")),
+            ("--before 9 -A cm,deploy", Some("shop"), Ok("*")),
+            ("--before 9 --at 1", None, Err("cannot be used with")),
+            ("--at 1 -A cm/a b", None, Err("mixes two forms")),
+            (
+                "--from file:///b --data-dir d --exclude secrets",
+                None,
+                Err("cannot be used with"),
+            ),
             ("--at 1 -n shop", None, Ok("shop")),
             ("--at 1 -n shop", Some("other"), Ok("shop")),
             ("--at 1 --all-namespaces", Some("shop"), Ok("*")),

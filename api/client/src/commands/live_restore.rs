@@ -1,4 +1,4 @@
-//! A restore on a running cluster: asks before it deletes, runs the restore, prints the result and sets the exit code.
+//! A restore or an undo on a running cluster: asks before it deletes, runs the restore, prints the result and sets the exit code.
 
 use std::process::ExitCode;
 
@@ -13,6 +13,8 @@ use crate::signal::shutdown_signal;
 
 mod confirm;
 mod stream;
+mod summary;
+pub mod targets;
 mod text;
 
 #[derive(clap::Args)]
@@ -25,8 +27,17 @@ pub struct Flags {
     #[arg(long)]
     show_secrets: bool,
     /// Let the restore delete the data of volumes, through their reclaim policy. Without it, such volumes are retained
-    #[arg(long, conflicts_with = "data_dir")]
+    #[arg(long)]
     delete_volume_data: bool,
+    /// Leave this kind or object as it is; may be repeated
+    #[arg(long, value_name = "KIND[/NAME]", value_delimiter = ',')]
+    exclude: Vec<String>,
+    /// Also revert locks, what only their holders changed, and autoscalers' counts. This can give a database two primaries
+    #[arg(long)]
+    include_live_state: bool,
+    /// Bring deleted custom resources back without their last status
+    #[arg(long)]
+    without_status: bool,
 }
 
 /// `request` is the body for `POST /reckon/v1/restore`.
@@ -40,6 +51,15 @@ pub async fn run(
         output::eprint_line(&hint);
     }
     request.delete_volume_data = flags.delete_volume_data;
+    request.include_live_state = flags.include_live_state;
+    request.without_status = flags.without_status;
+    for word in &flags.exclude {
+        request.exclude.push(
+            targets::resolve(client, word, request.namespace.as_deref())
+                .await?
+                .0,
+        );
+    }
     let must_ask = !flags.yes && !request.dry_run && confirm::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);
     if must_ask {
@@ -66,8 +86,8 @@ pub async fn run(
             mask::change(Some(&item.key), Some(&mut item.diff));
         }
     }
-    output::print(format, &answer, || text::render(&answer))?;
-    let Some(failure) = text::failure(&answer) else {
+    output::print(format, &answer, || text::render(restore.request(), &answer))?;
+    let Some(failure) = text::failure(restore.request(), &answer) else {
         return Ok(ExitCode::SUCCESS);
     };
     output::eprint_line(&failure);

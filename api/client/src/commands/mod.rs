@@ -21,6 +21,7 @@ pub mod shred;
 pub mod status;
 pub mod token;
 pub mod token_key;
+pub mod undo;
 pub mod version;
 pub mod why;
 

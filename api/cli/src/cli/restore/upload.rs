@@ -34,6 +34,9 @@ pub async fn add_objects(
     let namespace = request.namespace.as_deref().unwrap_or_default();
     let selection = match (request.resource.as_deref(), request.name.as_deref()) {
         (Some(resource), Some(name)) => Selection::Object(Key::new(resource, namespace, name)),
+        _ if namespace.is_empty() => {
+            bail!("restore cluster-scoped objects from a backup one at a time, as KIND/NAME")
+        }
         _ => Selection::Namespace(namespace.to_owned()),
     };
     let (archive, moment) = (Archive::open(url)?, Moment::parse(at)?);

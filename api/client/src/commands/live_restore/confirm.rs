@@ -25,7 +25,7 @@ pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<
         let mut dry_run = request.clone();
         dry_run.dry_run = true;
         let plan = Restore::new(dry_run).run(client).await?;
-        request.at = plan.at.to_string();
+        (request.at, request.before) = (plan.at.to_string(), None);
         let mut lines = deleted(&plan);
         lines.retain(|line| !agreed.contains(line));
         if lines.is_empty() {
@@ -40,9 +40,12 @@ pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<
             0 => "these objects",
             _ => "these objects too, which were created in the meantime",
         };
+        let action = match request.undo {
+            Some(_) => "The undo".to_owned(),
+            None => format!("Restoring revision {}", plan.at),
+        };
         output::eprint_line(&format!(
-            "Restoring revision {} deletes {which}:\n  {}",
-            plan.at,
+            "{action} deletes {which}:\n  {}",
             lines.join("\n  ")
         ));
         if !ask().await? {

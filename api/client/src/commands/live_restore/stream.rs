@@ -44,6 +44,10 @@ impl Restore {
         }
     }
 
+    pub fn request(&self) -> &RestoreRequest {
+        &self.asked
+    }
+
     /// The answer, once all is done.
     pub async fn run(&mut self, client: &Client) -> Result<Received<RestoreResult>> {
         let mut rounds = 0;
@@ -137,6 +141,7 @@ impl Restore {
     async fn listen(&mut self, server: &Server) -> Result<Received<RestoreResult>, RequestError> {
         if let Some(progress) = &self.progress {
             self.asked.id = Some(progress.id);
+            (self.asked.at, self.asked.before) = (progress.at.to_string(), None);
         }
         let path = match self.asked.objects.is_some() {
             true => "/reckon/v1/restore/upload?lines=true",
