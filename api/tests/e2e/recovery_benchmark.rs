@@ -1,7 +1,8 @@
-//! A benchmark: the time from `reckon recover` to serving, and the memory that it takes. `make bench-recovery` runs it, and
-//! `RECKON_BENCH_OBJECTS` sets its size.
+//! Benchmarks: the time and the memory from `reckon recover` to serving, and the time of an undo. `make bench-recovery` runs them, and
+//! `RECKON_BENCH_OBJECTS` sets the size of the first.
 
 use std::fs;
+use std::ops::Range;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -26,10 +27,10 @@ fn full_bench_recovery_of_a_cluster() {
     });
     let mut moment = Value::Null;
     for batch in 0..batches {
-        moment = write(&cluster, batch, "right");
+        moment = write(&cluster, batch, 1..BATCH, "right");
     }
     for batch in 0..batches.div_ceil(10) {
-        write(&cluster, batch, "wrong");
+        write(&cluster, batch, 1..BATCH, "wrong");
     }
     let url = format!("file://{}", cluster.path("backups").display());
     let passphrase = [("RECKON_BACKUP_PASSPHRASE", "correct horse")];
@@ -78,12 +79,43 @@ fn full_bench_recovery_of_a_cluster() {
     );
 }
 
+#[test]
+fn full_bench_recovery_of_a_namespace_by_undo() {
+    let cluster = Cluster::servers();
+    for start in [0, 250, 500, 750] {
+        write(&cluster, 0, start..start + 250, "right");
+    }
+    let deleted = cluster
+        .api(1)
+        .send(
+            Method::DELETE,
+            "/api/v1/namespaces/n0",
+            "application/json",
+            Vec::new(),
+            30,
+        )
+        .unwrap();
+    cluster.kubectl(&["wait", "--for=delete", "--timeout=120s", "namespace/n0"]);
+    let started = Instant::now();
+    let output = cluster.reckon(&[
+        "undo",
+        deleted.body["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap(),
+    ]);
+    let (elapsed, said) = (started.elapsed(), String::from_utf8(output.stdout).unwrap());
+    assert!(output.status.success(), "{said}");
+    let names = cluster.kubectl(&["get", "configmaps,secrets", "-n", "n0", "-o", "name"]);
+    assert_eq!(names.matches("/o").count(), 1_000);
+    println!("1000 objects: reckon undo took {elapsed:.2?} on three servers");
+}
+
 /// Writes a namespace with ConfigMaps and, one in ten, Secrets, of 1 KiB of data each. Returns the revision.
-fn write(cluster: &Cluster, batch: usize, version: &str) -> Value {
+fn write(cluster: &Cluster, batch: usize, numbers: Range<usize>, version: &str) -> Value {
     let namespace = format!("n{batch}");
     let mut items =
         vec![json!({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})];
-    for number in 1..BATCH {
+    for number in numbers {
         let (kind, field) = match number % 10 {
             0 => ("Secret", "stringData"),
             _ => ("ConfigMap", "data"),

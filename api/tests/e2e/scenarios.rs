@@ -72,7 +72,10 @@ fn live_restore_scenarios_exit_with_0() {
     );
     pass(&cluster, ["restore-forgets-finished-work.sh"]);
     if prerequisites::program("helm").is_some() {
-        pass(&cluster, ["31-restore-uninstalled-release.sh"]);
+        pass(
+            &cluster,
+            ["31-restore-uninstalled-release.sh", "undo-a-release.sh"],
+        );
     }
     cluster.stop();
 }

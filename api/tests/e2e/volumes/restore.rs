@@ -21,6 +21,23 @@ fn restore(cluster: &Cluster, at: &str, arguments: &[&str]) -> String {
     String::from_utf8(output.stdout).unwrap()
 }
 
+/// The same for a restore that leaves a claim without its data.
+fn failed_restore(cluster: &Cluster, at: &str, claim: &str) -> String {
+    let output = cluster.reckon(&["restore", "--at", at, claim]);
+    assert_eq!(output.status.code(), Some(1), "{}", said_by(&output));
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn delete_on_release(cluster: &Cluster, volume: &str) {
+    cluster.kubectl(&[
+        "annotate",
+        "--overwrite",
+        "pv",
+        volume,
+        "reckon.dev/keep-after-release=0",
+    ]);
+}
+
 fn assert_retained(cluster: &Cluster, said: &str, volume: &str) {
     let warning = format!("{volume} warning: its data is kept");
     assert!(said.contains(&warning), "{said}");
@@ -110,9 +127,39 @@ fn a_restore_retains_the_volumes_whose_claims_it_removes() {
     restore(&cluster, &full, &["pvc/a"]);
     assert_eq!(volume_of(&cluster, "a"), a);
 
+    // A team gets its own volume back, although it may not see volumes.
+    let team = cluster.path("team.kubeconfig");
+    fs::write(
+        &team,
+        cluster.reckon(&["kubeconfig", "--user", "team"]).stdout,
+    )
+    .unwrap();
+    for role in ["admin", "reckon:restorer"] {
+        cluster.kubectl(&[
+            "create",
+            "rolebinding",
+            role,
+            "--clusterrole",
+            role,
+            "--user",
+            "team",
+        ]);
+    }
+    cluster.kubectl(&["delete", "pvc", "b"]);
+    wait_until_kept(&cluster, &b);
+    let output = Command::new(reckon())
+        .args(["restore", "pvc/b", "--at", &full])
+        .env("KUBECONFIG", team)
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", said_by(&output));
+    assert_eq!(volume_of(&cluster, "b"), b);
+    becomes(&cluster, &format!("pv/{b}"), policy, "Delete");
+
+    delete_on_release(&cluster, &b);
     restore(&cluster, &empty, &["pvc/b", "--delete-volume-data"]);
     wait_until_gone(&cluster, &b);
-    let said = restore(&cluster, &full, &["pvc/b"]);
+    let said = failed_restore(&cluster, &full, "pvc/b");
     assert!(
         said.contains("no longer exists, so the claim is Lost"),
         "{said}"
@@ -140,6 +187,7 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     let fill = |cluster: &Cluster, name: &str| {
         apply(cluster, &[claim(name), pod(name)]);
         shell(cluster, name, &format!("echo {name} > /data/file"));
+        delete_on_release(cluster, &volume_of(cluster, name));
         (volume_of(cluster, name), directory_of(cluster, name))
     };
     let [kept, lost, saved] = ["kept", "lost", "saved"].map(|name| fill(&cluster, name));
@@ -162,7 +210,8 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     }
     let why = said_by(&cluster.reckon(&["why", &format!("pv/{}", lost.0)]));
     assert!(why.contains("has not confirmed"), "{why}");
-    restore(&cluster, &moment, &["pvc/saved"]);
+    let said = failed_restore(&cluster, &moment, "pvc/saved");
+    assert!(said.contains("check its data"), "{said}");
     cluster.stop();
     assert!(lost.1.exists());
     cluster.up();
