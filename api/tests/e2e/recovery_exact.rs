@@ -5,6 +5,7 @@ use std::fs;
 use serde_json::{Value, json};
 
 use crate::cluster::{Cluster, Options, said_by};
+use crate::wait;
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()
@@ -98,5 +99,41 @@ fn a_backup_and_a_disk_give_the_cluster_of_the_moment() {
     for line in ["verify", "replay --from 1"] {
         cluster.reckon_json(&words(line));
     }
+    cluster.stop();
+}
+
+#[test]
+fn former_nodes_become_ready_past_a_webhook_that_sees_all_their_writes() {
+    let mut cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 1,
+        flags: &["--servers", "1"],
+    });
+    cluster.kubectl(&words("create deployment policy --image=none"));
+    let webhook = json!({
+        "name": "nodes.example.com", "sideEffects": "None", "admissionReviewVersions": ["v1"],
+        "clientConfig": {"service": {"namespace": "default", "name": "policy"}},
+        "rules": [{"apiGroups": [""], "apiVersions": ["v1"], "operations": ["*"], "resources": ["nodes", "nodes/status"]}],
+    });
+    for kind in [
+        "MutatingWebhookConfiguration",
+        "ValidatingWebhookConfiguration",
+    ] {
+        let object = json!({"apiVersion": "admissionregistration.k8s.io/v1", "kind": kind, "metadata": {"name": "nodes"}, "webhooks": [webhook]});
+        cluster.apply(&object.to_string());
+    }
+    let url = format!("file://{}", cluster.path("backups").display());
+    cluster.reckon_json(&["backup", "create", "--to", &url]);
+    cluster.stop();
+    let data_dir = cluster.path("server-1").display().to_string();
+    fs::remove_dir_all(&data_dir).unwrap();
+    cluster.reckon_json(&["restore", "--from", &url, "--data-dir", &data_dir]);
+    cluster.up();
+    wait::until("the pod to run", 30, || {
+        let phase = cluster.kubectl(&words("get pods -o jsonpath={.items[*].status.phase}"));
+        (phase == "Running").then_some(()).ok_or(phase)
+    });
+    let said = said_by(&cluster.kubectl_with(&words("label nodes --all a=b"), ""));
+    assert!(said.contains("failed calling webhook"), "{said}");
     cluster.stop();
 }
