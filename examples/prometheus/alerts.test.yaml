@@ -165,6 +165,16 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 6m, exp_samples: []}
   - {expr: *firing, eval_time: 7m, exp_samples: [{labels: '{alertname="ReckonArchiveBehind"}', value: 1}]}
+- name: a key file is lost, and the cluster is not recoverable
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_recoverable{job="reckon",instance="a"}', values: 1 0x40}
+  - {series: 'reckon_lost_key_files{job="reckon",instance="a"}', values: 0 1x5 0x30}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="ReckonKeyFileLost"}', value: 1}]}
+  - {expr: *firing, eval_time: 15m, exp_samples: []}
+  - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="ReckonNotRecoverable"}', value: 1}]}
 - name: compaction keeps failing
   interval: 1m
   input_series:

@@ -137,6 +137,20 @@ groups:
     annotations:
       summary: The archive is {{ $value | humanizeDuration }} behind.
       description: A restore would lose that much. `reckon status` gives the cause.
+  - alert: ReckonNotRecoverable
+    expr: max by (job) (reckon_recoverable) == 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: The archive and the recovery key would not bring the cluster back.
+      description: Run `reckon status` for the cause.
+  - alert: ReckonKeyFileLost
+    expr: reckon_lost_key_files > 0
+    for: 1m
+    labels: {severity: critical}
+    annotations:
+      summary: "{{ $labels.instance }} has lost a key file."
+      description: Do not restart it. `reckon status` gives the remedy.
   - alert: ReckonHistoryCompactionFailing
     expr: increase(reckon_history_prune_failures_total[15m]) > 0
     for: 30m

@@ -450,6 +450,7 @@ impl SimCluster {
             max_supported_version: server.max_supported_version,
             election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
+            recovery: None,
             security,
         }
     }

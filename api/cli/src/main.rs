@@ -8,6 +8,7 @@ mod files;
 mod logging;
 mod owner;
 mod pki;
+mod recovery_key;
 mod secret_keys;
 mod up;
 

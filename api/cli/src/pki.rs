@@ -314,6 +314,12 @@ fn lasts(pem: &str, key: &KeyPair, now: DateTime<Utc>) -> Result<Option<i64>> {
     Ok((!is_due).then_some(ends_s))
 }
 
+/// The DNS names and addresses in a certificate's file. Empty if it cannot be read.
+pub fn served_names(certificate: &Path) -> Vec<String> {
+    let pem = std::fs::read_to_string(certificate).unwrap_or_default();
+    CertificateInfo::parse(&pem).map_or_else(Vec::new, |info| info.names)
+}
+
 /// The fields of a parsed certificate.
 struct CertificateInfo {
     common_name: String,

@@ -138,7 +138,7 @@ pub fn create(pki: &Path) -> Result<Option<String>> {
     }
     add_key(&path)?;
     Ok(Some(format!(
-        "created {}; keep a copy apart from your backups, because encrypted Secrets cannot be restored without it",
+        "created {}; keep a copy of it or of the recovery key, because encrypted Secrets cannot be restored without one",
         path.display()
     )))
 }

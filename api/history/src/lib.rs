@@ -7,6 +7,8 @@ pub mod audit;
 mod backup_source;
 mod local_proposal;
 pub mod offline;
+mod recoverability;
+pub mod recovery_key;
 pub mod replay;
 pub mod restore;
 mod routes;
@@ -16,5 +18,6 @@ mod status;
 mod test_entry;
 mod why;
 
+pub use recoverability::Recoverability;
 pub use routes::HistoryRoutes;
 pub use status::own_build;

@@ -4,7 +4,7 @@ use crate::archive::{self, download};
 use crate::audit::viewer::Viewer;
 use crate::audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use crate::restore::live;
-use crate::{status, why};
+use crate::{Recoverability, recovery_key, status, why};
 use apiserver::Routes;
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
@@ -12,7 +12,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use futures::future::BoxFuture;
 use serde_json::Value;
-use std::sync::LazyLock;
+use std::sync::{Arc, LazyLock};
 use types::error::StatusError;
 
 static OPENAPI: LazyLock<Value> = LazyLock::new(protocol::openapi::document);
@@ -20,6 +20,7 @@ static OPENAPI: LazyLock<Value> = LazyLock::new(protocol::openapi::document);
 /// Serves `/reckon/v1/…`, apart from the paths that other routes claim.
 pub struct HistoryRoutes {
     pub archiving: archive::SharedStatus,
+    pub recovery: Option<Arc<Recoverability>>,
 }
 
 impl Routes for HistoryRoutes {
@@ -28,16 +29,14 @@ impl Routes for HistoryRoutes {
     }
 
     fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
-        Box::pin(serve(call, &self.archiving))
+        Box::pin(serve(call, self))
     }
 }
 
-async fn serve(
-    call: &RequestContext,
-    archiving: &archive::SharedStatus,
-) -> Result<Reply, StatusError> {
+async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     match path.split_once('/') {
+        None if path == "recovery-key" => return recovery_key::route::serve(call).await,
         None if path == "holds" => return holds::serve(call, None).await,
         None if path == "restore" => return live::serve(call, false).await,
         Some(("restore", "upload")) => return live::serve(call, true).await,
@@ -47,12 +46,13 @@ async fn serve(
     if call.info.verb != "get" {
         return Err(StatusError::method_not_allowed());
     }
+    let recovery = routes.recovery.as_deref();
     if let Some(("backup", what)) = path.split_once('/') {
-        return download::serve(call, what).await;
+        return download::serve(call, what, recovery.map(|it| &*it.keeper)).await;
     }
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
-        "status" => return status::serve(call, archiving),
+        "status" => return status::serve(call, &routes.archiving, recovery),
         "verify" => return verify::serve(call).await,
         "revision" => return history::revision(call).await,
         _ => {}

@@ -1,6 +1,6 @@
 //! `GET /reckon/v1/status`: this server's state, with warnings about its archive and the keys of its Secrets.
 
-use crate::archive;
+use crate::{Recoverability, archive};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
@@ -14,6 +14,7 @@ const LATE_S: u64 = 30;
 pub(crate) fn serve(
     call: &RequestContext,
     archiving: &archive::SharedStatus,
+    recovery: Option<&Recoverability>,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let (own, view) = (replica.status(), replica.view());
@@ -30,6 +31,8 @@ pub(crate) fn serve(
     let fault = call.registry().secrets().fault(&view);
     warnings.extend(fault.map(|fault| format!("{} is not ready: {fault}", own.name)));
     warnings.extend(archive.as_ref().and_then(archive_warning));
+    let lost = recovery.into_iter().flat_map(Recoverability::lost_keys);
+    warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     let members = own.members.into_iter().map(|member| Peer {
         id: member.id,
         name: member.name,
@@ -60,6 +63,7 @@ pub(crate) fn serve(
         cluster: Some(view.cluster),
         secrets: Some(State::of(&view).summary()),
         archive,
+        recovery: recovery.map(Recoverability::status),
         build: own_build(),
     };
     Ok(Reply::json(200, &status))

@@ -90,6 +90,8 @@ pub const ROUTES: &[Route] = &[
     route("GET", "backup/base", "Download a page of a base", &[File, Json(of::<NoFile>)]).query(&[CONTINUE]),
     route("GET", "backup/events", "Download a segment of events", &[File, Json(of::<NoEvents>)]).query(&[AFTER]),
     route("GET", "backup/keys", "Download the encrypted keyring", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
+    route("GET", "backup/recovery", "Download the encrypted recovery bundles", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
+    route("POST", "recovery-key", "Set the recovery key", &[Json(of::<NewRecoveryKey>)]).body(of::<RecoveryKeyRequest>),
     route("GET", "holds", "List the holds", &[Json(of::<HoldList>)]),
     route("POST", "holds", "Set a hold", &[Json(of::<NewHold>)]).body(of::<HoldRequest>).creates(),
     route("DELETE", "holds/{name}", "Release a hold", &[Json(of::<ReleasedHold>)]),

@@ -1,6 +1,6 @@
 //! A server's own state.
 
-use crate::EncryptionSummary;
+use crate::{EncryptionSummary, RecoveryStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -52,6 +52,9 @@ pub struct Status {
     /// Present with `--archive`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub archive: Option<ArchiveStatus>,
+    /// Whether the cluster can be recovered from that archive. Absent before 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub recovery: Option<RecoveryStatus>,
     /// The program that it runs.
     #[serde(flatten)]
     pub build: Build,

@@ -1,5 +1,6 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+use history::recovery_key::ServerSettings;
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention, Retain};
@@ -58,6 +59,8 @@ pub struct Config {
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
     pub max_outcomes: usize,
     pub security: SecurityConfig,
+    /// The settings for this server's recovery bundle. None makes no bundle, as in the simulation: age takes its randomness from the system.
+    pub recovery: Option<ServerSettings>,
 }
 
 /// When raft's log is shortened.
@@ -267,6 +270,7 @@ mod tests {
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
             security: SecurityConfig::default(),
+            recovery: None,
         }
     }
 

@@ -1,25 +1,34 @@
 //! The metrics of the replica, the archive and the controller loop, read on each scrape.
 
 use crate::controller_loop::BrokenDecisions;
-use history::archive;
+use eventstore::Time;
+use history::{Recoverability, archive};
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, MetricEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
 use raft::HistogramSnapshot;
 use replica::Replica;
 use std::fmt;
+use std::sync::Arc;
 
 pub(crate) struct ServerCollector {
     replica: Replica,
     archiving: archive::SharedStatus,
+    recovery: Option<Arc<Recoverability>>,
     broken: BrokenDecisions,
 }
 
 impl ServerCollector {
-    pub fn of(replica: Replica, archiving: archive::SharedStatus, broken: BrokenDecisions) -> Self {
+    pub fn of(
+        replica: Replica,
+        archiving: archive::SharedStatus,
+        recovery: Option<Arc<Recoverability>>,
+        broken: BrokenDecisions,
+    ) -> Self {
         Self {
             replica,
             archiving,
+            recovery,
             broken,
         }
     }
@@ -43,6 +52,9 @@ impl Collector for ServerCollector {
         comparison(&mut page, replica)?;
         disk(&mut page, replica)?;
         archive(&mut page, replica, &self.archiving)?;
+        if let Some(recoverability) = &self.recovery {
+            recovery(&mut page, recoverability)?;
+        }
         clock(&mut page, replica)?;
         decisions(&mut page, &self.broken)
     }
@@ -346,6 +358,26 @@ fn archive(page: &mut Page, replica: &Replica, shown: &archive::SharedStatus) ->
         "reckon_archive_failures",
         "Failed attempts to archive history",
         shown.failures,
+    )
+}
+
+fn recovery(page: &mut Page, recoverability: &Recoverability) -> fmt::Result {
+    let status = recoverability.status();
+    page.gauge(
+        "reckon_recoverable",
+        "1 if the archive and the recovery key would bring the cluster back, else 0",
+        u64::from(status.recoverable),
+    )?;
+    let up_to = status.up_to.as_deref().and_then(Time::parse);
+    page.gauge(
+        "reckon_recoverable_timestamp_seconds",
+        "Unix time of the last event that can be recovered, or 0 if the cluster is not recoverable",
+        up_to.map_or(0, |time| time.ms() / 1_000),
+    )?;
+    page.gauge(
+        "reckon_lost_key_files",
+        "Key files that this server would miss at its next start",
+        recoverability.lost_keys().len() as u64,
     )
 }
 

@@ -8,7 +8,7 @@ use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::webhook_client::HttpsWebhookClient;
-use crate::{Config, aggregation, bootstrap};
+use crate::{Config, aggregation, bootstrap, recovery};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::{Api, Extensions, Settings};
@@ -327,11 +327,18 @@ impl Parts {
             flags: config.flags(),
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
+        let mut background = Vec::new();
+        let recovery = recovery::start(config, &replica, &trust, &archiving, &mut background);
         let history = HistoryRoutes {
+            recovery: recovery.clone(),
             archiving: archiving.clone(),
         };
-        let collector = ServerCollector::of(replica.clone(), archiving.clone(), broken.clone());
-        let mut background = Vec::new();
+        let collector = ServerCollector::of(
+            replica.clone(),
+            archiving.clone(),
+            recovery.clone(),
+            broken.clone(),
+        );
         let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
         let encryption = encryption.await.map_err(RunError::Configuration)?;
         let security = security::start(
@@ -385,7 +392,8 @@ impl Parts {
             tasks::spawn("catalog", registry.catalogs().clone().follow()),
         ]);
         if let Some(url) = config.archive.clone() {
-            let keeping = archive::run(replica.clone(), url, archiving.clone());
+            let keeper = recovery.map(|it| it.keeper.clone());
+            let keeping = archive::run(replica.clone(), url, archiving.clone(), keeper);
             background.push(tasks::spawn("archive", keeping));
         }
         let leading = tokio::spawn(controller_loop::run(

@@ -323,13 +323,11 @@ fn its_backup_lies_beside(cluster: &Cluster, url: &str, old: &Value, of_old: &Va
         .collect();
     assert_eq!(there, BTreeSet::from(both), "{listed}");
 
-    let place = cluster.path("elsewhere");
-    let place = place.to_string_lossy();
-    let output = cluster.reckon(&["restore", "--from", url, "--data-dir", &place]);
-    let said = said_by(&output);
-    let names_both = both.iter().all(|id| said.contains(id));
-    assert!(!output.status.success() && names_both, "{said}");
-    assert!(said.contains("choose one with --cluster"), "{said}");
+    let planned = cluster.reckon_json(&["restore", "--from", url, "--dry-run"]);
+    assert_eq!(
+        planned["before"], made["cluster"],
+        "the descendant is the default"
+    );
     let verify = ["backup", "verify", "--from", url, "--cluster", both[0]];
     assert_eq!(cluster.reckon_json(&verify)["digest"], of_old["digest"]);
 }

@@ -68,6 +68,9 @@ pub const ROUTES: &[Route] = &[
     route("GET", "backup/base", Cluster("get", "backups")),
     route("GET", "backup/events", Cluster("get", "backups")),
     route("GET", "backup/keys", Cluster("get", "backups")),
+    route("GET", "backup/recovery", Cluster("get", "backups")),
+    // The holder of that key gets the CA's key from any backup.
+    route("POST", "recovery-key", Administrator),
     route("GET", "holds", Cluster("list", "holds")),
     route("POST", "holds", Cluster("create", "holds")),
     route("DELETE", "holds/*", Cluster("delete", "holds")),

@@ -14,6 +14,7 @@ mod offline;
 mod parent;
 mod progress;
 mod recover;
+mod recovery_key;
 mod replay;
 mod restore;
 mod secrets;
@@ -103,6 +104,8 @@ enum Command {
     Recover(recover::Args),
     /// Create, list and verify backups in a directory or an object store
     Backup(backup::Args),
+    /// Create or replace the key that unlocks the CA, the Secrets and the settings in backups
+    RecoveryKey(recovery_key::Args),
     /// Show how Secrets are encrypted, enable that, and rotate the key
     Secrets(secrets::Args),
     /// Make the past versions of a Secret unreadable for good
@@ -154,6 +157,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Restore(args) => block_on(restore::run(args)),
         Command::Recover(args) => block_on(recover::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
+        Command::RecoveryKey(args) => block_on(recovery_key::run(args)),
         Command::Secrets(args) => block_on(secrets::run(args)),
         Command::Shred(args) => block_on(shred::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),

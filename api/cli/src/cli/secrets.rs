@@ -24,7 +24,7 @@ Examples:
   reckon secrets new-key /var/lib/reckon/pki/secrets.key    then copy the file to every server
   reckon secrets rotate
 
-No server needs a restart. Keep a copy of the key file apart from your backups: they cannot be restored without it.")]
+No server needs a restart. A backup's Secrets need the recovery key, or else a copy of the key file.")]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
@@ -70,7 +70,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let id = secret_keys::add_key(&file)?;
             output::print(None, &json!({}), || {
                 format!(
-                    "Added the key {id} to {}. Copy the file to every server, and keep a copy apart from your backups.\nThen run 'reckon \
+                    "Added the key {id} to {}. Copy the file to every server. If the cluster has no recovery key, also keep a copy apart from your backups.\nThen run 'reckon \
                      secrets enable', or 'reckon secrets rotate' if Secrets are encrypted already.\n",
                     file.display()
                 )

@@ -5,6 +5,7 @@ mod identity;
 mod pod_access;
 mod renewal;
 mod security;
+mod settings;
 mod setup;
 mod tunables;
 
@@ -71,7 +72,7 @@ pub struct Args {
     /// Read flags from this TOML file, whose keys are the long flag names. Command-line flags take precedence
     #[arg(id = "config", long = "config", value_name = "FILE")]
     _config: Option<PathBuf>,
-    /// Create a new cluster with this server as its first member, and generate a CA, an admin kubeconfig and join tokens
+    /// Create a new cluster with this server as its first member, and generate a CA, a recovery key, an admin kubeconfig and join tokens
     #[arg(long, conflicts_with_all = ["join", "initial_cluster", "ca", "cert", "key", "ca_key", "inspect", "recover_from_disk"])]
     init: bool,
     /// Join a running cluster through one of these servers. After the first start they are contacted only to renew the certificate

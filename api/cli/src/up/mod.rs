@@ -139,6 +139,13 @@ async fn start_cluster(
     {
         progress.done(&advice);
     }
+    // A restored cluster keeps its ancestor's key.
+    if !recorded.members().any(has_started)
+        && restored::pending(directory.root()).is_none()
+        && let Some(advice) = crate::recovery_key::create_first(&directory.path("pki"))?
+    {
+        progress.done(&advice);
+    }
     // Whichever context its user has chosen: by this one every server has its own name.
     let written = write_kubeconfig(directory, recorded, &pki)?;
     let client = Client::new(&written, Some(ALIAS))?;

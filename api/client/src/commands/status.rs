@@ -1,9 +1,10 @@
 //! `reckon status`: asks each server for its own status, so that a partition between servers does not hide any of them.
 
+use std::collections::BTreeMap;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use protocol::{Peer, Received, Status};
+use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Status};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
@@ -38,6 +39,8 @@ struct Summary {
     /// The members that answer this command or are out of its reach, and do not answer the leader.
     silent: Vec<String>,
     members: Vec<Report>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recovery: Option<RecoveryStatus>,
 }
 
 #[derive(Serialize)]
@@ -125,12 +128,55 @@ fn summary(members: Vec<Report>) -> Summary {
         .map(|peer| peer.name.clone())
         .collect();
     Summary {
+        recovery: recovery(&members, leader.as_deref()),
         leader,
         term,
         majority: majority(&members, known),
         silent,
         members,
     }
+}
+
+/// The leader's verdict. A server's own warnings take the place of those that the leader has last heard from it.
+fn recovery(members: &[Report], leader: Option<&str>) -> Option<RecoveryStatus> {
+    let statuses = members.iter().filter_map(Report::status);
+    let reports = statuses.filter_map(|it| Some((it.name.as_str(), it.recovery.as_ref()?)));
+    let reports = BTreeMap::from_iter(reports);
+    let of_leader = leader.and_then(|name| reports.get(name));
+    let mut recovery = RecoveryStatus::clone(of_leader.or(reports.values().next())?);
+    for (name, report) in reports {
+        recovery.warnings.retain(|it| it.server != name);
+        let own = report.warnings.iter().filter(|it| it.server == name);
+        recovery.warnings.extend(own.cloned());
+    }
+    Some(recovery)
+}
+
+/// The verdict, and each warning once with the servers that have it.
+fn recovery_notes(recovery: &RecoveryStatus) -> Vec<String> {
+    let mut verdict = match (&recovery.up_to, recovery.revision) {
+        (Some(time), Some(revision)) => {
+            format!("The cluster is recoverable up to {time} (revision {revision}).")
+        }
+        _ => format!(
+            "The cluster is not recoverable: {}.",
+            output::cell(&recovery.reason)
+        ),
+    };
+    if let Some(key) = &recovery.key_id {
+        verdict += &format!("\nIts recovery key has the id {key}.");
+    }
+    let mut servers: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for warning in &recovery.warnings {
+        servers
+            .entry(&warning.message)
+            .or_default()
+            .push(&warning.server);
+    }
+    let warnings = servers
+        .iter()
+        .map(|(message, names)| format!("{}: {message}.", names.join(", ")));
+    std::iter::once(verdict).chain(warnings).collect()
 }
 
 /// Whether a majority of the voters answers both this command and the leader.
@@ -176,6 +222,12 @@ fn text(summary: &Summary) -> String {
     if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
         note(&super::encryption::summary(secrets));
     }
+    let mut shown = Vec::new();
+    if let Some(recovery) = &summary.recovery {
+        recovery_notes(recovery).iter().for_each(|it| note(it));
+        let line = |it: &RecoveryWarning| format!("{}: {}", it.server, it.message);
+        shown.extend(recovery.warnings.iter().map(line));
+    }
     for member in &summary.members {
         match member {
             Report::Failed(failure) => note(&failure.error),
@@ -183,7 +235,8 @@ fn text(summary: &Summary) -> String {
                 if let Some(fault) = &status.fault {
                     note(&format!("{} is not serving requests: {fault}", status.name));
                 }
-                status.warnings.iter().for_each(|warning| note(warning));
+                let warnings = status.warnings.iter().filter(|it| !shown.contains(*it));
+                warnings.for_each(|warning| note(warning));
             }
         }
     }

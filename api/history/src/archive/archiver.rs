@@ -2,7 +2,8 @@
 
 use super::opener::Opener;
 use super::write::{Next, Source, Written, find_end, write};
-use super::{Archive, ArchiveError, integrity, keyring, merge, new_base};
+use super::{Archive, ArchiveError, RecoveryPoint, integrity, keyring, merge, new_base};
+use crate::recovery_key::{BundleSet, Keeper};
 use apiserver::registry::outbound;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -19,6 +20,8 @@ use uuid::Uuid;
 
 /// Between two looks for what is new: so much may be lost with all servers at once.
 const INTERVAL: Duration = Duration::from_secs(5);
+/// Every so many intervals, the keyring and the recovery bundles in the archive are read again.
+const KEY_CHECK_INTERVALS: u32 = 6;
 /// A segment's bytes before compression.
 pub const SEGMENT_BYTES: usize = 8 << 20;
 /// A leader that nobody has told how far its archive reaches may look for so long before that counts as not archived.
@@ -44,6 +47,8 @@ pub struct ArchiveStatus {
     pub failures: u64,
     /// Why the last try failed, until one succeeds; where it does not lead, why nobody archives here.
     pub error: Option<String>,
+    /// On the leader: what its last successful write has confirmed, or which key the archive lacks.
+    pub recovery_point: Option<Result<RecoveryPoint, String>>,
     /// Since when it looks after the archive; None: it does not lead, or has not begun.
     led: Option<Instant>,
 }
@@ -74,9 +79,17 @@ pub fn initial_status(url: Option<&str>) -> SharedStatus {
 }
 
 /// Runs as long as the server; works while it leads.
-pub async fn run(replica: Replica, url: String, shared: SharedStatus) {
+pub async fn run(replica: Replica, url: String, shared: SharedStatus, keeper: Option<Arc<Keeper>>) {
     let (opener, has_gap) = (Opener::at(&url), AtomicBool::new(false));
-    let written = run_every(INTERVAL, &replica, &url, &shared, opener.clone(), &has_gap);
+    let written = run_every(
+        INTERVAL,
+        &replica,
+        &url,
+        &shared,
+        opener.clone(),
+        &has_gap,
+        keeper,
+    );
     // Beside, for what is new must not wait for them.
     let merged = merge::run(&replica, opener.clone());
     let bases = new_base::run(&replica, opener.clone());
@@ -99,6 +112,7 @@ pub async fn run_every(
     shared: &SharedStatus,
     mut opener: Opener,
     has_gap: &AtomicBool,
+    keeper: Option<Arc<Keeper>>,
 ) {
     let update = |change: &dyn Fn(&mut ArchiveStatus)| {
         let mut shared = lock(shared);
@@ -108,13 +122,13 @@ pub async fn run_every(
     // How far it has come, also where it could not go on from there.
     let known: Mutex<Option<Written>> = Mutex::default();
     let know = |written| *lock(&known) = written;
-    loop {
+    for turn in (0..KEY_CHECK_INTERVALS).cycle() {
         sleep(interval).await;
         if !is_archiver(replica) {
             know(None);
             update(&|shared| {
                 if shared.led.take().is_some() {
-                    shared.error = None;
+                    (shared.error, shared.recovery_point) = (None, None);
                 }
             });
             if let Some((leader, leader_status)) = ask_leader(replica).await {
@@ -128,7 +142,10 @@ pub async fn run_every(
                 (shared.led, shared.error) = (Some(Instant::now()), None);
             }
         });
-        let source = ReplicaSource::of(replica);
+        let source = ReplicaSource {
+            keeper: keeper.clone(),
+            ..ReplicaSource::of(replica)
+        };
         let rescan = has_gap.load(Ordering::Relaxed);
         let reached = |written: &Written| {
             if rescan {
@@ -139,15 +156,23 @@ pub async fn run_every(
             update(&|shared| shared.revision = here.then_some(written.revision));
             know(Some(written.clone()));
         };
-        let before = lock(&known).clone();
+        let (mut before, view) = (lock(&known).clone(), replica.view());
+        if let Some(before) = before.as_mut().filter(|_| turn == 0) {
+            before.forget_keys();
+        }
         let archive = opener.archive().await;
         match archive_new_events(archive, &source, before, rescan, reached).await {
-            Ok(written) => update(&|shared| {
-                shared.revision = Some(written.revision);
-                shared.files += written.files;
-                shared.bytes += written.bytes;
-                shared.error = None;
-            }),
+            Ok(written) => {
+                let point = RecoveryPoint::of(replica, &view, &written);
+                update(&|shared| {
+                    shared.recovery_point = Some(point.clone());
+                    shared.revision = Some(written.revision);
+                    shared.files += written.files;
+                    shared.bytes += written.bytes;
+                    shared.error = None;
+                });
+                know(Some(written));
+            }
             Err(error) => {
                 tracing::warn!(%error, "failed to archive history; retrying");
                 update(&|shared| {
@@ -248,12 +273,14 @@ fn lag_s(replica: &Replica, revision: u64) -> u64 {
 pub(super) struct ReplicaSource {
     replica: Replica,
     of: StoreSource,
+    keeper: Option<Arc<Keeper>>,
 }
 
 impl ReplicaSource {
     pub(super) fn of(replica: &Replica) -> Self {
         Self {
             replica: replica.clone(),
+            keeper: None,
             of: StoreSource {
                 store: replica.store().clone(),
                 segment_bytes: SEGMENT_BYTES,
@@ -285,6 +312,13 @@ impl Source for ReplicaSource {
             }
         }
         self.of.segment_after(after).await
+    }
+
+    async fn bundles_after(&self, after: u64) -> Result<Option<BundleSet>, ArchiveError> {
+        Ok(match &self.keeper {
+            Some(keeper) => keeper.bundles_after(after).await,
+            None => None,
+        })
     }
 
     /// A keyring that lags does not hold up the events. It is archived once it has caught up.

@@ -58,6 +58,20 @@ pub async fn is_saved(archive: &Archive, cluster: Uuid) -> Result<bool, ArchiveE
     Ok(!copies(archive, cluster).await?.is_empty())
 }
 
+/// The copies that are visibly damaged. The format has no checksum, so only the passphrase reveals other damage.
+pub(super) async fn damaged(archive: &Archive, cluster: Uuid) -> Result<Vec<String>, ArchiveError> {
+    let shortest = (TYPE_LINE.len() + SALT_LEN + NONCE_LEN + AES_256_GCM.tag_len()) as u64;
+    let mut damaged = Vec::new();
+    for file in copies(archive, cluster).await?.values() {
+        if !(shortest..=MAX_FILE_BYTES).contains(&file.bytes)
+            || !archive.read(file).await?.starts_with(TYPE_LINE)
+        {
+            damaged.push(format!("{}: the copy of the CA is damaged", file.name));
+        }
+    }
+    Ok(damaged)
+}
+
 /// The newest copy that the passphrase opens. `None`: the backup has no copy.
 pub async fn load(
     archive: &Archive,

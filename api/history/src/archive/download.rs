@@ -1,6 +1,7 @@
-//! `GET /reckon/v1/backup/base`, `/backup/events` and `/backup/keys`: the files that `reckon backup create` downloads and writes to an archive.
+//! `GET /reckon/v1/backup/base`, `/backup/events`, `/backup/keys` and `/backup/recovery`: the files that `reckon backup create` downloads and writes to an archive.
 
 use super::{SEGMENT_BYTES, keyring};
+use crate::recovery_key::Keeper;
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
@@ -18,7 +19,11 @@ const KEYRING_WAIT: Duration = Duration::from_secs(3);
 const KEYRING_POLL: Duration = Duration::from_millis(100);
 
 /// JSON says that there is nothing: no base is needed, no event is there yet.
-pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, StatusError> {
+pub(crate) async fn serve(
+    call: &RequestContext,
+    what: &str,
+    keeper: Option<&Keeper>,
+) -> Result<Reply, StatusError> {
     // A backup holds every object, with the values of Secrets.
     for resource in [ALL_HISTORY, SECRET_HISTORY] {
         authorize(&call.api, &call.user, &own("get", resource, "")).await?;
@@ -64,6 +69,13 @@ pub(crate) async fn serve(call: &RequestContext, what: &str) -> Result<Reply, St
                     Err(why) => return Err(StatusError::service_unavailable(why)),
                 }
             }
+        }
+        "recovery" => {
+            let keeper = keeper.ok_or_else(StatusError::no_such_path)?;
+            Ok(match keeper.bundles_after(after(call)?).await {
+                Some(set) => Reply::new(200, FILE, eventstore::encode(&set)),
+                None => Reply::json(200, &NoFile { needed: false }),
+            })
         }
         _ => Err(StatusError::no_such_path()),
     }

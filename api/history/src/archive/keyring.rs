@@ -7,6 +7,7 @@ use super::{Archive, ArchiveError, StoredFile};
 use apiserver::secrets::records::{self, State};
 use apiserver::secrets::{Keyring, KeyringHeader, SECRETS};
 use bytes::Bytes;
+use eventstore::View;
 use futures::TryStreamExt;
 use object_store::path::Path;
 use replica::Replica;
@@ -42,7 +43,22 @@ impl Saved {
         }
         let name = folder(archive, cluster).join(format!("{revision:020}"));
         archive.put_new(&name, file.into()).await?;
+        saved.read_back(archive, cluster).await?;
         Ok(saved)
+    }
+
+    /// Fails unless the archive has a sound copy that is as new.
+    async fn read_back(&self, archive: &Archive, cluster: Uuid) -> Result<(), ArchiveError> {
+        let copies = load(archive, cluster).await?;
+        let mut headers = copies.iter().flat_map(|copy| KeyringHeader::read(copy));
+        match headers.any(|header| header.revision >= self.revision) {
+            true => Ok(()),
+            false => Err(ArchiveError::Refused(format!(
+                "{}: the keyring of revision {} was written, but cannot be read back; the older copies were kept",
+                folder(archive, cluster),
+                self.revision
+            ))),
+        }
     }
 
     /// Deletes the older copies, if the archive's events reach as far as this one.
@@ -56,6 +72,9 @@ impl Saved {
             let mut older = list(archive, cluster).await?;
             let has_more = older.len() == MAX_COPIES;
             older.retain(|revision, _| *revision < self.revision);
+            if !older.is_empty() {
+                self.read_back(archive, cluster).await?;
+            }
             archive.remove(older.into_values()).await?;
             self.may_have_older = has_more;
         }
@@ -83,6 +102,28 @@ pub(super) async fn damaged(archive: &Archive, cluster: Uuid) -> Result<Vec<Stri
         .iter()
         .filter_map(|file| KeyringHeader::read(file).err());
     Ok(errors.map(|error| format!("{folder}: {error}")).collect())
+}
+
+/// Says so if a history that ends with `end` needs a copy that the archive lacks.
+pub(super) async fn missing(
+    archive: &Archive,
+    cluster: Uuid,
+    end: &View,
+) -> Result<Option<String>, ArchiveError> {
+    let (State::On(active), Some(record)) = (State::of(end), end.get(&State::key())) else {
+        return Ok(None);
+    };
+    let copies = load(archive, cluster).await?;
+    let mut headers = copies.iter().flat_map(|copy| KeyringHeader::read(copy));
+    let has_it =
+        headers.any(|header| header.active == active || header.revision > record.revision());
+    Ok((!has_it && end.last_change(SECRETS) > 0).then(|| {
+        format!(
+            "{}: the keyring under the key {} is missing, so the Secrets cannot be restored; back up again",
+            folder(archive, cluster),
+            active.wrapped.key_id
+        )
+    }))
 }
 
 /// A server's keyring, if backups need one and it is newer than revision `after`. An error: the file lags behind the server's state.

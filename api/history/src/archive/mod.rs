@@ -8,11 +8,13 @@
 
 pub mod archiver;
 pub mod authority;
+mod bundles;
 pub mod chain;
 mod chains;
 mod cloud;
 mod contents;
 mod defects;
+pub(crate) mod descendant;
 pub(crate) mod download;
 mod error;
 pub mod holes;
@@ -26,7 +28,10 @@ pub mod new_base;
 pub mod opener;
 mod progress;
 mod recompute;
+mod recovery_point;
 mod select;
+mod tail;
+mod unlock;
 mod verify;
 pub mod write;
 
@@ -38,12 +43,15 @@ pub use chain::{BaseFiles, Chain};
 pub use chains::Chains;
 pub use contents::{Contents, SegmentName, StoredFile};
 pub use defects::{Defect, Gap};
+pub use descendant::Choice;
 pub use error::ArchiveError;
 pub use latest_base::Until;
 pub use load::{Loaded, load};
 pub use merge::merge;
 pub use progress::{Progress, Step};
-pub use select::{Moment, select_cluster};
+pub use recovery_point::RecoveryPoint;
+pub use select::{Moment, choose_cluster, select_cluster};
+pub use unlock::{Opened, unlock};
 pub use verify::{Report, Verified, verify};
 pub use write::{Next, Source, Written, write};
 
@@ -71,6 +79,9 @@ const READS: usize = 8;
 /// For how long a request that failed is tried again: several times the 30 s after which one that hangs fails. Those are object_store's, and
 /// are not made fewer, for a whole file has to go up in them. For gs and az its own three minutes stay.
 const RETRY: Duration = Duration::from_secs(120);
+/// Attempts of a write that the store answers with a conflict, and the pause after the first. It doubles each time.
+const PUT_ATTEMPTS: u32 = 5;
+const PUT_PAUSE: Duration = Duration::from_millis(50);
 
 /// All clusters' archives under one URL.
 #[derive(Clone, Debug)]
@@ -225,12 +236,24 @@ impl Archive {
 
     /// Writes a file that is not there yet; false: it is.
     pub async fn put_new(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
-        let options = PutOptions::from(PutMode::Create);
-        match self.store.put_opts(name, content, options).await {
-            Ok(_) => Ok(true),
-            Err(object_store::Error::AlreadyExists { .. }) => Ok(false),
-            Err(error) => Err(self.failed()(error)),
+        for attempt in 0..PUT_ATTEMPTS {
+            let options = PutOptions::from(PutMode::Create);
+            match self.store.put_opts(name, content.clone(), options).await {
+                Ok(_) => return Ok(true),
+                Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(error) => return Err(self.failed()(error)),
+            }
+            // object_store gives the same error for S3's 409 ConditionalRequestConflict, after which there may be no file.
+            match self.stored(name.clone()).await {
+                Err(error) if error.is_not_found() => {
+                    tokio::time::sleep(PUT_PAUSE * (1 << attempt)).await
+                }
+                found => return found.map(|_| false),
+            }
         }
+        Err(ArchiveError::Refused(format!(
+            "failed to write {name}: the store reported a conflict {PUT_ATTEMPTS} times, and does not have the file; try again"
+        )))
     }
 
     /// Files that are gone already are no error.

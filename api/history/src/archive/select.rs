@@ -3,6 +3,7 @@
 //! A revision or time is answered only by a chain that provably contains it. One that falls into a gap is refused.
 
 use super::chains::reach;
+use super::descendant::{self, Choice};
 use super::{Archive, ArchiveError, Chain, Chains, Defect};
 use eventstore::Time;
 use std::cmp::Ordering;
@@ -29,14 +30,26 @@ impl Moment {
     }
 }
 
-/// The cluster that is meant, or the only one there is.
+/// The id that [`choose_cluster`] finds.
 pub async fn select_cluster(
     archive: &Archive,
     cluster: Option<Uuid>,
 ) -> Result<Uuid, ArchiveError> {
+    Ok(choose_cluster(archive, cluster).await?.cluster)
+}
+
+/// The cluster that is named, or the only one, or the newest descendant among related ones.
+pub async fn choose_cluster(
+    archive: &Archive,
+    cluster: Option<Uuid>,
+) -> Result<Choice, ArchiveError> {
+    let only = |cluster| Choice {
+        cluster,
+        note: None,
+    };
     let clusters = archive.clusters().await?;
     match (cluster, &clusters[..]) {
-        (Some(cluster), _) if clusters.contains(&cluster) => Ok(cluster),
+        (Some(cluster), _) if clusters.contains(&cluster) => Ok(only(cluster)),
         (Some(cluster), _) => Err(ArchiveError::Refused(format!(
             "{} has no backup of cluster {cluster}",
             archive.url()
@@ -46,15 +59,8 @@ pub async fn select_cluster(
             archive.url(),
             archive.url()
         ))),
-        (None, [one]) => Ok(*one),
-        (None, many) => {
-            let many: Vec<String> = many.iter().map(Uuid::to_string).collect();
-            Err(ArchiveError::Refused(format!(
-                "{} has backups of several clusters; choose one with --cluster: {}",
-                archive.url(),
-                many.join(", ")
-            )))
-        }
+        (None, [one]) => Ok(only(*one)),
+        (None, many) => descendant::newest(archive, many).await,
     }
 }
 

@@ -1,13 +1,14 @@
 //! `reckon backup verify`: loads every chain as a restore would, and reads the files that belong to no chain.
 
 mod bases;
+mod keys;
 
 use super::chain::{read_page, read_segment};
 use super::load;
 use super::{
     Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, Progress, READS, Step, StoredFile,
 };
-use eventstore::Digest;
+use eventstore::{Digest, View};
 use eventstore_disk::{Store, StoreConfig};
 use futures::StreamExt;
 use raft_storage::FileDirectory;
@@ -40,6 +41,8 @@ pub struct Report {
     pub wrong: Vec<String>,
     /// Damaged files whose events others have.
     pub needless: Vec<String>,
+    /// What a recovery would lack, although no file is missing.
+    pub warnings: Vec<String>,
 }
 
 /// Reads every file. Takes room for the longest stretch under a directory, and leaves nothing there.
@@ -57,16 +60,18 @@ pub async fn verify(
         needless: chains.needless.iter().map(ToString::to_string).collect(),
         ..Report::default()
     };
-    if let Some(chain) = chains.all.first() {
-        let damaged = super::keyring::damaged(archive, chain.cluster).await?;
-        report.wrong.extend(damaged);
-    }
+    let mut end: Option<View> = None;
     for (chain, number) in chains.all.iter().zip(1..) {
         let folder = place.join(format!("stretch-{number}"));
         let verified = verify_chain(archive, chain, &chains.spare, &folder, &on_progress).await;
         std::fs::remove_dir_all(&folder).map_err(|error| source(&error))?;
         match verified {
-            Ok(verified) => report.sound.push(verified),
+            Ok((verified, view)) => {
+                report.sound.push(verified);
+                end = end
+                    .filter(|end| end.revision > view.revision)
+                    .or(Some(view));
+            }
             Err(error @ (ArchiveError::File { .. } | ArchiveError::Load { .. })) => {
                 // One is named already; others may be damaged too.
                 let error = error.to_string();
@@ -85,6 +90,7 @@ pub async fn verify(
     let severed = severed.flat_map(|wrong| &wrong.files);
     let rest = spare.chain(&chains.incomplete).chain(severed);
     report.wrong.extend(find_damaged(archive, rest).await?);
+    keys::check(archive, chains.cluster, end.as_ref(), &mut report).await?;
     Ok(report)
 }
 
@@ -94,7 +100,7 @@ async fn verify_chain(
     spare: &[BaseFiles],
     folder: &Path,
     on_progress: impl Fn(Progress),
-) -> Result<Verified, ArchiveError> {
+) -> Result<(Verified, View), ArchiveError> {
     let directory = FileDirectory::open(folder).map_err(|error| source(&error))?;
     let directory: Arc<dyn Directory> = Arc::new(directory);
     let loaded = load(archive, chain, &*directory, "state", &on_progress).await?;
@@ -110,12 +116,13 @@ async fn verify_chain(
         bases::compare(archive, base, &store).await?;
         tokio::task::yield_now().await;
     }
-    Ok(Verified {
+    let verified = Verified {
         chain: chain.clone(),
         events: loaded.events,
         versions,
         digest: loaded.view.digest,
-    })
+    };
+    Ok((verified, loaded.view))
 }
 
 /// Checks all that was loaded of a chain, and says how many versions of objects that is. On a thread of its own, and only for as long as it is

@@ -4,11 +4,13 @@
 //! predecessor exists. Old files never block new ones: a damaged segment stays, and its events are written under another name; if old files
 //! cannot be read at all, writing continues after the last file.
 
+use super::bundles::SavedBundles;
 use super::chain::{read_page, read_segment};
 use super::chains::{Heads, MAX_SCANS};
 use super::contents::Merged;
 use super::keyring::Saved;
 use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, file_error};
+use crate::recovery_key::BundleSet;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Digest, encode};
@@ -38,6 +40,11 @@ pub trait Source: Send + Sync {
     async fn keyring_after(&self, _after: u64) -> Result<Option<Bytes>, ArchiveError> {
         Ok(None)
     }
+
+    /// The recovery bundles, if there is a recovery key and they have changed after this revision.
+    async fn bundles_after(&self, _after: u64) -> Result<Option<BundleSet>, ArchiveError> {
+        Ok(None)
+    }
 }
 
 pub enum Next {
@@ -61,7 +68,8 @@ pub struct Written {
     last: Option<Path>,
     /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
     disconnected: Option<u64>,
-    keyring: Saved,
+    pub(super) keyring: Saved,
+    bundles: SavedBundles,
 }
 
 /// Writes all that is not there yet. `on_progress` is called with how far it reaches, first as it was found and then after each file. `known`: what
@@ -91,23 +99,34 @@ pub async fn write(
     loop {
         let next = source.segment_after(writer.written.revision).await?;
         // Fetched after the events and written before them, so that it has all their keys.
-        if let Some(file) = source
+        let keyring = source
             .keyring_after(writer.written.keyring.revision)
-            .await?
-        {
+            .await?;
+        // Likewise, the bundles have the key of that keyring.
+        let bundles = source
+            .bundles_after(writer.written.bundles.revision)
+            .await?;
+        let mut is_record_new = false;
+        if let Some(set) = bundles {
+            writer.written.bundles = SavedBundles::add(archive, cluster, set).await?;
+            is_record_new = writer.written.bundles.revision > writer.written.revision;
+        }
+        if let Some(file) = keyring {
             writer.written.keyring = Saved::add(archive, cluster, file).await?;
         }
         match next {
+            Next::Nothing if is_record_new => continue,
             Next::Nothing => {
                 let mut written = writer.written;
-                let before = written.keyring;
-                let retiring = written
+                let archived = written.revision;
+                written
                     .keyring
-                    .retire_older(archive, cluster, written.revision);
-                retiring.await?;
-                if written.keyring != before {
-                    on_progress(&written);
-                }
+                    .retire_older(archive, cluster, archived)
+                    .await?;
+                written
+                    .bundles
+                    .retire_older(archive, cluster, archived)
+                    .await?;
                 return Ok(written);
             }
             Next::Pruned => writer.base().await?,
@@ -174,6 +193,7 @@ impl<'a> Writer<'a> {
         }
         // Files of these names may be others by now.
         self.heads.clear();
+        self.written.forget_keys();
         let cluster = self.written.cluster;
         let found = Chains::find(self.archive, cluster, &mut self.heads).await;
         let chains = match found {
@@ -336,6 +356,17 @@ impl<'a> Writer<'a> {
 }
 
 impl Written {
+    /// A warning, if the history names a recovery bundle that could not be written.
+    pub fn missing_bundle(&self) -> Option<&'static str> {
+        let warning = "the backup lacks the recovery bundle of a server that does not answer; start or remove that server";
+        self.bundles.is_incomplete.then_some(warning)
+    }
+
+    /// Makes the next write check the keyring and the bundles, and replace those that are missing or damaged.
+    pub(super) fn forget_keys(&mut self) {
+        (self.keyring, self.bundles) = Default::default();
+    }
+
     fn is_followed_by(&self, head: &SegmentHead) -> Result<(), ArchiveError> {
         if self.revision > 0 && head.before != self.digest {
             return Err(ArchiveError::different_history(&format!(

@@ -12,7 +12,7 @@ import { ChangeTable } from "../components/change-table";
 import { Badge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Loaded } from "../components/states";
-import { duration, iso, SECOND } from "../format";
+import { clock, duration, iso, SECOND } from "../format";
 import { useParams } from "../state/location";
 import { useRange } from "../state/range";
 
@@ -39,7 +39,7 @@ export function Overview() {
               Backup <small>now</small>
             </h2>
             <Loaded query={status} what="the status">
-              {({ archive }) => <Backup archive={archive} />}
+              {(data) => <Backup {...data} />}
             </Loaded>
           </section>
         </div>
@@ -143,26 +143,26 @@ function ServersCard({ term }: { term?: number }) {
   );
 }
 
-function Backup({ archive }: Pick<Status, "archive">) {
-  if (!archive) {
-    return (
-      <>
-        <p className="figure">Off</p>
-        <p className="muted">
-          Start the servers with <code>--archive URL</code> to back up continuously.
-        </p>
-      </>
-    );
-  }
-  const age = archive.lagS > 0 ? `${duration(archive.lagS * SECOND)} old` : "Up to date";
+function Backup({ archive, recovery, warnings }: Status) {
+  // This server's own lost key files are at the top of the page.
+  const others = recovery?.warnings.filter(({ server, message }) => !warnings.includes(`${server}: ${message}`)) ?? [];
+  const serversWith = (message: string) => others.flatMap((it) => (it.message === message ? [it.server] : [])).join(", ");
   return (
     <>
-      <p className="figure">{archive.revision === null ? "Unknown" : age}</p>
-      <p className="muted">
-        {archive.revision !== null && `Up to revision ${archive.revision} in `}
-        {archive.url}
-      </p>
-      {archive.error && <p className="banner">{archive.error}</p>}
+      <p className="figure">{recovery?.recoverable ? "Recoverable" : "Not recoverable"}</p>
+      <p>{recovery?.upTo ? `up to ${clock(recovery.upTo)} UTC` : recovery?.reason}</p>
+      {archive && (
+        <p className="muted">
+          {archive.revision !== null && `Up to revision ${archive.revision} in `}
+          {archive.url}
+          {archive.lagS > 0 && `, ${duration(archive.lagS * SECOND)} behind`}
+        </p>
+      )}
+      {[...new Set(others.map(({ message }) => message))].map((message) => (
+        <p className="banner" key={message}>
+          {serversWith(message)}: {message}
+        </p>
+      ))}
     </>
   );
 }

@@ -32,9 +32,9 @@ that it covers. A repeated run writes only the new events, plus any that are mis
 The revision that it prints can always be restored. Small files are merged into larger ones, so the credentials must allow deletion. \
 Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
 
-With --include-ca the backup also holds the cluster's CA, so that kubeconfigs and agents' certificates work after a restore. The API \
-does not serve the CA's key, so run this on a server. Encrypted Secrets stay encrypted, and their key file is never included: keep \
-pki/secrets.key elsewhere.
+The backup also holds the CA, the key of the Secrets and the servers' settings, encrypted for the cluster's recovery key. Without a \
+recovery key, keep pki/secrets.key elsewhere, and run this on a server with --include-ca, so that kubeconfigs and agents' certificates \
+work after a restore.
 
 {URLS}"))]
 pub struct Args {
@@ -103,6 +103,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         output::eprint_line(&format!(
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
         ));
+    }
+    if let Some(warning) = written.missing_bundle() {
+        output::eprint_line(&format!("warning: {warning}"));
     }
     if let Err(error) = merged {
         output::eprint_line(&format!(

@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, Continue};
 use history::archive::{ArchiveError, Next, Source};
+use history::recovery_key::BundleSet;
 use http::StatusCode;
 use protocol::Status;
 use serde_json::{Value, json};
@@ -56,6 +57,24 @@ impl Source for ApiSource<'_> {
             Err(failure) if failure.is_future_revision() => Err(ArchiveError::ahead(after)),
             Err(failure) => Err(failed(failure)),
         }
+    }
+
+    async fn bundles_after(&self, after: u64) -> Result<Option<BundleSet>, ArchiveError> {
+        let path = format!("/reckon/v1/backup/recovery?after={after}");
+        let answer = match self.client.bytes(&path).await {
+            // A release without this route, which forbids unknown routes to all but administrators.
+            Err(RequestError::Rejected {
+                code: StatusCode::NOT_FOUND | StatusCode::FORBIDDEN,
+                ..
+            }) => return Ok(None),
+            answer => answer.map_err(failed)?,
+        };
+        let set = file(answer)
+            .map(|file| eventstore::decode(&file))
+            .transpose();
+        set.map_err(|error| {
+            ArchiveError::Source(format!("the server sent invalid recovery bundles: {error}"))
+        })
     }
 
     async fn keyring_after(&self, after: u64) -> Result<Option<Bytes>, ArchiveError> {

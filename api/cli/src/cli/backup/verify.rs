@@ -70,7 +70,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let newest = report.sound.last();
     let answer = json!({
         "ok": report.wrong.is_empty(), "cluster": cluster, "stretches": stretches, "gaps": gaps, "brokenOff": report.incomplete,
-        "wrong": report.wrong, "needless": report.needless, "last": newest.map(|newest| newest.chain.last()),
+        "wrong": report.wrong, "needless": report.needless, "warnings": report.warnings, "last": newest.map(|newest| newest.chain.last()),
         "digest": newest.map(|newest| newest.digest.to_string()),
     });
     output::print(args.output, &answer, || text(cluster, &report))?;
@@ -106,5 +106,14 @@ fn text(cluster: Uuid, report: &Report) -> String {
     };
     let wrong = report.wrong.iter().chain(&report.needless);
     let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
-    sound.chain(gaps).chain([incomplete]).chain(wrong).collect()
+    let warnings = report
+        .warnings
+        .iter()
+        .map(|it| format!("Warning: {}.\n", output::escape(it)));
+    sound
+        .chain(gaps)
+        .chain([incomplete])
+        .chain(wrong)
+        .chain(warnings)
+        .collect()
 }

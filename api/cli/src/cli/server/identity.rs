@@ -30,7 +30,8 @@ pub fn bootstrap(args: &Args) -> Result<Membership> {
         });
     }
     let marker = first_tokens::marker(directory);
-    if directory.join(RESTORE_MARKER).exists() {
+    let is_restored = directory.join(RESTORE_MARKER).exists();
+    if is_restored {
         // A restored cluster has no tokens. Usually the marker is not there either.
         let _ = std::fs::remove_file(&marker);
     } else if marker.exists() || known.is_some_and(|membership| membership.id != FIRST_ID) {
@@ -43,6 +44,11 @@ pub fn bootstrap(args: &Args) -> Result<Membership> {
     let pki = Pki::open(directory, None, SystemTime::now().into())?;
     if !args.tunables.security.encryption.is_given()
         && let Some(advice) = crate::secret_keys::create(&directory.join("pki"))?
+    {
+        tracing::warn!("{advice}");
+    }
+    // A restored cluster keeps its ancestor's key.
+    if !is_restored && let Some(advice) = crate::recovery_key::create_first(&directory.join("pki"))?
     {
         tracing::warn!("{advice}");
     }

@@ -11,7 +11,7 @@ use security::authority::check::{self, Usage};
 use server::Config;
 use server::config::{Joined, Member, Snapshots};
 
-use super::{Args, identity};
+use super::{Args, identity, settings};
 use crate::address::ranges;
 use crate::cli::certificate;
 use crate::cli::join::{self, Files, Membership};
@@ -21,6 +21,7 @@ use client::kubeconfig::ADMIN_FILE;
 use client::output::yaml;
 
 pub async fn config(args: Args) -> Result<Config> {
+    let settings = settings::of_flags(&args)?;
     let given = match (args.ca.clone(), args.cert.clone(), args.key.clone()) {
         (Some(ca), Some(cert), Some(key)) => Some(Files { ca, cert, key }),
         _ => None,
@@ -77,7 +78,7 @@ pub async fn config(args: Args) -> Result<Config> {
     let tunables = args.tunables;
     let mut security = tunables.security.config();
     security.encryption = tunables.security.encryption.config(&files.ca)?;
-    let config = Config {
+    let mut config = Config {
         name,
         data_dir: args.data_dir,
         listen,
@@ -111,7 +112,9 @@ pub async fn config(args: Args) -> Result<Config> {
         election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
         security,
+        recovery: None,
     };
+    config.recovery = Some(settings::complete(settings, &config));
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
         tracing::warn!(
             own = config.flags().join(" "),

@@ -44,7 +44,7 @@ fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinH
 async fn keep_whole(replica: Replica, seen: SharedStatus, opener: Opener) {
     let severed = AtomicBool::new(false);
     let looked = integrity::run_every(OFTEN, OFTEN, &replica, opener.clone(), &severed);
-    let written = run_every(OFTEN, &replica, "memory:", &seen, opener, &severed);
+    let written = run_every(OFTEN, &replica, "memory:", &seen, opener, &severed, None);
     tokio::join!(written, looked);
 }
 

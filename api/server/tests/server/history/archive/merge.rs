@@ -28,6 +28,16 @@ struct Stopping {
     cold: Option<Path>,
     /// Reads that fail before one works again.
     fails: Arc<AtomicUsize>,
+    unstored: Arc<Unstored>,
+}
+
+/// How many of the next writes store nothing.
+#[derive(Debug, Default)]
+pub struct Unstored {
+    /// They are answered as S3's 409 ConditionalRequestConflict is.
+    pub conflicts: AtomicUsize,
+    /// They are acknowledged.
+    pub lost: AtomicUsize,
 }
 
 /// Takes one of them; false: none is left.
@@ -77,6 +87,15 @@ impl ObjectStore for Stopping {
         how: PutOptions,
     ) -> StoredFile<PutResult> {
         Self::change(&self.changes)?;
+        if take(&self.unstored.conflicts) {
+            return Err(object_store::Error::AlreadyExists {
+                path: at.to_string(),
+                source: "409 ConditionalRequestConflict".into(),
+            });
+        }
+        if take(&self.unstored.lost) {
+            return InMemory::new().put_opts(at, file, how).await;
+        }
         self.of.put_opts(at, file, how).await
     }
 
@@ -146,6 +165,7 @@ impl ObjectStore for Stopping {
 fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize>) {
     let listed = Arc::<AtomicUsize>::default();
     let store = Stopping {
+        unstored: Arc::default(),
         of: of.clone(),
         changes: Arc::new(changes.into()),
         listed: listed.clone(),
@@ -159,9 +179,25 @@ fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize>) {
     (archive, listed)
 }
 
+pub fn with_unstored_writes(unstored: Arc<Unstored>) -> Archive {
+    let store = Stopping {
+        unstored,
+        of: Arc::default(),
+        changes: Arc::new(usize::MAX.into()),
+        listed: Arc::default(),
+        cold: None,
+        fails: Arc::default(),
+    };
+    Archive {
+        store: Arc::new(store),
+        ..Archive::in_memory()
+    }
+}
+
 /// The same files, one of which a bucket's rule has moved to where nobody can read it at once.
 pub fn with_cold(of: &Arc<InMemory>, file: Path) -> Archive {
     let store = Stopping {
+        unstored: Arc::default(),
         of: of.clone(),
         changes: Arc::new(usize::MAX.into()),
         listed: Arc::default(),
@@ -178,6 +214,7 @@ pub fn with_cold(of: &Arc<InMemory>, file: Path) -> Archive {
 pub fn failing(of: &Arc<InMemory>) -> (Archive, Arc<AtomicUsize>) {
     let fails = Arc::<AtomicUsize>::default();
     let store = Stopping {
+        unstored: Arc::default(),
         of: of.clone(),
         changes: Arc::new(usize::MAX.into()),
         listed: Arc::default(),

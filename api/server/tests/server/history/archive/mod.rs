@@ -9,6 +9,7 @@ mod merge;
 mod new_base;
 mod new_cluster;
 mod recovery;
+mod recovery_key;
 mod repair;
 
 use crate::harness::{Server, cluster, server};

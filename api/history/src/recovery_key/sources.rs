@@ -1,0 +1,113 @@
+//! Reads a server's keys and configuration files for its bundle, and notices those that are lost.
+
+use super::{Bundle, RecoveryKey, ServerSettings};
+use apiserver::secrets::records::State;
+use apiserver::secrets::{KeyFile, Provider};
+use eventstore::View;
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+/// A longer configuration file is left out.
+const MAX_FILE_BYTES: u64 = 256 << 10;
+
+pub struct Sources {
+    pub settings: ServerSettings,
+    /// The directory of the CA's certificate.
+    pub pki: PathBuf,
+    pub ca_key_file: Option<PathBuf>,
+    pub secrets_key_file: Option<KeyFile>,
+    /// The CA's certificates and key that are in use, as PEM.
+    pub ca: Box<dyn Fn() -> (String, Option<String>) + Send + Sync>,
+}
+
+impl Sources {
+    /// The id of the wrapping key that a recovery needs. None: Secrets are in clear, or under a KMS.
+    pub fn needed_secrets_key(state: State) -> Option<String> {
+        match state {
+            State::On(active) if active.provider == Provider::KeyFile => {
+                Some(active.wrapped.key_id)
+            }
+            State::On(_) | State::Off | State::Starting => None,
+        }
+    }
+
+    /// `files` has the configuration files as last read, so that one that is deleted stays in the bundle.
+    pub(super) fn bundle(&self, view: &View, files: &mut BTreeMap<String, String>) -> Bundle {
+        for (flag, path) in &self.settings.file_flags {
+            let fits =
+                std::fs::metadata(path).is_ok_and(|it| it.is_file() && it.len() <= MAX_FILE_BYTES);
+            if fits && let Ok(text) = std::fs::read_to_string(path) {
+                files.insert(flag.clone(), text);
+            }
+        }
+        let (ca_certificate, ca_key) = (self.ca)();
+        let id = Self::needed_secrets_key(State::of(view));
+        Bundle {
+            settings: self.settings.clone(),
+            files: files.clone(),
+            ca_certificate,
+            ca_key,
+            secrets_key: id.and_then(|id| self.secrets_key(&id).ok()),
+        }
+    }
+
+    /// The key file's line with this key.
+    fn secrets_key(&self, id: &str) -> Result<String, String> {
+        let file = self.secrets_key_file.as_ref();
+        let file = file.ok_or("no key file is configured")?;
+        // One bad line makes the file unusable at the next start.
+        file.ids()?;
+        let text = file.text()?;
+        let mut lines = text.lines().map(|line| format!("{line}\n"));
+        lines
+            .find(|line| {
+                KeyFile::Text(line.clone())
+                    .ids()
+                    .is_ok_and(|ids| ids == [id])
+            })
+            .ok_or_else(|| format!("{file:?} does not have the key {id}"))
+    }
+
+    /// The key for a cluster that has none.
+    pub(super) fn first_public_key(&self) -> Result<Option<String>, String> {
+        let path = self.pki.join(RecoveryKey::PUBLIC_FILE);
+        if !path.exists() {
+            return Ok(None);
+        }
+        let text = std::fs::read_to_string(&path).map_err(|error| error.to_string());
+        let key = text.and_then(|text| super::key::validate(&text));
+        key.map(Some)
+            .map_err(|why| format!("{}: {why}", path.display()))
+    }
+
+    /// The key files that the next start would miss, each with its remedy.
+    pub fn lost_keys(&self, view: &View) -> Vec<String> {
+        let id = Self::needed_secrets_key(State::of(view));
+        let secrets = id.and_then(|id| self.secrets_key(&id).err()).map(|why| {
+            format!(
+                "the key file of the Secrets is lost: {why}. Do not restart this server. Copy the file from another server; if none has it, \
+                 run 'reckon secrets new-key FILE', copy that file to every server, and run 'reckon secrets rotate'"
+            )
+        });
+        let ca = self.ca_key_file.as_ref().filter(|path| !path.exists());
+        let ca = ca.map(|path| {
+            format!(
+                "the CA's key file {} is lost. Do not restart this server. Copy the file from another server; if none has it, join a \
+                 new server with a server token, which gives it the key",
+                path.display()
+            )
+        });
+        secrets.into_iter().chain(ca).collect()
+    }
+
+    pub fn private_key_warning(&self) -> Option<String> {
+        let path = self.pki.join(RecoveryKey::FILE);
+        path.exists().then(|| {
+            format!(
+                "the recovery key is still in {}, and would be lost with this disk. Move it to a safe place apart from the servers and \
+                 the backups",
+                path.display()
+            )
+        })
+    }
+}

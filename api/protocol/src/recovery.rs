@@ -1,0 +1,53 @@
+//! The recovery key, and whether the cluster can be recovered from its archive.
+
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+/// Whether the archive and the recovery key would bring the cluster back.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecoveryStatus {
+    /// If not, `reason` says why.
+    pub recoverable: bool,
+    /// The time of the last event that can be recovered, in RFC 3339.
+    pub up_to: Option<String>,
+    /// That event's revision.
+    pub revision: Option<u64>,
+    /// Why the cluster is not recoverable, with the remedy.
+    pub reason: Option<String>,
+    /// The id of the recovery key, which its file has in a comment.
+    pub key_id: Option<String>,
+    /// The warnings of all servers that answer this one.
+    pub warnings: Vec<RecoveryWarning>,
+}
+
+/// A problem with a server's key files.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecoveryWarning {
+    /// The server's name.
+    pub server: String,
+    /// The problem, with the remedy.
+    pub message: String,
+}
+
+/// Sets the recovery key.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+pub struct RecoveryKeyRequest {
+    /// Its public half: a post-quantum recipient of age, `age1pq1…`.
+    pub public_key: String,
+    /// Allows it to replace another key.
+    #[serde(default)]
+    pub replace: bool,
+}
+
+/// The recovery key that was set.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct NewRecoveryKey {
+    /// Its id.
+    pub key_id: String,
+    /// What else the operator should do.
+    pub warnings: Vec<String>,
+}
