@@ -3,6 +3,7 @@
 //! `reckon up` starts this same binary again, as `reckon server` and `reckon agent`.
 
 mod address;
+mod backup_keys;
 mod cli;
 mod files;
 mod logging;

@@ -29,7 +29,7 @@ pub struct KeyArgs {
 pub struct Unlocked {
     pub keys: SecretKeys,
     /// The key file that has opened the keyring.
-    pub key_file: Option<PathBuf>,
+    pub key_file: Option<KeyFile>,
 }
 
 impl KeyArgs {
@@ -47,12 +47,12 @@ impl KeyArgs {
             Some(path) => path.clone(),
             None => ca.with_file_name(KeyFile::NAME),
         };
-        Ok(self.with_file(path))
+        Ok(self.with_file(KeyFile::Path(path)))
     }
 
-    fn with_file(&self, path: PathBuf) -> EncryptionConfig {
+    fn with_file(&self, file: KeyFile) -> EncryptionConfig {
         EncryptionConfig {
-            key_file: Some(KeyFile::Path(path)),
+            key_file: Some(file),
             kms_endpoint: self.kms_endpoint.clone(),
         }
     }
@@ -73,9 +73,22 @@ impl KeyArgs {
         directories: &[PathBuf],
         may_leave_out: bool,
     ) -> Result<Unlocked> {
+        self.unlock_with(None, copies, directories, may_leave_out)
+            .await
+    }
+
+    /// The same, but first tries the key that a recovery key has opened.
+    pub async fn unlock_with(
+        &self,
+        opened: Option<KeyFile>,
+        copies: &[Bytes],
+        directories: &[PathBuf],
+        may_leave_out: bool,
+    ) -> Result<Unlocked> {
         let mut unlocked = Unlocked::default();
         unlocked.keys.may_leave_out = may_leave_out;
         let Some(newest) = copies.last() else {
+            unlocked.key_file = opened;
             return Ok(unlocked);
         };
         let usual = directories.iter().map(|place| place.join(KeyFile::NAME));
@@ -89,12 +102,15 @@ impl KeyArgs {
             paths = vec![paths.pop().unwrap_or_default()];
         }
         let mut causes = Vec::new();
-        for path in paths {
-            let wrappers = security::encryption::wrappers(&self.with_file(path.clone()));
+        for file in opened
+            .into_iter()
+            .chain(paths.into_iter().map(KeyFile::Path))
+        {
+            let wrappers = security::encryption::wrappers(&self.with_file(file.clone()));
             match unlock(copies, &wrappers.map_err(Error::msg)?).await {
                 Ok(keyring) => {
                     unlocked.keys.keyring = keyring;
-                    unlocked.key_file = (!uses_kms).then_some(path);
+                    unlocked.key_file = (!uses_kms).then_some(file);
                     return Ok(unlocked);
                 }
                 Err(cause) => causes.push(cause),
@@ -114,7 +130,7 @@ impl KeyArgs {
                 },
                 match uses_kms {
                     true => "--kms-endpoint",
-                    false => "--secrets-key-file",
+                    false => "--secrets-key-file (or, for a backup, give --recovery-key-file)",
                 },
             ),
             Err(damage) => format!("the Secrets cannot be decrypted: {damage}. You can"),
@@ -166,9 +182,8 @@ pub fn install(text: &str, pki: &Path) -> Result<PathBuf> {
     Ok(path)
 }
 
-pub fn copy(key_file: &Path, pki: &Path) -> Result<PathBuf> {
-    let text = KeyFile::Path(key_file.to_owned()).text();
-    install(&text.map_err(Error::msg)?, pki)
+pub fn copy(key_file: &KeyFile, pki: &Path) -> Result<PathBuf> {
+    install(&key_file.text().map_err(Error::msg)?, pki)
 }
 
 /// Empty if there is no such file. Fails if it is not a key file, so that no other file is overwritten.
@@ -215,7 +230,7 @@ mod tests {
         let (first, second) = (ids().remove(0), add_key(&path).unwrap());
         let third = add_key(&other).unwrap();
         for _ in 0..2 {
-            copy(&other, &pki).unwrap();
+            copy(&KeyFile::Path(other.clone()), &pki).unwrap();
         }
         assert_eq!(ids(), [third, second, first]);
         std::fs::write(&other, "-----BEGIN PRIVATE KEY-----").unwrap();

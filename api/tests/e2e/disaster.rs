@@ -50,18 +50,78 @@ fn text(path: &Path) -> String {
     path.display().to_string()
 }
 
+fn take_recovery_key(cluster: &Cluster, to: &str) {
+    let warns = || said_by(&cluster.reckon(&["status"])).contains("the recovery key is still in");
+    assert!(warns());
+    fs::copy(cluster.path("pki/recovery.key"), to).unwrap();
+    fs::remove_file(cluster.path("pki/recovery.key")).unwrap();
+    assert!(!warns());
+    let logs = cluster.said() + &fs::read_to_string(cluster.path("server-1.log")).unwrap();
+    assert!(!logs.contains("AGE-SECRET-KEY"));
+}
+
+fn wait_until_recoverable(cluster: &Cluster) {
+    let now = cluster.api(1).get("/reckon/v1/revision").body["revision"]
+        .as_u64()
+        .unwrap();
+    wait::until("the archive to catch up", 60, || {
+        let recovery = cluster.status()["recovery"].take();
+        (recovery["revision"].as_u64() >= Some(now))
+            .then_some(())
+            .ok_or(recovery)
+    });
+    assert!(said_by(&cluster.reckon(&["status"])).contains("is recoverable up to 20"));
+}
+
+/// Runs the start commands that a recovery has printed, and the last server's configuration file.
+fn start_servers(restored: &Value, data_dir: &Path) -> [Process; 3] {
+    [0, 1, 2].map(|index| {
+        let server = &restored["servers"][index];
+        let command = match index {
+            2 => format!("reckon server --config {}", server["configFile"]),
+            _ => server["command"].as_str().unwrap().to_owned(),
+        };
+        let process =
+            Process::from_shell(&command, data_dir.with_extension(format!("{index}.log")));
+        wait::until("the server token", 60, || {
+            fs::metadata(data_dir.join("server-token")).map_err(|_| process.log())
+        });
+        process
+    })
+}
+
 #[test]
 fn agent_keeps_its_containers_after_all_servers_are_lost() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", text(&place.path().join("backups")));
+    let (key, policy) = (
+        text(&place.path().join("key")),
+        text(&place.path().join("policy")),
+    );
+    fs::write(
+        &policy,
+        "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: None}]}",
+    )
+    .unwrap();
     let mut cluster = Cluster::prepare(Options {
         agents: 1,
         simulated_nodes: 0,
-        flags: &["--no-restart"],
+        flags: &[
+            "--no-restart",
+            "--archive",
+            &url,
+            "--tls-san",
+            "api.example.com",
+            "--audit-policy-file",
+            &policy,
+            "--audit-log-path",
+            "-",
+        ],
     });
-    cluster.environment(&[("RECKON_BACKUP_PASSPHRASE", "correct horse")]);
     image::provide(&cluster, "v1");
     cluster.up();
+    take_recovery_key(&cluster, &key);
+    cluster.kubectl(&["create", "secret", "generic", "db", "--from-literal=k=1"]);
     cluster.apply(&image::deployment(2, "v1", ""));
     let deleted = start_pod(&cluster, "deleted", &["example.com/hold"]);
     cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=120s"]);
@@ -71,7 +131,9 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
     let node = cluster.kubectl_json(&["get", "node", "agent-1"]);
     let (before, agent) = (running(&cluster), cluster.pid("agent-1"));
     let asking = Asking::start(&before);
-    cluster.reckon_json(&["backup", "create", "--to", &url, "--include-ca"]);
+    wait_until_recoverable(&cluster);
+    let (backups, unmounted) = (place.path().join("backups"), place.path().join("unmounted"));
+    fs::rename(&backups, &unmounted).unwrap();
 
     // None of this is in the backup.
     cluster.kubectl(&["delete", "pod", "deleted", "--wait=false"]);
@@ -91,12 +153,36 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
         });
         fs::remove_dir_all(cluster.path(server)).unwrap();
     }
-    fs::remove_file(cluster.path("pki/ca.key")).unwrap();
+    // The agent shares this directory.
+    for file in fs::read_dir(cluster.path("pki")).unwrap().flatten() {
+        if !["ca.crt", "agent-1.crt", "agent-1.key"]
+            .iter()
+            .any(|it| file.file_name() == **it)
+        {
+            fs::remove_file(file.path()).unwrap();
+        }
+    }
+    fs::remove_file(&policy).unwrap();
+    // A write that was under way may have created the directory again.
+    let _ = fs::remove_dir_all(&backups);
+    fs::rename(&unmounted, &backups).unwrap();
 
     let data_dir = place.path().join("new");
-    let restore = ["restore", "--from", &url, "--data-dir", &text(&data_dir)];
-    let restored =
-        cluster.reckon_json(&[&restore[..], &["--keep-workloads", "--revision-gap", "1"]].concat());
+    let recover = ["recover", "--from", &url, "--data-dir", &text(&data_dir)];
+    assert_refused(&cluster.reckon(&recover), "--recovery-key-file");
+    let restored = cluster.reckon_json(
+        &[
+            &recover[..],
+            &["--recovery-key-file", &key, "--revision-gap", "1"],
+        ]
+        .concat(),
+    );
+    for flag in ["--tls-san=api.example.com", "--audit-policy-file="] {
+        assert!(
+            restored["servers"][0]["command"].to_string().contains(flag),
+            "{restored}"
+        );
+    }
     let seen: u64 = later["metadata"]["resourceVersion"]
         .as_str()
         .unwrap()
@@ -107,13 +193,9 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
         begins + 100 < seen,
         "the agent must be ahead of the new cluster: {seen}, {restored}"
     );
-    let listen = format!("127.0.0.1:{}", cluster.port);
-    let _server = Process::start(
-        &data_dir,
-        &["--init", "--name", "server-1", "--listen", &listen],
-    );
+    let _servers = start_servers(&restored, &data_dir);
     // From here on, with the old kubeconfig.
-    cluster.wait_until_serving(1);
+    (1..=3).for_each(|server| cluster.wait_until_serving(server));
 
     wait_until_stopped(&later);
     assert_refused(
@@ -132,6 +214,26 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
         1
     );
     asking.finish_without_a_failure();
+    assert_eq!(
+        cluster.kubectl_json(&["get", "secret", "db"])["data"]["k"],
+        "MQ=="
+    );
+
+    // The same key opens the new cluster's archive, which is now the default.
+    wait_until_recoverable(&cluster);
+    let verified = cluster.reckon_json(&[
+        "backup",
+        "verify",
+        "--from",
+        &url,
+        "--recovery-key-file",
+        &key,
+    ]);
+    assert_eq!(
+        (&verified["cluster"], &verified["recoverable"]),
+        (&restored["cluster"], &json!(true))
+    );
+    assert!(!data_dir.join("pki/recovery.key").exists());
 
     let kept = cluster.kubectl_json(&["get", "node", "agent-1"]);
     for field in [
@@ -145,6 +247,104 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
         assert_eq!(kept.pointer(field), node.pointer(field), "{field}");
     }
     cluster.stop();
+}
+
+#[test]
+fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
+    let place = tempfile::tempdir().unwrap();
+    let [old, new, backups, recovered] =
+        ["old", "new", "backups", "recovered"].map(|name| text(&place.path().join(name)));
+    let url = &format!("file://{backups}");
+    let options = || Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers", "1"],
+    };
+    let mut cluster = Cluster::start(options());
+    take_recovery_key(&cluster, &old);
+    cluster.kubectl(&["create", "secret", "generic", "db", "--from-literal=k=1"]);
+    cluster.reckon_json(&["backup", "create", "--to", url]);
+    assert_refused(
+        &cluster.reckon(&["recovery-key", "create", &new]),
+        "already has a recovery key",
+    );
+    assert_refused(
+        &cluster.reckon(&["recovery-key", "replace", &old]),
+        "File exists",
+    );
+    cluster.reckon_json(&["recovery-key", "replace", &new]);
+    cluster.stop();
+
+    cluster.reckon_json(&[
+        "server",
+        "--recover-from-disk",
+        "--data-dir",
+        &text(&cluster.path("server-1")),
+    ]);
+    // `reckon up` then creates another CA.
+    for file in ["pki/ca.crt", "pki/ca.key"] {
+        fs::remove_file(cluster.path(file)).unwrap();
+    }
+    cluster.up();
+    let made = cluster.reckon_json(&["backup", "create", "--to", url]);
+    let verify = |key: &str| {
+        cluster.reckon(&[
+            "backup",
+            "verify",
+            "--from",
+            url,
+            "--recovery-key-file",
+            key,
+        ])
+    };
+    assert_refused(&verify(&old), "wrong recovery key");
+    assert_refused(
+        &verify(&text(&cluster.kubeconfig())),
+        "is not a recovery key",
+    );
+    let from = ["--from", url, "--recovery-key-file", &new];
+    let restored =
+        cluster.reckon_json(&[&["restore", "--data-dir", &recovered][..], &from].concat());
+    assert_eq!(restored["before"], made["cluster"]);
+    for file in ["pki/ca.crt", "pki/ca.key", "pki/secrets.key"] {
+        let found = fs::read(Path::new(&recovered).join(file)).unwrap();
+        assert!(found == fs::read(cluster.path(file)).unwrap(), "{file}");
+    }
+    cluster.stop();
+    drop(cluster);
+
+    let other = Cluster::start(options());
+    other.reckon_json(&[&["restore", "-n", "default", "secret/db"][..], &from].concat());
+    assert_eq!(
+        other.kubectl_json(&["get", "secret", "db"])["data"]["k"],
+        "MQ=="
+    );
+}
+
+#[test]
+fn below_level_6_there_is_no_recovery_key() {
+    let cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--servers", "1", "--max-level", "5"],
+    });
+    let (key, backups) = (cluster.path("key"), cluster.path("backups"));
+    assert_refused(
+        &cluster.reckon(&["recovery-key", "create", &text(&key)]),
+        "upgrade every server",
+    );
+    let made = cluster.reckon_json(&[
+        "backup",
+        "create",
+        "--to",
+        &format!("file://{}", text(&backups)),
+    ]);
+    let backup = backups.join(made["cluster"].as_str().unwrap());
+    assert!(backup.exists() && !backup.join("recovery").exists() && !key.exists());
+    assert_eq!(
+        cluster.status()["recovery"].get("keyId"),
+        Some(&Value::Null)
+    );
 }
 
 #[test]

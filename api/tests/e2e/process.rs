@@ -17,7 +17,18 @@ pub struct Process {
 impl Process {
     /// `reckon server` with these arguments; its log lies beside its directory.
     pub fn start(data_dir: &Path, arguments: &[&str]) -> Self {
-        let log = data_dir.with_extension("log");
+        let mut command = Command::new(reckon());
+        command.args(["server", "--data-dir"]).arg(data_dir);
+        Self::spawn(command.args(arguments), data_dir.with_extension("log"))
+    }
+
+    /// A line that starts with `reckon`, as a user pastes it into a shell.
+    pub fn from_shell(line: &str, log: PathBuf) -> Self {
+        let script = line.replacen("reckon", "exec \"$0\"", 1);
+        Self::spawn(Command::new("sh").args(["-c", &script, reckon()]), log)
+    }
+
+    fn spawn(command: &mut Command, log: PathBuf) -> Self {
         let open = || {
             File::options()
                 .create(true)
@@ -25,9 +36,7 @@ impl Process {
                 .open(&log)
                 .unwrap()
         };
-        let child = Command::new(reckon())
-            .args(["server", "--data-dir", &data_dir.to_string_lossy()])
-            .args(arguments)
+        let child = command
             .stdin(Stdio::null())
             .stdout(open())
             .stderr(open())

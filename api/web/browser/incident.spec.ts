@@ -80,7 +80,9 @@ test("a pod's node and its causes are explained", async ({ page, cluster }) => {
   cluster.apply([namespace("why"), deployment("why", "api", 1)], "alice");
   await page.goto((await cluster.console()).url("overview?ns=why"));
   await expect(page.getByRole("region", { name: "Servers" })).toContainText(/server-1\s*\d+\.\d+\.\d+ \(.+\)\s*lag \d+\s*leader/);
-  await expect(page.getByRole("region", { name: "Backup" })).toContainText(/Not recoverable.*--archive.*recovery key is still in/);
+  await expect(page.getByRole("region", { name: "Backup" })).toContainText(
+    /Not recoverable.*--archive.*recovery key is still in/,
+  );
   await openView(page, "Nodes");
   await expect(page.getByRole("region", { name: "simulated-4" })).toContainText("Cordoned");
   await openView(page, "Resources");

@@ -12,6 +12,7 @@ mod fork;
 mod join;
 mod offline;
 mod parent;
+mod passphrase;
 mod progress;
 mod recover;
 mod recovery_key;

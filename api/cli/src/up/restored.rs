@@ -99,7 +99,7 @@ pub fn take_up(directory: &Directory) -> Result<()> {
     }
     let key_file = first.join("pki").join(KeyFile::NAME);
     if key_file.exists() {
-        secret_keys::copy(&key_file, &directory.path("pki"))?;
+        secret_keys::copy(&KeyFile::Path(key_file.clone()), &directory.path("pki"))?;
         // The servers share the copy, and a rotation would leave this one behind.
         std::fs::remove_file(&key_file)
             .with_context(|| format!("failed to remove {}", key_file.display()))?;

@@ -120,6 +120,10 @@ pub(super) async fn defects(
     Ok(defects)
 }
 
+pub async fn has_bundles(archive: &Archive, cluster: Uuid) -> Result<bool, ArchiveError> {
+    Ok(!list(archive, cluster).await?.is_empty())
+}
+
 pub(super) async fn list(
     archive: &Archive,
     cluster: Uuid,

@@ -39,6 +39,7 @@ pub use archiver::{ArchiveStatus, StoreSource, run};
 pub use archiver::{
     METHOD_ARCHIVED, SEGMENT_BYTES, SharedStatus, initial_status, serve_status, status,
 };
+pub use bundles::has_bundles;
 pub use chain::{BaseFiles, Chain};
 pub use chains::Chains;
 pub use contents::{Contents, SegmentName, StoredFile};

@@ -1489,6 +1489,20 @@ export interface NewMember {
 }
 
 /**
+ * The recovery key that was set.
+ */
+export interface NewRecoveryKey {
+  /**
+   * Its id.
+   */
+  keyId: string;
+  /**
+   * What else the operator should do.
+   */
+  warnings: string[];
+}
+
+/**
  * A revocation that was made.
  */
 export interface NewRevocation {
@@ -1691,6 +1705,64 @@ export interface RecordedEvent {
    * The changed objects, as `RESOURCE/NAMESPACE/NAME`.
    */
   keys?: string[] | null;
+}
+
+/**
+ * Sets the recovery key.
+ */
+export interface RecoveryKeyRequest {
+  /**
+   * Its public half: a post-quantum recipient of age, `age1pq1…`.
+   */
+  publicKey: string;
+  /**
+   * Allows it to replace another key.
+   */
+  replace?: boolean;
+}
+
+/**
+ * Whether the archive and the recovery key would bring the cluster back.
+ */
+export interface RecoveryStatus {
+  /**
+   * If not, `reason` says why.
+   */
+  recoverable: boolean;
+  /**
+   * The time of the last event that can be recovered, in RFC 3339.
+   */
+  upTo: string | null;
+  /**
+   * That event's revision.
+   */
+  revision: number | null;
+  /**
+   * Why the cluster is not recoverable, with the remedy.
+   */
+  reason: string | null;
+  /**
+   * The id of the recovery key, which its file has in a comment.
+   */
+  keyId: string | null;
+  /**
+   * The warnings of all servers that answer this one.
+   */
+  warnings: RecoveryWarning[];
+}
+
+/**
+ * A problem with a server's key files.
+ */
+export interface RecoveryWarning {
+  /**
+   * The server's name.
+   */
+  server: string;
+  /**
+   * The problem, with the remedy.
+   */
+  message: string;
 }
 
 /**
@@ -1909,6 +1981,10 @@ export interface RestoreItem {
    * The diff is empty because the answer grew too large.
    */
   diffLeftOut?: boolean;
+  /**
+   * The users whose later changes of the object are discarded.
+   */
+  discards?: string[];
 }
 
 /**
@@ -1999,9 +2075,17 @@ export interface RestoreProgress {
  */
 export interface RestoreRequest {
   /**
-   * A revision or an RFC 3339 time. For an upload, the backup's revision.
+   * A revision or an RFC 3339 time. For an upload, the backup's revision. For an undo it is optional, and no later change is selected.
    */
-  at: string;
+  at?: string;
+  /**
+   * In place of `at`: the moment just before the event that has this revision.
+   */
+  before?: number | null;
+  /**
+   * Inverts these changes, instead of returning to a moment.
+   */
+  undo?: UndoSelection | null;
   /**
    * The namespace to restore, or that of the named object.
    */
@@ -2014,6 +2098,26 @@ export interface RestoreRequest {
    * The name of the one object to restore.
    */
   name?: string | null;
+  /**
+   * Restores only these kinds and objects.
+   */
+  include?: RestoreTarget[];
+  /**
+   * Leaves these kinds and objects as they are.
+   */
+  exclude?: RestoreTarget[];
+  /**
+   * Restores only the objects whose labels match, now or at the moment.
+   */
+  labelSelector?: string | null;
+  /**
+   * Also reverts locks, what their holders wrote, and autoscalers' counts.
+   */
+  includeLiveState?: boolean;
+  /**
+   * Deleted custom resources return without their last status.
+   */
+  withoutStatus?: boolean;
   /**
    * Reports the changes without making them.
    */
@@ -2049,7 +2153,7 @@ export interface RestoreResult {
    */
   id: string;
   /**
-   * The revision that was restored.
+   * The revision that was restored. For an undo, the newest revision that it could select.
    */
   at: number;
   /**
@@ -2061,7 +2165,7 @@ export interface RestoreResult {
    */
   revisions: number[];
   /**
-   * The objects that it could not restore.
+   * The objects that it could not restore, and the claims that lack their data.
    */
   left: RestoreNote[];
   /**
@@ -2072,6 +2176,22 @@ export interface RestoreResult {
    * The objects that differ from the past by design.
    */
   warnings: RestoreNote[];
+  /**
+   * The live state that it left alone.
+   */
+  liveState?: RestoreNote[];
+  /**
+   * What the final comparison with the moment found, beyond the other lists.
+   */
+  differences?: RestoreNote[];
+  /**
+   * For an undo: the selected events.
+   */
+  undone?: number[];
+  /**
+   * For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
+   */
+  conflicts?: RestoreNote[];
   /**
    * Only the kinds that the caller may list were compared.
    */
@@ -2084,6 +2204,20 @@ export interface RestoreResult {
    * The changed objects. With `lines=true`, they are in the earlier lines instead.
    */
   items?: RestoreItem[] | null;
+}
+
+/**
+ * A kind, or one object of it.
+ */
+export interface RestoreTarget {
+  /**
+   * Such as `apps/deployments`.
+   */
+  resource: string;
+  /**
+   * Without it, every object of the resource.
+   */
+  name?: string | null;
 }
 
 /**
@@ -2347,6 +2481,10 @@ export interface Status {
    */
   archive?: ArchiveStatus | null;
   /**
+   * Whether the cluster can be recovered from that archive. Absent before 0.3.
+   */
+  recovery?: RecoveryStatus | null;
+  /**
    * The program's version. Absent if unknown, as for a server before 0.3.
    */
   version?: string | null;
@@ -2546,6 +2684,36 @@ export interface Trigger {
    * The caller may not read the event.
    */
   forbidden?: boolean;
+}
+
+/**
+ * The changes to undo. Exactly one of `revision`, `id`, `user` and `release` is required.
+ */
+export interface UndoSelection {
+  /**
+   * The event that has this revision.
+   */
+  revision?: number | null;
+  /**
+   * The events of the request or restore that has this Audit-Id.
+   */
+  id?: string | null;
+  /**
+   * This user's changes after `since`.
+   */
+  user?: string | null;
+  /**
+   * With `user`: a revision or an RFC 3339 time.
+   */
+  since?: string | null;
+  /**
+   * Helm's last operation on this release, in the request's namespace.
+   */
+  release?: string | null;
+  /**
+   * Undoes what has no conflict. Otherwise a conflict stops the whole undo.
+   */
+  skipConflicts?: boolean;
 }
 
 /**

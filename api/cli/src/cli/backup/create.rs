@@ -13,7 +13,8 @@ use protocol::{HoldList, Status};
 use serde_json::json;
 
 use super::source::{ApiSource, failed};
-use super::{URLS, passphrase, size};
+use super::{URLS, size};
+use crate::cli::passphrase;
 use crate::cli::progress::Progress;
 use crate::pki::saved;
 use client::connection::Connection;

@@ -2,7 +2,6 @@
 
 mod create;
 mod list;
-pub mod passphrase;
 mod source;
 mod verify;
 

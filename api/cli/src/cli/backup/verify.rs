@@ -3,12 +3,14 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Chains, Report, Verified, select_cluster, verify};
+use history::archive::{Archive, Chains, Report, Verified, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{URLS, size};
+use crate::backup_keys::{BackupKeyArgs, choose_cluster};
 use crate::cli::progress::Progress;
+use crate::cli::{REVISION_GAP, recover};
 use client::exit_code::INTERRUPTED;
 use client::output::{self, Format};
 use client::signal::shutdown_signal;
@@ -17,19 +19,25 @@ use client::signal::shutdown_signal;
 #[command(after_help = format!("\
 Examples:
   reckon backup verify --from s3://backups/reckon
+  reckon backup verify --from s3://backups/reckon --recovery-key-file recovery.key
 
 Reads every file, and needs temporary space for the history in $TMPDIR. Reports gaps: history that the cluster pruned before it was \
 archived. Fails if a file is corrupt, or is missing between other files, unless other files cover the same revisions. To repair a \
 backup, delete the corrupt files: 'reckon backup create', or a leader with --archive, rewrites the history that the cluster still has.
+
+Also fails without the keyring or a recovery bundle that the history needs, and warns if the backup has no CA. Given a key, it tries a \
+recovery too, and fails if that does.
 
 {URLS}"))]
 pub struct Args {
     /// The URL of the backup
     #[arg(long, value_name = "URL")]
     from: String,
-    /// The id of the cluster to verify, if the URL has backups of several
+    /// The id of the cluster to verify, if the URL has backups of several [default: the newest descendant]
     #[arg(long, value_name = "ID")]
     cluster: Option<Uuid>,
+    #[command(flatten)]
+    keys: BackupKeyArgs,
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
@@ -37,8 +45,8 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
+    let cluster = choose_cluster(&archive, args.cluster).await?;
     let progress = Progress::start("Scanning the backup");
-    let cluster = select_cluster(&archive, args.cluster).await?;
     let chains = Chains::of(&archive, cluster).await?;
     // What is loaded has Secrets, and must not stay.
     let stop = shutdown_signal()?;
@@ -46,13 +54,19 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .prefix("reckon-verify-")
         .tempdir()
         .context("failed to create a temporary directory; check $TMPDIR")?;
-    let told = |step| progress.of_archive(step);
+    let checking = async {
+        let report = verify(&archive, &chains, folder.path(), |step| {
+            progress.of_archive(step)
+        })
+        .await?;
+        drop(progress);
+        anyhow::Ok((report, try_recovery(&args, cluster).await))
+    };
     let report = tokio::select! {
-        report = verify(&archive, &chains, folder.path(), told) => Some(report),
+        report = checking => Some(report),
         () = stop => None,
     };
-    drop(progress);
-    let Some(report) = report.transpose()? else {
+    let Some((report, recovery)) = report.transpose()? else {
         let place = folder.path().display().to_string();
         folder.close().with_context(|| {
             format!(
@@ -68,16 +82,50 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .map(|gap| json!({ "first": gap.first, "last": gap.last }))
         .collect();
     let newest = report.sound.last();
-    let answer = json!({
+    let mut answer = json!({
         "ok": report.wrong.is_empty(), "cluster": cluster, "stretches": stretches, "gaps": gaps, "brokenOff": report.incomplete,
         "wrong": report.wrong, "needless": report.needless, "warnings": report.warnings, "last": newest.map(|newest| newest.chain.last()),
         "digest": newest.map(|newest| newest.digest.to_string()),
     });
-    output::print(args.output, &answer, || text(cluster, &report))?;
+    let mut text = text(cluster, &report);
+    match &recovery {
+        Some(Ok(())) => {
+            answer["recoverable"] = json!(true);
+            text += "A trial recovery with this key succeeded.\n";
+        }
+        Some(Err(error)) => {
+            answer["ok"] = json!(false);
+            answer["recoverable"] = json!(false);
+            answer["reason"] = json!(format!("{error:#}"));
+        }
+        None => {}
+    }
+    output::print(args.output, &answer, || text)?;
+    recovery
+        .transpose()
+        .context("backup verification failed: a recovery would fail")?;
     match report.wrong.len() {
         0 => Ok(ExitCode::SUCCESS),
         many => bail!("backup verification failed: {many} of its parts are corrupt or missing"),
     }
+}
+
+/// Uses only the keys that the flags name, because this machine's may be lost with the cluster. None: they name none.
+async fn try_recovery(args: &Args, cluster: Uuid) -> Option<Result<()>> {
+    let request = recover::Request {
+        url: args.from.clone(),
+        cluster: Some(cluster),
+        at: None,
+        data_dir: None,
+        revision_gap: REVISION_GAP,
+        keep_workloads: true,
+        full_history: false,
+        passphrase_file: None,
+        keys: Some(args.keys.clone()).filter(BackupKeyArgs::is_given)?,
+        without_secrets: false,
+        pki: Vec::new(),
+    };
+    Some(recover::data_dir::check(&request).await)
 }
 
 fn stretch(verified: &Verified) -> Value {

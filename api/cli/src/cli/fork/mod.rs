@@ -10,14 +10,16 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Moment, Source, keyring, select_cluster};
+use apiserver::secrets::KeyFile;
+use history::archive::{Archive, Moment, Source};
 use history::restore::new_cluster::fork::{self, Forked};
 use uuid::Uuid;
 
 use super::backup::{ApiSource, URLS};
 use super::operator;
 use super::progress::Progress;
-use crate::secret_keys::{self, KeyArgs, Unlocked};
+use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::secret_keys::{self, Unlocked};
 use crate::up::Interrupts;
 use client::commands::resource::escape;
 use client::connection::Connection;
@@ -59,7 +61,7 @@ pub struct Args {
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     api_port: Option<u16>,
     #[command(flatten)]
-    keys: KeyArgs,
+    keys: BackupKeyArgs,
     /// If the key of the Secrets is not at hand, fork everything else
     #[arg(long)]
     without_secrets: bool,
@@ -114,7 +116,10 @@ async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
             "warning: the fork lacks the Secrets that cannot be decrypted: {names}"
         ));
     }
-    let (format, kms) = (args.connection.output, args.keys.kms_endpoint.as_deref());
+    let (format, kms) = (
+        args.connection.output,
+        args.keys.secrets.kms_endpoint.as_deref(),
+    );
     serve::run(socket, directory, &forked, format, kms, interrupts.next()).await?;
     eprint_line(&directory.farewell());
     Ok(ExitCode::SUCCESS)
@@ -130,7 +135,7 @@ async fn create(args: &Args, data_dir: &Path, pki: &Path) -> Result<Forked> {
 }
 
 /// Also returns the key file that opens the source's Secrets.
-async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<PathBuf>)> {
+async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)> {
     let (user, pki) = (operator(), args.connection.pki_directories());
     if let Some(url) = &args.from {
         let at = match &args.at {
@@ -138,16 +143,16 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<PathBuf>)>
             None => None,
         };
         let (archive, moment) = (Archive::open(url)?, Moment::parse(at.as_deref())?);
-        let copies = keyring::load(&archive, select_cluster(&archive, args.cluster).await?).await?;
-        let Unlocked { keys, key_file } = args
+        let cluster = choose_cluster(&archive, args.cluster).await?;
+        let unlocking = args
             .keys
-            .unlock(&copies, &pki, args.without_secrets)
-            .await?;
+            .unlock(&archive, cluster, &pki, args.without_secrets);
+        let (Unlocked { keys, key_file }, _) = unlocking.await?;
         let progress = Progress::start("Scanning the backup");
         let on_progress = |step| progress.of_archive(step);
         let forking = fork::of_backup(
             &archive,
-            args.cluster,
+            Some(cluster),
             moment,
             data_dir,
             &user,
@@ -170,6 +175,7 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<PathBuf>)>
     let copy = source.keyring_after(0).await?;
     let unlocking = args
         .keys
+        .secrets
         .unlock(copy.as_slice(), &pki, args.without_secrets);
     let Unlocked { keys, key_file } = unlocking.await?;
     let forking = fork::of_cluster(&source, revision, data_dir, &user, &keys);

@@ -1,6 +1,6 @@
 //! Creates the data directory of a new cluster from a backup, or tries that in a temporary directory.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
@@ -8,13 +8,14 @@ use history::archive::Archive;
 use history::restore::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 
-use super::Request;
-use super::keys::Ca;
+use super::keys::{Ca, Keys};
 use super::text::{self, summary};
+use super::{Request, servers};
+use crate::backup_keys::choose_cluster;
 use crate::cli::operator;
 use crate::cli::progress::Progress;
 use crate::pki::saved;
-use crate::secret_keys::{self, Unlocked};
+use crate::secret_keys;
 use client::exit_code::INTERRUPTED;
 use client::output::{self, Format, shell_quote};
 use client::signal::shutdown_signal;
@@ -22,21 +23,12 @@ use client::signal::shutdown_signal;
 pub async fn run(request: &Request, dry_run: bool, format: Option<Format>) -> Result<ExitCode> {
     let data_dir = request.data_dir.as_deref();
     let work = async {
-        let Unlocked { keys, key_file } = request.unlock().await?;
-        let options = RestoreOptions {
-            cluster: request.cluster,
-            at: request.at.clone(),
-            gap: request.revision_gap,
-            user: operator(),
-            keep_workloads: request.keep_workloads,
-            full_history: request.full_history,
-            secrets: keys,
-        };
+        let (options, keys) = prepare(request).await?;
         if dry_run {
-            return try_out(request, &options, format).await;
+            return try_out(request, &options, keys.ca, format).await;
         }
         let data_dir = data_dir.context("--from needs --data-dir DIR, or --dry-run")?;
-        create(request, data_dir, &options, key_file, format).await
+        create(request, data_dir, &options, keys, format).await
     };
     let stop = shutdown_signal()?;
     tokio::select! {
@@ -49,15 +41,41 @@ pub async fn run(request: &Request, dry_run: bool, format: Option<Format>) -> Re
     }
 }
 
+/// Fails where a recovery would, and keeps nothing.
+pub async fn check(request: &Request) -> Result<()> {
+    let (options, _) = prepare(request).await?;
+    restore_and_discard(&Archive::open(&request.url)?, &options)
+        .await
+        .map(drop)
+}
+
+async fn prepare(request: &Request) -> Result<(RestoreOptions, Keys)> {
+    let archive = Archive::open(&request.url)?;
+    let cluster = choose_cluster(&archive, request.cluster).await?;
+    let keys = request.unlock(&archive, cluster).await?;
+    let options = RestoreOptions {
+        cluster: Some(cluster),
+        at: request.at.clone(),
+        gap: request.revision_gap,
+        user: operator(),
+        keep_workloads: request.keep_workloads,
+        full_history: request.full_history,
+        secrets: keys.secrets.keys.clone(),
+    };
+    Ok((options, keys))
+}
+
 async fn create(
     request: &Request,
     data_dir: &Path,
     options: &RestoreOptions,
-    key_file: Option<PathBuf>,
+    keys: Keys,
     format: Option<Format>,
 ) -> Result<()> {
     let archive = Archive::open(&request.url)?;
-    let ca = Ca::load(&archive, request).await?;
+    let ca = keys.ca;
+    let has_ca = matches!(ca, Ca::Decrypted(_)) || saved::read(&data_dir.join("pki")).is_ok();
+    let servers = servers::plan(&keys.servers, data_dir, has_ca)?;
     let restored = restore(&archive, data_dir, options).await?;
     let mut answer = json!(restored);
     if let Ca::Decrypted(authority) = &ca {
@@ -66,17 +84,25 @@ async fn create(
         answer["includesCa"] = json!(true);
     }
     let mut notes = text::notes(options, &restored.notes);
-    if let Some(key_file) = key_file {
+    if let Some(key_file) = keys.secrets.key_file {
         let copy = secret_keys::copy(&key_file, &data_dir.join("pki"))
             .context("the history was restored, but the key file was not copied")?;
         notes += &format!("\nThe key of the Secrets is in {}.", copy.display());
     }
     let directory = shell_quote(&data_dir.to_string_lossy());
+    servers::write(&servers)
+        .context("the history was restored, but the servers' settings were not")?;
+    if !servers.is_empty() {
+        answer["servers"] = json!(servers);
+    }
+    let start = servers::instructions(&servers, data_dir, has_ca).unwrap_or_else(|| {
+        format!("Start its first server, at an address that the agents know:\n  reckon server --init --data-dir {directory}\n")
+    });
     output::print(format, &answer, || {
         format!(
             "Restored {}.\nThe next {} revisions are skipped, because the old cluster may have issued them.\nThe new cluster is {}; it \
-             starts at revision {}, and includes the old cluster's history{}.\n{}\n{}\n\nStart its first server, at an address that the agents \
-             know:\n  reckon server --init --data-dir {directory}\nor start all of it on this machine:\n  reckon up --data-dir {}\n",
+             starts at revision {}, and includes the old cluster's history{}.\n{}\n{}\n\n{start}Or start all of it on this machine, \
+             adding the flags that you gave before:\n  reckon up --data-dir {}\n",
             summary(&restored),
             restored.gap,
             restored.cluster,
@@ -97,16 +123,14 @@ async fn create(
 async fn try_out(
     request: &Request,
     options: &RestoreOptions,
+    ca: Ca,
     format: Option<Format>,
 ) -> Result<()> {
     let archive = Archive::open(&request.url)?;
     if let Some(data_dir) = &request.data_dir {
         new_cluster::check_unused(data_dir)?;
     }
-    let ca = Ca::load(&archive, request).await?;
-    let scratch = tempfile::Builder::new().prefix("reckon-restore-").tempdir();
-    let scratch = scratch.context("failed to create a temporary directory; check $TMPDIR")?;
-    let restored = restore(&archive, scratch.path(), options).await?;
+    let restored = restore_and_discard(&archive, options).await?;
     let mut answer = json!({
         "dryRun": true, "from": restored.from, "before": restored.before, "beforeRevision": restored.before_revision,
         "archiveRevision": restored.archive_revision, "at": restored.at, "atTime": restored.at_time, "gap": restored.gap,
@@ -128,6 +152,12 @@ async fn try_out(
             ca.describe(),
         )
     })
+}
+
+async fn restore_and_discard(archive: &Archive, options: &RestoreOptions) -> Result<Restored> {
+    let scratch = tempfile::Builder::new().prefix("reckon-restore-").tempdir();
+    let scratch = scratch.context("failed to create a temporary directory; check $TMPDIR")?;
+    restore(archive, scratch.path(), options).await
 }
 
 async fn restore(archive: &Archive, data_dir: &Path, options: &RestoreOptions) -> Result<Restored> {

@@ -2,6 +2,7 @@
 
 pub(super) mod data_dir;
 mod keys;
+mod servers;
 pub(super) mod text;
 
 use std::path::PathBuf;
@@ -11,7 +12,7 @@ use anyhow::Result;
 use uuid::Uuid;
 
 use super::REVISION_GAP;
-use crate::secret_keys::KeyArgs;
+use crate::backup_keys::BackupKeyArgs;
 use client::connection::{Connection, DATA_DIR};
 use client::input;
 use client::output::Format;
@@ -19,16 +20,16 @@ use client::output::Format;
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon recover --from s3://backups/reckon --dry-run
-  reckon recover --from s3://backups/reckon
-  reckon recover --from s3://backups/reckon --at 2026-11-21T08:00:00Z
+  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key --dry-run
+  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key
+  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key --at 10m
 
 Every object comes back as it was at that moment, with its uid, creation time and status. What must not go back is taken from the end \
 of the backup: revocations, shreds, retired keys, holds, finished Jobs, and the locks and volume attachments of running pods. Old join \
 tokens are invalid, and no volume's data is deleted.
 
-Stop all old servers first, and leave the agents running: they rejoin and keep their containers. Afterwards run 'reckon server --init' \
-and join the other servers, or, on one machine, run 'reckon up --data-dir DIR'.")]
+Stop all old servers first, and leave the agents running: they rejoin and keep their containers. Afterwards run the start commands that \
+it prints, or, on one machine, run 'reckon up --data-dir DIR'.")]
 pub struct Args {
     /// The URL of the backup
     #[arg(long, value_name = "URL")]
@@ -39,7 +40,7 @@ pub struct Args {
     /// The data directory to create for the first server
     #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
     data_dir: PathBuf,
-    /// The id of the cluster to recover, if the URL has backups of several
+    /// The id of the cluster to recover, if the URL has backups of several [default: the newest descendant]
     #[arg(long, value_name = "ID")]
     cluster: Option<Uuid>,
     /// The number of revisions to skip, because the old cluster may have issued more than were backed up
@@ -52,7 +53,7 @@ pub struct Args {
     #[arg(long, value_name = "FILE")]
     passphrase_file: Option<PathBuf>,
     #[command(flatten)]
-    keys: KeyArgs,
+    keys: BackupKeyArgs,
     /// If the key of the backup's Secrets is lost, recover everything else
     #[arg(long)]
     without_secrets: bool,
@@ -76,7 +77,7 @@ pub struct Request {
     pub keep_workloads: bool,
     pub full_history: bool,
     pub passphrase_file: Option<PathBuf>,
-    pub keys: KeyArgs,
+    pub keys: BackupKeyArgs,
     pub without_secrets: bool,
     /// Further directories that may have the key of the Secrets.
     pub pki: Vec<PathBuf>,

@@ -6,9 +6,9 @@ use std::process::ExitCode;
 use anyhow::Result;
 use uuid::Uuid;
 
+use crate::backup_keys::BackupKeyArgs;
 use crate::cli::REVISION_GAP;
 use crate::cli::recover::{Request, data_dir};
-use crate::secret_keys::KeyArgs;
 use client::output::Format;
 
 /// The arguments that make it a restore into a running cluster.
@@ -44,7 +44,7 @@ pub struct Flags {
     #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE)]
     passphrase_file: Option<PathBuf>,
     #[command(flatten)]
-    pub keys: KeyArgs,
+    pub keys: BackupKeyArgs,
     /// With --from: if the key of the backup's Secrets is lost, restore everything else
     #[arg(long, requires = "from")]
     pub without_secrets: bool,

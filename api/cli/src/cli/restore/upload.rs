@@ -7,13 +7,14 @@ use std::sync::Arc;
 use anyhow::{Context, Result, bail};
 use apiserver::secrets::generation_of;
 use eventstore::{Key, Object, View};
-use history::archive::{Archive, Moment, keyring};
+use history::archive::{Archive, Moment};
 use history::restore::backup_objects::{self, Selection};
 use history::restore::upload::{MAX_BYTES, MAX_OBJECTS};
 use protocol::{Encryption, RestoreRequest, UploadSource, UploadedObject};
 use serde_json::value::to_raw_value;
 
 use super::from_backup::Flags;
+use crate::backup_keys::choose_cluster;
 use crate::cli::backup::size;
 use crate::cli::progress::Progress;
 use client::rest::Client;
@@ -40,6 +41,7 @@ pub async fn add_objects(
         _ => Selection::Namespace(namespace.to_owned()),
     };
     let (archive, moment) = (Archive::open(url)?, Moment::parse(at)?);
+    let cluster = choose_cluster(&archive, flags.cluster).await?;
     let folder = tempfile::Builder::new()
         .prefix("reckon-restore-")
         .permissions(PermissionsExt::from_mode(0o700))
@@ -49,7 +51,7 @@ pub async fn add_objects(
     let on_progress = |step| progress.of_archive(step);
     let reading = backup_objects::read(
         &archive,
-        flags.cluster,
+        Some(cluster),
         moment,
         &selection,
         folder.path(),
@@ -57,9 +59,10 @@ pub async fn add_objects(
     );
     let (cluster, revision, mut objects) = reading.await?;
     if has_foreign_secrets(client, &objects).await? {
-        let copies = keyring::load(&archive, cluster).await?;
-        let unlocking = flags.keys.unlock(&copies, pki, flags.without_secrets);
-        let secrets = unlocking.await?.keys.secrets(&View::default());
+        let unlocking = flags
+            .keys
+            .unlock(&archive, cluster, pki, flags.without_secrets);
+        let secrets = unlocking.await?.0.keys.secrets(&View::default());
         // One that stays sealed is uploaded all the same, so that the server skips it and does not delete its own.
         for object in &mut objects {
             if let Ok(opened) = secrets.open(object) {

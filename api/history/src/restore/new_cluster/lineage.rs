@@ -3,7 +3,8 @@
 //! The `restored` events name the same clusters, but events are pruned, and an agent may return after any time. So the chain is also a
 //! hidden object, which every backup carries to the next restore.
 
-use eventstore::{Change, Key, Time, View};
+use crate::archive::descendant::lineage_key;
+use eventstore::{Change, Time, View};
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
@@ -21,12 +22,8 @@ pub struct Lineage {
     pub restored_ms: i64,
 }
 
-fn key() -> Key {
-    Key::new("~lineage", "", "cluster")
-}
-
 pub fn read(view: &View) -> Lineage {
-    let record = view.get(&key());
+    let record = view.get(&lineage_key());
     record
         .and_then(|record| stored::spec(record))
         .unwrap_or_default()
@@ -41,5 +38,5 @@ pub(super) fn record(before: &View, now: Time) -> Change {
         ancestors,
         restored_ms: now.ms(),
     };
-    stored::put(key(), "Lineage", &lineage)
+    stored::put(lineage_key(), "Lineage", &lineage)
 }
