@@ -179,20 +179,28 @@ impl<'a> Writers<'a> {
         }
     }
 
+    /// The later changes of the same object, newest first, whether it still exists or not.
+    pub fn after(&self, object: &Object, limit: usize) -> Result<Vec<Version>, StatusError> {
+        match self
+            .store
+            .view()
+            .get(&object.key)
+            .filter(|live| live.uid() == object.uid())
+        {
+            Some(live) => self.up_to(live, object.revision(), limit),
+            None => self.up_to_removal(object, object.revision(), limit),
+        }
+    }
+
     /// The newest version of the same object that passes `wanted`, or else `object` itself.
     pub fn last(
         &self,
         object: &Arc<Object>,
         wanted: impl Fn(&Version) -> bool,
     ) -> Result<Arc<Object>, StatusError> {
-        let live = self.store.view().get(&object.key).cloned();
-        let live = live.filter(|live| live.uid() == object.uid());
         // A deletion usually takes only a few versions.
         for limit in [8, MAX_VERSIONS] {
-            let versions = match &live {
-                Some(live) => self.up_to(live, object.revision(), limit)?,
-                None => self.up_to_removal(object, object.revision(), limit)?,
-            };
+            let versions = self.after(object, limit)?;
             if let Some(found) = versions.iter().find(|version| wanted(version))
                 && let Some(last) = self.object(&object.key, found.record.revision)?
             {

@@ -112,7 +112,10 @@ impl Planner<'_> {
                 Ok(()) => self.warn_of_update(key, &old, &new),
                 Err(refusal) => self.skip(key, &refusal.status.message),
             },
-            Err(refusal) if refusal.stage == Stage::Validation && !is_merged => {
+            Err(refusal)
+                if refusal.stage == Stage::Validation
+                    && !(is_merged && past.uid() == current.uid()) =>
+            {
                 let was_replaced = self.inputs.restored.get(key) == Some(&Action::Delete);
                 if hooks.has_completed(was) {
                     self.leave_out(key, COMPLETED);

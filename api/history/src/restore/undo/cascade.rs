@@ -6,7 +6,7 @@ use crate::restore::dependents::{Dependent, Dependents, Link, owner_uids};
 use crate::restore::desired::with_body;
 use crate::restore::scope::claims_of_set;
 use crate::restore::set_claims::{self, STATEFUL_SETS};
-use crate::restore::writers::{Version, Writers};
+use crate::restore::writers::{MAX_VERSIONS, Role, Version, Writers};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
@@ -152,6 +152,10 @@ impl Cascade {
                         changes.push(change(&with_owner(&last, object, *uid)?, live));
                     }
                 }
+                Link::Owner(_)
+                    if live.is_none()
+                        && !is_done(&object.key)
+                        && is_deleted_by_person(writers, &last)? => {}
                 _ => {
                     deleted.insert(&object.key);
                     changes.push(change(&last, live));
@@ -160,6 +164,15 @@ impl Cascade {
         }
         Ok(changes)
     }
+}
+
+/// While a finalizer holds an owner, its dependents stay. An operator that deletes them carries out that deletion, and a person does not.
+/// `last` is the version before the deletion.
+fn is_deleted_by_person(writers: &Writers, last: &Object) -> Result<bool, StatusError> {
+    let versions = writers.after(last, MAX_VERSIONS)?;
+    Ok(versions
+        .last()
+        .is_some_and(|start| matches!(start.role(), Role::Person | Role::Other)))
 }
 
 /// `live` with the reference that `was` had to the owner `uid`, unless a namesake or another controller has adopted it.

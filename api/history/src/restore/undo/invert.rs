@@ -131,6 +131,7 @@ impl Inverter<'_> {
                 .filter(|after| !after.is_terminating()),
         );
         if after.is_none() && current.is_none() {
+            self.merged.remove(&change.key);
             return Ok(before.cloned());
         }
         let Some([old, new, now]) = self.open(&change.key, [before, after, current.as_ref()])
@@ -160,12 +161,17 @@ impl Inverter<'_> {
             self.others(&current, change.revision)?
         };
         // An object that a restore has brought back is the same one to its users.
-        let is_same = same_uid || later.last().is_some_and(Version::is_restore);
+        let is_same = same_uid
+            || self
+                .writers
+                .up_to(&current, change.revision, MAX_VERSIONS)?
+                .last()
+                .is_some_and(Version::is_restore);
         let is_edited =
             |stored: &Value| later.iter().any(Version::is_edit) && content(stored) != content(&now);
         let why = match (before, after) {
             (Some(_), None) if same_uid => return Ok(Some(current)),
-            // A built-in controller has filled the gap, as with a namespace's default ServiceAccount.
+            // An earlier run has brought it back, or a built-in controller has, as with a namespace's default ServiceAccount.
             (Some(before), None) if !later.iter().any(Version::is_edit) => {
                 return Ok(Some(before.clone()));
             }
@@ -295,10 +301,12 @@ impl Inverter<'_> {
         Ok(())
     }
 
-    /// The object's changes after a revision that are not selected.
+    /// The object's changes after a revision that are neither selected nor the undo's own.
     fn others(&self, object: &Object, after: u64) -> Result<Vec<Version>, StatusError> {
         let mut versions = self.writers.up_to(object, after, MAX_VERSIONS)?;
-        versions.retain(|version| !self.undo.events.contains(&version.event.last));
+        versions.retain(|it| {
+            !self.undo.events.contains(&it.event.last) && it.event.intent != self.undo.intent
+        });
         Ok(versions)
     }
 

@@ -41,7 +41,7 @@ pub(super) struct Undo {
     pub outside: Vec<Note>,
     /// The newest revision that could be selected.
     at: u64,
-    /// Oldest first.
+    /// The selected changes, and those of earlier runs of the same undo.
     changes: BTreeMap<Key, Vec<Folded>>,
     cascades: Vec<Cascade>,
     /// What the last plan was to make of each object. None: delete it.
@@ -148,12 +148,27 @@ impl Undo {
         for (_, change) in loaded {
             changes.entry(change.key.clone()).or_default().push(change);
         }
+        let events = BTreeSet::from_iter(versions.iter().map(|version| version.event.last));
+        // A relative `since` means another revision each time, and a second run must recognize the first by its intent.
+        let what = match selector {
+            Selector::User { name, .. } => Selector::User {
+                name: name.clone(),
+                since: first.event.last,
+            }
+            .to_string(),
+            _ => selector.to_string(),
+        };
+        let intent = Intent::Reconcile {
+            what: format!("{UNDO}{what}").into(),
+        };
+        for (key, changes) in &mut changes {
+            let after = changes.last().map_or(at, |change| change.revision);
+            changes.extend(scan::earlier_runs(store, key, after + 1..=at, &intent)?);
+        }
         let why = "its change is not undone, because it is outside the namespace";
         Ok(Self {
-            intent: Intent::Reconcile {
-                what: format!("{UNDO}{selector}").into(),
-            },
-            events: versions.iter().map(|version| version.event.last).collect(),
+            intent,
+            events,
             since: first.event.first - 1,
             skip_conflicts: false,
             outside: outside.iter().map(|key| Note::new(key, why)).collect(),

@@ -2,7 +2,7 @@
 
 use crate::restore::writers::Version;
 use apiserver::response::past_error;
-use eventstore::Envelope;
+use eventstore::{Envelope, Folded, Intent, Key};
 use eventstore_disk::Store;
 use seams::Order;
 use std::ops::RangeInclusive;
@@ -57,6 +57,50 @@ pub(super) fn edits(
         }
     })?;
     Ok(found)
+}
+
+/// What earlier runs of the undo with this intent did to an object, if nobody has edited it since. A second run inverts that too, and so
+/// reaches the same result instead of a conflict with the first.
+pub(super) fn earlier_runs(
+    store: &Store,
+    key: &Key,
+    range: RangeInclusive<u64>,
+    intent: &Intent,
+) -> Result<Vec<Folded>, StatusError> {
+    let batch = store
+        .scan_events(Some(key), range.clone(), Order::Descending, 4 * BATCH_BYTES)
+        .map_err(past_error)?;
+    let mut changes = Vec::new();
+    for event in batch.events {
+        let event = Arc::new(event.envelope);
+        for record in event
+            .happened
+            .changes()
+            .iter()
+            .filter(|it| it.key == *key && range.contains(&it.revision))
+        {
+            let version = Version {
+                event: event.clone(),
+                record: record.clone(),
+            };
+            if !version.is_edit() {
+                continue;
+            }
+            let change = store.change_objects(record).map_err(past_error)?;
+            if change
+                .before
+                .as_ref()
+                .is_some_and(|before| before.is_terminating())
+            {
+                continue;
+            }
+            if event.intent != *intent {
+                return Ok(changes);
+            }
+            changes.push(change);
+        }
+    }
+    Ok(changes)
 }
 
 pub(super) fn versions_of(event: &Arc<Envelope>) -> impl Iterator<Item = Version> {
