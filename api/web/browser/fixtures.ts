@@ -66,3 +66,8 @@ export async function signIn(page: Page, url: string, token: string) {
   await page.goto(url);
   await enter(page, "Bearer token", token);
 }
+
+export async function confirm(page: Page, verb: "Restore" | "Undo") {
+  await page.getByRole("button", { name: `${verb}…` }).click();
+  await page.getByRole("dialog").getByRole("button", { name: verb }).click();
+}

@@ -2,7 +2,7 @@
 
 import { expect } from "@playwright/test";
 import { as } from "./cluster";
-import { enter, openTab, openView, test } from "./fixtures";
+import { confirm, enter, openTab, openView, test } from "./fixtures";
 import { badRollout, configMap, deployment, namespace } from "./objects";
 
 test("a bad rollout is found, explained, restored, and the restore undone", async ({ page, cluster }) => {
@@ -68,9 +68,8 @@ test("a bad rollout is found, explained, restored, and the restore undone", asyn
   });
 
   await test.step("and it can be undone", async () => {
-    await page.getByRole("button", { name: "Undo…" }).click();
-    await page.getByRole("button", { name: "Restore…" }).click();
-    await page.getByRole("dialog").getByRole("button", { name: "Restore" }).click();
+    await page.getByRole("link", { name: "Undo…" }).click();
+    await confirm(page, "Undo");
     await expect.poll(image).toBe("example.com/web:1.5");
   });
 });

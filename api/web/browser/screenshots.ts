@@ -56,6 +56,7 @@ withArchive("an incident", async ({ page, cluster }) => {
     diff: `diff?ns=shop&from=${before}`,
     causes: `causes?revision=${bad}`,
     restore: `restore?${range}&at=${before}`,
+    undo: `undo?revision=${bad}`,
     summary: web,
     node: "object?resource=nodes&name=simulated-1",
     yaml: `${web}&tab=yaml`,

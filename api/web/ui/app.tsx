@@ -24,6 +24,7 @@ import { Resources } from "./views/resources";
 import { Restore } from "./views/restore";
 import { SignIn } from "./views/sign-in";
 import { Timeline } from "./views/timeline/view";
+import { Undo } from "./views/undo";
 import { Workloads } from "./views/workloads";
 
 const MENU: [string, ComponentType][] = [
@@ -36,7 +37,7 @@ const MENU: [string, ComponentType][] = [
   ["Diff", Diff],
   ["Restore", Restore],
 ];
-const VIEWS: [string, ComponentType][] = [...MENU, ["Object", ObjectView], ["Causes", Causes]];
+const VIEWS: [string, ComponentType][] = [...MENU, ["Object", ObjectView], ["Causes", Causes], ["Undo", Undo]];
 
 async function whoAmI(): Promise<string> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };

@@ -47,6 +47,10 @@ export function ChangePanel({ children }: { children?: ReactNode }) {
 function Details({ change }: { change: Change }) {
   const { key, actor, revision, object } = change;
   const before = change.first - 1;
+  const { ns } = useParams();
+  const isNamespace = key?.resource === "namespaces";
+  const namespace = isNamespace ? key.name : key?.namespace;
+  const scope = isNamespace && change.intent === "Delete" ? { namespace } : key;
   return (
     <>
       <dl className="facts">
@@ -95,9 +99,14 @@ function Details({ change }: { change: Change }) {
           Causes and effects
         </Link>
         {key && actor.kind === "user" && (
-          <Link className="button" to="restore" query={{ ...key, at: before }}>
-            Restore to before…
-          </Link>
+          <>
+            <Link className="button" to="restore" query={{ ...scope, before: revision, at: "" }}>
+              Restore to before…
+            </Link>
+            <Link className="button" to="undo" query={{ revision, ns: ns && namespace, at: "" }}>
+              Undo…
+            </Link>
+          </>
         )}
       </div>
     </>

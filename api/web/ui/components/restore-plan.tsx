@@ -1,0 +1,118 @@
+// The steps of a restore or an undo: the dry run, a confirmation, and the result.
+
+import { useMutation, useQuery } from "@tanstack/react-query";
+import { useRef, useState } from "react";
+import { caching } from "../api/queries";
+import { type Report, restore } from "../api/restore";
+import type { RestoreRequest } from "../api/types";
+import { count } from "../format";
+import { PRESENT } from "../state/range";
+import { Link } from "./link";
+import { Discards, effect, RestoreReport } from "./restore-report";
+import { Failure, Loaded, Notice } from "./states";
+
+const RESTORE = { verb: "Restore", doing: "Restoring", done: "Restored" };
+const UNDO = { verb: "Undo", doing: "Undoing", done: "Undone" };
+
+interface Props {
+  request: RestoreRequest;
+  /** Follows the verb, as in "the namespace shop to revision 7". */
+  subject: string;
+}
+
+/** Starts over when the request changes. */
+export const RestorePlan = (props: Props) => <Steps key={JSON.stringify(props.request)} {...props} />;
+
+function Steps({ request, subject }: Props) {
+  const { verb, doing } = request.undo ? UNDO : RESTORE;
+  const dialog = useRef<HTMLDialogElement>(null);
+  const [skipConflicts, setSkipConflicts] = useState(false);
+  const body = { ...request, undo: request.undo && { ...request.undo, skipConflicts } };
+  const conflicts = (report: Report) => report.conflicts?.length ?? 0;
+  const isBlocked = (report: Report) => conflicts(report) > 0 && !skipConflicts;
+  const plan = useQuery({
+    queryKey: ["dry run", body],
+    queryFn: ({ signal }) => restore({ ...body, dryRun: true }, signal),
+    ...caching(false),
+    gcTime: 0,
+  });
+  const run = useMutation({
+    mutationFn: async (preview: Report) => {
+      const report = await restore({ ...body, before: undefined, at: String(preview.at) });
+      if (isBlocked(report) && report.revisions.length === 0) throw new Error("There is a new conflict, so nothing was changed.");
+      return report;
+    },
+    onError: () => plan.refetch(),
+  });
+  if (run.data) return <Result request={request} subject={subject} report={run.data} />;
+  if (run.isPending) return <Notice title={`${doing}… This may wait 30 seconds for objects that are terminating.`} />;
+  const ask = async () => {
+    // The cluster may have changed while the user read the dry run.
+    const fresh = await plan.refetch();
+    if (fresh.isSuccess && !isBlocked(fresh.data)) dialog.current?.showModal();
+  };
+  return (
+    <Loaded query={plan} what="the dry run">
+      {(report) => (
+        <div className="stack">
+          {run.error && (
+            <Failure error={run.error} title={`The ${verb.toLowerCase()} did not finish. The dry run shows what remains.`} />
+          )}
+          <div className="card row">
+            <p>
+              <strong>Dry run:</strong> {doing.toLowerCase()} {subject}{" "}
+              {isBlocked(report) ? "conflicts with later changes" : `would ${effect(report)}`}.
+            </p>
+            {(conflicts(report) > 0 || skipConflicts) && (
+              <label className="check">
+                <input type="checkbox" checked={skipConflicts} onChange={({ target }) => setSkipConflicts(target.checked)} />
+                Skip conflicts
+              </label>
+            )}
+            <button type="button" className="primary" disabled={report.items.length === 0 || isBlocked(report)} onClick={ask}>
+              {verb}…
+            </button>
+          </div>
+          <RestoreReport report={report} />
+          <dialog ref={dialog} aria-label={`Confirm the ${verb.toLowerCase()}`}>
+            <h2>
+              {verb} {subject}?
+            </h2>
+            <p>This will {effect(report)} in the running cluster. You can undo it afterwards.</p>
+            <Discards items={report.items} />
+            {conflicts(report) > 0 && <p>Skips {count(conflicts(report), "conflict")}.</p>}
+            <form method="dialog" className="actions">
+              <button type="submit">Cancel</button>
+              <button type="button" className="primary" onClick={() => run.mutate(report)}>
+                {verb}
+              </button>
+            </form>
+          </dialog>
+        </div>
+      )}
+    </Loaded>
+  );
+}
+
+function Result({ request, subject, report }: Props & { report: Report }) {
+  const { done } = request.undo ? UNDO : RESTORE;
+  const isPartial = [report.left, report.conflicts, report.differences].some((notes) => notes?.length);
+  return (
+    <div className="stack">
+      <div className="card row" role="status">
+        <p>
+          <strong>{isPartial ? `Partly ${done.toLowerCase()}` : done}:</strong> {subject}.
+        </p>
+        {report.revisions.length > 0 && (
+          <Link to="undo" query={{ ...PRESENT, id: report.id, ns: request.namespace ?? "" }} className="button">
+            Undo…
+          </Link>
+        )}
+        <Link to="timeline" query={PRESENT} className="button primary">
+          Watch it live
+        </Link>
+      </div>
+      <RestoreReport report={report} />
+    </div>
+  );
+}
