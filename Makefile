@@ -86,7 +86,7 @@ test: build-tests
 	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus
+	@$(FETCH) traefik prometheus patroni
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks

@@ -23,6 +23,7 @@ mod controllers;
 mod csi;
 mod custom_resources;
 mod damaged;
+mod databases;
 mod disaster;
 mod disk_full;
 mod disk_stalled;
