@@ -96,7 +96,7 @@ function Steps({ request, subject }: Props) {
 
 function Result({ request, subject, report }: Props & { report: Report }) {
   const { done } = request.undo ? UNDO : RESTORE;
-  const isPartial = [report.left, report.conflicts, report.differences].some((notes) => notes?.length);
+  const isPartial = [report.left, report.conflicts].some((notes) => notes?.length);
   return (
     <div className="stack">
       <div className="card row" role="status">
