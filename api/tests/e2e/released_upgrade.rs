@@ -92,6 +92,12 @@ fn upgrade(release: Release, released: &str) {
             .then_some(())
             .ok_or(level)
     });
+    let key = cluster.hosts.host("server-1").path("recovery.key");
+    let created = json_of(&cluster, &format!("recovery-key create {key}"));
+    assert_eq!(
+        json_of(&cluster, "status")["recovery"]["keyId"],
+        created["keyId"].as_str().unwrap()
+    );
     assert_eq!(pod_cidrs(&cluster), cidrs);
     let events = [
         "get",

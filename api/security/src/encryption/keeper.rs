@@ -79,6 +79,18 @@ impl Keeper {
         Ok(())
     }
 
+    /// Writes the keyring again if its file is lost or damaged, because the next start and every backup need it.
+    pub async fn repair_file(&self) -> Result<(), String> {
+        let _changing = self.changing.lock().await;
+        match self.secrets.keyring() {
+            Some(keyring) if !matches!(self.file(), Ok(Some(_))) => {
+                tracing::warn!("the keyring's file is lost or damaged; writing it again");
+                self.store(Keyring::clone(&keyring))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Stores the generations of another server's keyring, so that the log may name them.
     pub async fn accept(&self, file: &[u8]) -> Result<(), String> {
         let offered = Keyring::read(file, &self.wrappers).await?;

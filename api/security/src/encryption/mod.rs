@@ -28,6 +28,7 @@ use tokio::time::{Instant, sleep};
 /// Between two looks at the state: while a cluster or a member starts, and afterwards.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(1);
+const FILE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 const STEP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The wrapping keys that a configuration names.
@@ -63,6 +64,7 @@ async fn run(keeper: Arc<Keeper>) {
     let replica = &keeper.replica;
     // The term in which this server, as the leader, has found every Secret sealed.
     let mut sealed_in = None;
+    let mut file_checked = Instant::now();
     loop {
         let (view, status) = (replica.view(), replica.node().status());
         // A joining server has its snapshot before it knows the members that it could ask for the keyring.
@@ -72,6 +74,10 @@ async fn run(keeper: Arc<Keeper>) {
         }
         let state = State::of(&view);
         let mut result = keeper.follow().await;
+        if file_checked.elapsed() >= FILE_CHECK_INTERVAL {
+            result = result.and(keeper.repair_file().await);
+            file_checked = Instant::now();
+        }
         let deadline = Instant::now() + STEP_TIMEOUT;
         match &state {
             State::Starting if status.leads() => {

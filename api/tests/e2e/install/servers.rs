@@ -194,7 +194,8 @@ fn certificates_have_the_extra_names_and_users_get_kubeconfigs() {
         (&json!("alice"), &json!(groups))
     );
     let status = stdout(site.run("status --kubeconfig alice"));
-    assert_eq!(status.matches("server-1").count(), 1, "{status}");
+    let (table, _) = status.split_once("\n\n").unwrap();
+    assert_eq!(table.matches("server-1").count(), 1, "{status}");
 
     let bob = site.run(&format!("kubeconfig --user bob {}", admin_of(1)));
     assert!(said_by(&bob).contains("kubectl create rolebinding"));

@@ -149,7 +149,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             (None, false) => String::new(),
         };
         format!(
-            "Backed up to revision {} at {}: {what}.{base}{ca}\nTo restore it as a new cluster: reckon restore --from {} --data-dir DIR [--at \
+            "Backed up to revision {} at {}: {what}.{base}{ca}\nTo recover the cluster from it: reckon recover --from {} --recovery-key-file FILE [--at \
              REVISION|TIME]\n",
             written.revision, args.to, args.to
         )

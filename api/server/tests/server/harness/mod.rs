@@ -3,6 +3,7 @@
 //! Futures are boxed here, so that each test does not compile them again.
 
 pub mod entry;
+pub mod kms;
 pub mod small_disk;
 pub mod webhook;
 

@@ -2,8 +2,8 @@
 
 use super::merge::{Unstored, with_unstored_writes};
 use super::*;
-use crate::harness::{Place, Setup, caller_as, lead, start};
-use apiserver::secrets::{KeyFile, SECRETS, Wrappers};
+use crate::harness::{Place, Setup, caller_as, kms, lead, start};
+use apiserver::secrets::{KeyFile, Keyring, SECRETS, Wrappers};
 use eventstore::{Key, Object, View};
 use futures::TryStreamExt;
 use history::archive::{Chains, Report, keyring, select_cluster, unlock, verify};
@@ -29,7 +29,11 @@ struct Scene {
 }
 
 impl Scene {
-    async fn start(names: &[&str], archive: Option<String>) -> Self {
+    async fn single() -> Self {
+        Self::start(&["s1"], Setup::default()).await
+    }
+
+    async fn start(names: &[&str], setup: Setup) -> Self {
         let (folder, hub) = (tempfile::tempdir().unwrap(), MemoryHub::default());
         let ca = rcgen::generate_simple_self_signed(Vec::new()).unwrap();
         let (ca_key, line) = (
@@ -40,10 +44,7 @@ impl Scene {
         let starting = names.iter().map(|name| {
             let file = folder.path().join(name);
             fs::write(&file, &line).unwrap();
-            let mut setup = Setup {
-                archive: archive.clone(),
-                ..Setup::default()
-            };
+            let mut setup = setup.clone();
             setup.security.encryption.key_file = Some(KeyFile::Path(file));
             start(Place {
                 setup,
@@ -204,7 +205,7 @@ async fn opens(key_file: &Option<KeyFile>, copies: &[Bytes], secret: &Arc<Object
 
 #[tokio::test(flavor = "multi_thread")]
 async fn without_the_old_keys_no_copied_keyring_opens_a_shredded_secret() {
-    let (scene, archive) = (Scene::start(&["s1"], None).await, Archive::in_memory());
+    let (scene, archive) = (Scene::single().await, Archive::in_memory());
     let ((old, _), shredded) = (scene.new_key().await, scene.secret());
     scene.back_up(&archive).await;
     let copied = unlock(&archive, scene.id(), &old).await.unwrap();
@@ -274,7 +275,7 @@ async fn only_an_administrator_sets_a_valid_key() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn verify_names_lost_key_files_and_the_next_backup_repairs_them() {
-    let (scene, archive) = (Scene::start(&["s1"], None).await, Archive::in_memory());
+    let (scene, archive) = (Scene::single().await, Archive::in_memory());
     scene.back_up(&archive).await;
     assert!(scene.verify(&archive).await.warnings[0].contains("has no CA"));
     scene.new_key().await;
@@ -300,7 +301,7 @@ async fn verify_names_lost_key_files_and_the_next_backup_repairs_them() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_bundle_that_the_history_does_not_name_is_not_used() {
-    let (scene, archive) = (Scene::start(&["s1"], None).await, Archive::in_memory());
+    let (scene, archive) = (Scene::single().await, Archive::in_memory());
     let (key, _) = scene.new_key().await;
     let foreign = Bundle {
         ca_key: Some("another key".to_owned()),
@@ -340,10 +341,7 @@ async fn a_bundle_that_the_history_does_not_name_is_not_used() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_write_that_stores_nothing_never_costs_the_older_copy() {
-    let (scene, unstored) = (
-        Scene::start(&["s1"], None).await,
-        Arc::<Unstored>::default(),
-    );
+    let (scene, unstored) = (Scene::single().await, Arc::<Unstored>::default());
     let archive = with_unstored_writes(unstored.clone());
     scene.new_key().await;
     scene.back_up(&archive).await;
@@ -377,8 +375,18 @@ async fn a_write_that_stores_nothing_never_costs_the_older_copy() {
 async fn every_server_reports_recoverability_and_lost_key_files() {
     let folder = tempfile::tempdir().unwrap();
     let archive = begun(&folder);
-    let scene = Scene::start(&["s1", "s2", "s3"], Some(archive.url().to_owned())).await;
+    let scene = Scene::start(
+        &["s1", "s2", "s3"],
+        Setup {
+            archive: Some(archive.url().to_owned()),
+            ..Setup::default()
+        },
+    )
+    .await;
     lead(&scene.servers, 0).await;
+    let keyring_file = scene.servers[1].data_dir().join(Keyring::FILE);
+    scene.until(1, "/readyz", |text| text == "ok").await;
+    fs::remove_file(&keyring_file).unwrap();
     scene.until_status_has(1, "has no recovery key").await;
     let (key, _) = scene.new_key().await;
     scene
@@ -388,6 +396,7 @@ async fn every_server_reports_recoverability_and_lost_key_files() {
         .await;
     assert_eq!(keyring::load(&archive, scene.id()).await.unwrap().len(), 1);
 
+    scene.until(1, "/readyz", |_| keyring_file.exists()).await;
     for file in ["s1", "s2", "s3", "ca.key"] {
         fs::remove_file(scene.path(file)).unwrap();
     }
@@ -444,5 +453,29 @@ async fn the_default_is_the_descendant_and_unrelated_clusters_are_listed() {
     assert!(
         error.contains(&format!("{id} (up to 20")) && error.contains("--cluster"),
         "{error}"
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn with_a_kms_the_key_opens_the_ca_and_the_secrets_need_the_kms() {
+    let (folder, archive, mut setup) = (
+        tempfile::tempdir().unwrap(),
+        Archive::in_memory(),
+        Setup::default(),
+    );
+    setup.security.encryption.kms_endpoint = Some(kms::serve(&folder.path().join("kms")));
+    let kms = security::encryption::wrappers(&setup.security.encryption).unwrap();
+    let scene = Scene::start(&["s1"], setup).await;
+    let (key, _) = scene.new_key().await;
+    scene.back_up(&archive).await;
+    let opened = unlock(&archive, scene.id(), &key).await.unwrap();
+    assert!(opened.ca.is_some() && opened.servers[0].secrets_key.is_none());
+    let without = secret_keys::unlock(&opened.keyring, &Wrappers::default()).await;
+    assert!(without.err().unwrap().contains("--kms-endpoint"));
+    assert!(
+        secret_keys::unlock(&opened.keyring, &kms)
+            .await
+            .unwrap()
+            .is_some()
     );
 }
