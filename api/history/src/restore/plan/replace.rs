@@ -34,6 +34,10 @@ impl Planner<'_> {
             return Ok(());
         }
         let Some(mut new) = self.with_owners(kind, key, was) else {
+            // Another object keeps the name, which is worse than an absence.
+            self.plan
+                .skipped
+                .extend(self.plan.warnings.pop_if(|note| note.key == *key));
             return Ok(());
         };
         self.add_last_state(kind, past, was, &mut new)?;

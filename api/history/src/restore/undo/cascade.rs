@@ -30,6 +30,14 @@ pub(super) struct Cascade {
     claims: Vec<Arc<Object>>,
 }
 
+/// What has happened to those objects.
+pub(super) struct Effects {
+    /// Their deletions, to be inverted. An object that is still to be deleted has a change to itself.
+    pub changes: Vec<Folded>,
+    /// Those that have only lost an owner, with its uid.
+    pub orphans: Vec<(Arc<Object>, Uuid)>,
+}
+
 /// `changes` are in order, each with the revision before its event.
 pub(super) fn find(
     call: &RequestContext,
@@ -105,14 +113,13 @@ impl Cascade {
         self.claims.retain(|claim| is_wanted(&claim.key));
     }
 
-    /// What has happened to the objects, as changes to invert. One that is still to be deleted gets a change to itself.
     /// `is_done`: the undo has already written the object.
-    pub fn changes(
+    pub fn effects(
         &self,
         writers: &Writers,
         view: &View,
         is_done: impl Fn(&Key) -> bool,
-    ) -> Result<Vec<Folded>, StatusError> {
+    ) -> Result<Effects, StatusError> {
         let change = |before: &Arc<Object>, after: Option<&Arc<Object>>| Folded {
             key: before.key.clone(),
             revision: before.revision() + 1,
@@ -129,6 +136,7 @@ impl Cascade {
                 .filter(|claim| survivor(claim).is_none())
                 .map(|claim| change(claim, None)),
         );
+        let mut orphans = Vec::new();
         let mut deleted = BTreeSet::from([&self.root]);
         for Dependent {
             object,
@@ -146,11 +154,9 @@ impl Cascade {
                 None => writers.last(object, Version::is_alive)?,
             };
             match link {
-                // It was orphaned, or had another owner. If it is gone, that is somebody else's change.
+                // It was orphaned, or had another owner. If it is gone, that is another change.
                 Link::Owner(uid) if !owner_uids(&last).contains(uid) => {
-                    if live.is_some() {
-                        changes.push(change(&with_owner(&last, object, *uid)?, live));
-                    }
+                    orphans.push((object.clone(), *uid));
                 }
                 Link::Owner(_)
                     if live.is_none()
@@ -162,7 +168,7 @@ impl Cascade {
                 }
             }
         }
-        Ok(changes)
+        Ok(Effects { changes, orphans })
     }
 }
 
@@ -176,7 +182,11 @@ fn is_deleted_by_person(writers: &Writers, last: &Object) -> Result<bool, Status
 }
 
 /// `live` with the reference that `was` had to the owner `uid`, unless a namesake or another controller has adopted it.
-fn with_owner(live: &Object, was: &Object, uid: Uuid) -> Result<Arc<Object>, StatusError> {
+pub(super) fn with_owner(
+    live: &Object,
+    was: &Object,
+    uid: Uuid,
+) -> Result<Arc<Object>, StatusError> {
     let (mut value, was) = (live.to_value(), was.to_value());
     let references = ensure_list(&mut value["metadata"]["ownerReferences"]);
     let lost = items(&was["metadata"]["ownerReferences"])

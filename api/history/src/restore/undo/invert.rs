@@ -1,6 +1,7 @@
 //! Computes each changed object without the selected changes, by inverting them newest first on top of its live version.
 
 use super::Undo;
+use super::cascade::with_owner;
 use crate::restore::dependents::{Dependents, Link, owner_uids};
 use crate::restore::desired::{desired_state, with_body};
 use crate::restore::revert::{Conflict, revert};
@@ -45,12 +46,24 @@ impl Undo {
     ) -> Result<Inverse, StatusError> {
         let is_done = |key: &Key| restored.contains_key(key) && self.targets.contains_key(key);
         let (mut changes, mut dependents) = (self.changes.clone(), BTreeSet::new());
+        let mut orphans = BTreeMap::<_, Vec<_>>::new();
         for cascade in &self.cascades {
-            let effects = cascade.changes(writers, view, is_done)?.into_iter();
-            for change in effects.filter(|it| cascade.returns || self.changes.contains_key(&it.key))
+            let effects = cascade.effects(writers, view, is_done)?;
+            for change in effects
+                .changes
+                .into_iter()
+                .filter(|it| cascade.returns || self.changes.contains_key(&it.key))
             {
                 dependents.insert(change.key.clone());
                 changes.entry(change.key.clone()).or_default().push(change);
+            }
+            for (was, owner) in effects.orphans.into_iter().filter(|_| cascade.returns) {
+                dependents.insert(was.key.clone());
+                changes.entry(was.key.clone()).or_default();
+                orphans
+                    .entry(was.key.clone())
+                    .or_default()
+                    .push((was, owner));
             }
         }
         let mut inverter = Inverter {
@@ -73,9 +86,14 @@ impl Undo {
             };
             changes.sort_by_key(|change| change.revision);
             let live = live.filter(|live| !live.is_terminating());
-            let target = changes.iter().try_rfold(live.clone(), |target, change| {
+            let mut target = changes.iter().try_rfold(live.clone(), |target, change| {
                 inverter.invert(change, target)
             })?;
+            for (was, owner) in orphans.remove(&key).unwrap_or_default() {
+                if let Some(orphan) = target.as_mut().filter(|target| target.uid() == was.uid()) {
+                    *orphan = with_owner(orphan, &was, owner)?;
+                }
+            }
             if target != live || dependents.contains(&key) {
                 targets.insert(key, target);
             }
@@ -142,7 +160,21 @@ impl Inverter<'_> {
             return Ok(current);
         }
         let Some(current) = current else {
-            if let Some(after) = after.filter(|_| before.is_some()) {
+            // If its creation is undone too, it is rightly gone.
+            let mut creations = self
+                .undo
+                .changes
+                .get(&change.key)
+                .into_iter()
+                .flatten()
+                .filter(|it| it.before.is_none());
+            if let Some(after) = after.filter(|after| {
+                !creations.any(|it| {
+                    it.after
+                        .as_ref()
+                        .is_some_and(|new| new.uid() == after.uid())
+                })
+            }) {
                 let later = self
                     .writers
                     .up_to_removal(after, change.revision, MAX_VERSIONS)?;

@@ -2,6 +2,7 @@
 
 use super::*;
 use eventstore::Digest;
+use std::ops::Range;
 use types::json::{entries, text};
 
 const RESOURCES: [&str; 4] = [
@@ -238,7 +239,14 @@ fn named(done: &Value, lists: &[&str]) -> BTreeSet<String> {
     notes.map(|note| text(&note["key"]).to_owned()).collect()
 }
 
-async fn check_restores(seeds: std::ops::Range<u64>) {
+/// `RECKON_SEEDS=from..to` runs others.
+fn more_seeds() -> Range<u64> {
+    let range = std::env::var("RECKON_SEEDS").unwrap_or_else(|_| "12..150".to_owned());
+    let (from, to) = range.split_once("..").unwrap();
+    from.parse().unwrap()..to.parse().unwrap()
+}
+
+async fn check_restores(seeds: Range<u64>) {
     let server = server().await;
     define_runs(&server).await;
     for seed in seeds {
@@ -287,7 +295,7 @@ async fn check_restores(seeds: std::ops::Range<u64>) {
     }
 }
 
-async fn check_undos(seeds: std::ops::Range<u64>) {
+async fn check_undos(seeds: Range<u64>) {
     let server = server().await;
     define_runs(&server).await;
     for seed in seeds {
@@ -365,10 +373,10 @@ async fn an_undo_keeps_the_changes_of_everybody_else() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_restores_after_more_histories() {
-    check_restores(12..150).await;
+    check_restores(more_seeds()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
 async fn full_undos_after_more_histories() {
-    check_undos(12..150).await;
+    check_undos(more_seeds()).await;
 }
