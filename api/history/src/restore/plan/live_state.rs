@@ -4,6 +4,7 @@ use super::{Inputs, Planner};
 use crate::restore::definitions::definition_key;
 use crate::restore::dependents::RECORDS;
 use crate::restore::locks::{self, LEASES};
+use crate::restore::owners::is_owned;
 use crate::restore::scope::list;
 use crate::restore::step::Note;
 use crate::restore::writers::{Identity, MAX_VERSIONS, Role, Version, editors};
@@ -107,6 +108,23 @@ impl Planner<'_> {
         was: &Value,
     ) -> Result<Option<Arc<Object>>, StatusError> {
         let (writers, key) = (self.inputs.writers, &past.key);
+        // Such a pod may be a former primary, and its operator has replaced it already.
+        if key.resource == "pods"
+            && is_owned(was)
+            && self.has_all_owners(was)
+            && !self.inputs.request.include_live_state
+        {
+            let versions = writers.after(past, MAX_VERSIONS)?;
+            let deletion = versions.iter().rfind(|version| !version.is_alive());
+            if let Some(operator) = deletion
+                .filter(|it| it.role() != Role::Person)
+                .and_then(Version::identity)
+                && self.holds_a_lock(&operator, &key.namespace)?
+            {
+                self.leave_live_state(key, &format!("it was withdrawn by {}", operator.0));
+                return Ok(None);
+            }
+        }
         let is_lock = locks::declared_holder(&key.resource, was).is_some();
         if self.inputs.request.include_live_state || !(is_lock || kind.nature == Nature::Observed) {
             return Ok(Some(past.clone()));

@@ -43,6 +43,16 @@ impl Planner<'_> {
         else {
             return Ok(None);
         };
+        // A claim that has replaced the past one may name any volume.
+        let was = self
+            .inputs
+            .past
+            .get(key)?
+            .map(|was| was.to_value())
+            .unwrap_or_default();
+        if volume_of(&was).as_ref() != Some(&volume) {
+            return Ok(None);
+        }
         let name = &volume.name;
         let Some(current) = self.inputs.view.get(&volume) else {
             if let Some(was) = self.inputs.past.get(&volume)?
@@ -90,11 +100,7 @@ impl Planner<'_> {
             self.plan.without_data.push(Note::new(key, why));
         }
         // Whoever may restore a claim gets back the built-in volume that it was bound to.
-        let was_bound = self
-            .inputs
-            .past
-            .get(key)?
-            .is_some_and(|was| was.to_value()["status"]["phase"] == "Bound");
+        let was_bound = was["status"]["phase"] == "Bound";
         self.volume_step(&volume, new, !(state.is_some() && was_bound))
     }
 

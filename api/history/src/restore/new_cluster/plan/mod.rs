@@ -15,6 +15,7 @@ use super::past::PastObjects;
 use super::{RestoreOptions, failed};
 use crate::archive::ArchiveError;
 use crate::restore::credentials;
+use crate::restore::desired::contains;
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use eventstore_disk::Store;
 use serde::Serialize;
@@ -256,9 +257,4 @@ fn has_ended(pod: &Value) -> bool {
 
 fn is_running(pod: &Value) -> bool {
     !text(&pod["spec"]["nodeName"]).is_empty() && !has_ended(pod)
-}
-
-/// Searches the stored JSON, which has no white space, so that only candidates are parsed.
-fn contains(object: &Object, part: &str) -> bool {
-    std::str::from_utf8(&object.bytes).is_ok_and(|json| json.contains(part))
 }

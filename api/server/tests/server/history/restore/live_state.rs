@@ -212,3 +212,21 @@ async fn a_node_loses_only_what_people_changed() {
         json!({"pool": "a", "gpu": "1"})
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_pod_that_its_operator_has_deleted_stays_deleted() {
+    let server = server().await;
+    furnished(&server, "default").await;
+    let owner = write_as(&server, OPERATOR, &format!("POST {MAPS}"), lock("a")).await;
+    let rows = [("by-operator", OPERATOR), ("by-person", "ann")];
+    for (name, _) in rows {
+        put(&server, PODS, owned_by(&owner, true, pod(name, "i", "a"))).await;
+    }
+    let request = moment(&server).await;
+    for (name, who) in rows {
+        write_as(&server, who, &format!("DELETE {PODS}/{name}"), json!({})).await;
+    }
+    let done = restore(&server, request).await;
+    assert_eq!(items(&done), ["created pods/by-person"], "{done}");
+    assert_eq!(done["liveState"][0]["key"], "pods/default/by-operator");
+}
