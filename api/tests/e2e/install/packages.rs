@@ -38,6 +38,7 @@ fn check_files(site: &Site, prefix: &str) -> PathBuf {
         assert!(site.path(&format!("root/etc/reckon/{role}.toml")).is_file());
         let name = format!("reckon-{role}.service");
         let unit = read(&format!("lib/systemd/system/{name}"));
+        assert!(unit.contains("\nAfter=network-online.target time-sync.target\n"));
         let start =
             format!("\nExecStart={prefix}/bin/reckon {role} --config /etc/reckon/{role}.toml\n");
         assert!(unit.contains(&start), "{unit}");
