@@ -8,4 +8,5 @@ mod filesystem;
 mod rocksdb;
 mod wal;
 
+pub use self::rocksdb::write_stall::write_stall_time;
 pub use data_dir::FileDirectory;

@@ -118,27 +118,34 @@ fn every_synced_write_syncs_the_wal_and_no_other_does() {
 }
 
 #[test]
-fn flush_threads_have_the_lowest_cpu_priority() {
+fn flushes_and_compactions_have_the_cpu_priority_of_writers() {
     let folder = tempfile::tempdir().unwrap();
     let directory = FileDirectory::open(folder.path()).unwrap();
     let disk = directory
         .open("state", &DiskOptions::without_wal())
         .unwrap();
-    let mut batch = seams::Batch::new();
-    batch.put(&b"key"[..], &b"value"[..]);
-    disk.write(batch, seams::Synced::Yes).unwrap();
+    // RocksDB sets a thread's priority when it takes a job.
+    while disk.statistics().compaction_bytes == 0 {
+        let mut batch = seams::Batch::new();
+        batch.put(&b"key"[..], &b"value"[..]);
+        disk.write(batch, seams::Synced::Yes).unwrap();
+    }
+    // "tid (name) state …": the nice value is the 19th field, and the scheduling policy the 41st.
+    let priority = |stat: &str| {
+        let fields = Vec::from_iter(stat.split_once(") ").unwrap().1.split(' '));
+        [fields[16].to_owned(), fields[38].to_owned()]
+    };
+    let own = priority(&fs::read_to_string("/proc/thread-self/stat").unwrap());
     let threads = fs::read_dir("/proc/self/task").unwrap();
-    // "tid (name) state …", and the priority is the 19th field.
-    let stats =
-        threads.filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok());
-    let priorities: Vec<_> = stats
-        .filter_map(|stat| {
-            let (name, fields) = stat.split_once(") ")?;
-            let nice = fields.split(' ').nth(16)?.to_owned();
-            name.contains("(rocksdb:high").then_some(nice)
-        })
+    let stats: Vec<_> = threads
+        .filter_map(|thread| fs::read_to_string(thread.ok()?.path().join("stat")).ok())
         .collect();
-    assert!(priorities.iter().any(|nice| nice == "19"), "{priorities:?}");
+    for pool in ["(rocksdb:high", "(rocksdb:low"] {
+        let threads = stats.iter().filter(|stat| stat.contains(pool));
+        let mut priorities = Vec::from_iter(threads.map(|stat| priority(stat)));
+        priorities.dedup();
+        assert_eq!(priorities, std::slice::from_ref(&own), "{pool}");
+    }
 }
 
 #[test]

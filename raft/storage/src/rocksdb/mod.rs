@@ -16,6 +16,7 @@ mod reclaim;
 mod tests;
 pub(crate) mod verify;
 mod write;
+pub(crate) mod write_stall;
 
 use std::ffi::CStr;
 use std::path::{Path, PathBuf};
@@ -33,12 +34,14 @@ use error::translate;
 use options::{ordered_options, rocks_options, supports_direct_io};
 use read::View;
 use reclaim::Reclaim;
+use write_stall::StallMonitor;
 
 /// The size of the active and the unflushed immutable memtables.
 const MEMTABLE_BYTES: &CStr = c"rocksdb.cur-size-all-mem-tables";
 
 /// An open RocksDB.
 pub(crate) struct RocksDb {
+    _stall_monitor: StallMonitor,
     db: Arc<DB>,
     families: ColumnFamilies,
     /// Kept because it owns the statistics.
@@ -71,8 +74,11 @@ impl RocksDb {
         let (db, families) = column_families::open(&path, options, &rocks_options, &ordered)?;
         // RocksDB syncs its files, but not the folder's entry in its parent.
         sync_folder(parent)?;
+        let db = Arc::new(db);
+        let stall_monitor = StallMonitor::start(db.clone());
         Ok(Self {
-            db: Arc::new(db),
+            _stall_monitor: stall_monitor.map_err(|error| DiskError::io(opening, error))?,
+            db,
             families,
             options: rocks_options,
             name: name.to_owned(),

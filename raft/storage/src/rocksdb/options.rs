@@ -1,11 +1,10 @@
 //! RocksDB's options for databases, column families and reads.
 
 use std::path::Path;
-use std::sync::OnceLock;
 
 use rocksdb::statistics::StatsLevel;
 use rocksdb::{
-    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode, Env, Options,
+    BlockBasedOptions, Cache, DBCompactionStyle, DBCompressionType, DBRecoveryMode, Options,
     ReadOptions, Snapshot,
 };
 use seams::{DiskError, DiskOptions, Range};
@@ -33,19 +32,6 @@ const BLOB_BYTES_MIN: u64 = 512;
 /// Bloom filter bits per key; 10 give about 1 % false positives.
 const BLOOM_BITS: f64 = 10.0;
 
-/// The flush and compaction threads, which all databases share. They have low CPU priority, so that requests go first. They cannot starve:
-/// once the memtables are full, writers stall and leave them the CPU.
-fn background() -> Option<&'static Env> {
-    static ENV: OnceLock<Option<Env>> = OnceLock::new();
-    let made = || {
-        let mut env = Env::new().ok()?;
-        env.lower_thread_pool_cpu_priority();
-        env.lower_high_priority_thread_pool_cpu_priority();
-        Some(env)
-    };
-    ENV.get_or_init(made).as_ref()
-}
-
 /// Options for keys that are written once, in ascending order. The same compression on all levels lets RocksDB move files without rewriting
 /// them. The files do not overlap, so a Bloom filter would not help.
 pub(super) fn ordered_options(others: &Options, cache: &Cache) -> Options {
@@ -65,9 +51,6 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     blocks.set_bloom_filter(BLOOM_BITS, false);
 
     let mut rocks = Options::default();
-    if let Some(env) = background() {
-        rocks.set_env(env);
-    }
     rocks.create_if_missing(!options.read_only);
     rocks.create_missing_column_families(true);
     rocks.set_paranoid_checks(true);
@@ -94,6 +77,8 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     rocks.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
     rocks.set_level_zero_slowdown_writes_trigger(3 * L0_COMPACTION_TRIGGER);
     rocks.set_level_zero_stop_writes_trigger(5 * L0_COMPACTION_TRIGGER);
+    // These threads keep the writers' CPU priority. At a lower one, other processes starve them until writes stall, and only a privileged
+    // process could then raise it again.
     rocks.set_max_background_jobs(BACKGROUND_JOBS);
     rocks.set_max_open_files(open_files::per_database_limit());
     rocks.set_ratelimiter(
