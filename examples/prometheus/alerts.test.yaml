@@ -107,6 +107,14 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 9m, exp_samples: []}
   - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="ReckonSlowCommits"}', value: 1}, {labels: '{alertname="ReckonSlowDisk"}', value: 1}]}
+- name: brief write stalls are no alert, but a long one is
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_database_write_stall_seconds_total{job="reckon",instance="a"}', values: 0+1x20 80+60x10}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 20m, exp_samples: []}
+  - {expr: *firing, eval_time: 23m, exp_samples: [{labels: '{alertname="ReckonWriteStall"}', value: 1}]}
 - name: a webhook fails open
   interval: 1m
   input_series:

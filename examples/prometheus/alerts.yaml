@@ -130,6 +130,13 @@ groups:
     annotations:
       summary: The 99th percentile of log syncs on {{ $labels.instance }} takes {{ $value | humanizeDuration }}.
       description: Give the data directory a faster disk, or one of its own.
+  - alert: ReckonWriteStall
+    expr: rate(reckon_database_write_stall_seconds_total[5m]) > 0.05
+    for: 1m
+    labels: {severity: warning}
+    annotations:
+      summary: RocksDB on {{ $labels.instance }} delays or stops writes {{ $value | humanizePercentage }} of the time.
+      description: Its flushes or compactions are behind. Check the load on the host's disk and CPU.
   - alert: ReckonArchiveBehind
     expr: max by (job) (reckon_archive_lag_seconds) > 60
     for: 5m

@@ -2,6 +2,7 @@
 //!
 //! Names follow Prometheus' conventions: base units at the end, and `_total` on counters, which the library adds.
 
+use crate::catalogs::Catalogs;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
@@ -10,6 +11,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 /// Upper bounds in seconds: a commit on a local disk is a few milliseconds, a rollout's patience a minute.
@@ -38,6 +40,8 @@ struct Rejection {
 pub(crate) struct Metrics {
     registry: Registry,
     requests: Family<Answered, Counter>,
+    /// The labels of `requests`, which a `Family` cannot list.
+    request_series: Mutex<Vec<Answered>>,
     seconds: Family<ByVerb, Histogram>,
     watches: Gauge,
     rejections: Family<Rejection, Counter>,
@@ -73,6 +77,7 @@ impl Metrics {
         Self {
             registry,
             requests,
+            request_series: Mutex::default(),
             seconds,
             watches,
             rejections,
@@ -80,14 +85,23 @@ impl Metrics {
     }
 
     /// `took` is `None` for a long-running request.
-    pub fn answered(&self, verb: &str, resource: String, code: u16, took: Option<Duration>) {
-        self.requests
-            .get_or_create(&Answered {
-                verb: verb.to_owned(),
-                resource,
-                code: code.into(),
-            })
-            .inc();
+    pub fn answered(
+        &self,
+        catalogs: &Catalogs,
+        verb: &str,
+        resource: String,
+        code: u16,
+        took: Option<Duration>,
+    ) {
+        let labels = Answered {
+            verb: verb.to_owned(),
+            resource,
+            code: code.into(),
+        };
+        let is_new = self.requests.get_or_create(&labels).inc() == 0;
+        if is_new {
+            self.update_series(catalogs, Some(labels));
+        }
         if let Some(took) = took {
             self.seconds
                 .get_or_create(&ByVerb {
@@ -95,6 +109,21 @@ impl Metrics {
                 })
                 .observe(took.as_secs_f64());
         }
+    }
+
+    /// Notes a new series, and removes those of deleted resources. That bounds them even on a server that is never scraped.
+    fn update_series(&self, catalogs: &Catalogs, new: Option<Answered>) {
+        let series = self.request_series.lock();
+        let mut series = series.unwrap_or_else(PoisonError::into_inner);
+        series.extend(new.filter(|labels| !labels.resource.is_empty()));
+        let catalog = catalogs.current();
+        series.retain(|labels| {
+            let exists = catalog.by_resource(&labels.resource).is_some();
+            if !exists {
+                self.requests.remove(labels);
+            }
+            exists
+        });
     }
 
     pub fn rejected(&self, priority_level: &str, reason: &'static str) {
@@ -112,7 +141,8 @@ impl Metrics {
         OpenWatch(self.watches.clone())
     }
 
-    pub fn print(&self) -> String {
+    pub fn print(&self, catalogs: &Catalogs) -> String {
+        self.update_series(catalogs, None);
         let mut text = String::new();
         // Writing into a String fails only if a metric's own printing does.
         let written = encode(&mut text, &self.registry);

@@ -248,9 +248,10 @@ impl Api {
                 reply.warnings.append(&mut warnings);
             }
             let took = (!info.long_running()).then(|| started.elapsed());
+            let resource = resource_label(&catalog, &info);
             state
                 .metrics
-                .answered(info.verb, resource_label(&catalog, &info), reply.code, took);
+                .answered(state.catalogs(), info.verb, resource, reply.code, took);
             let reply = if pretty { reply.indented() } else { reply };
             let mut response = reply.into_response(&audit_id, gzip);
             if let Some(seconds) = error.as_ref().and_then(response::retry_after) {

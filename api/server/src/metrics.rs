@@ -1,6 +1,7 @@
 //! The metrics of the replica, the archive and the controller loop, read on each scrape.
 
 use crate::controller_loop::BrokenDecisions;
+use apiserver::catalogs::Catalogs;
 use eventstore::Time;
 use history::{Recoverability, archive};
 use prometheus_client::collector::Collector;
@@ -13,6 +14,7 @@ use std::sync::Arc;
 
 pub(crate) struct ServerCollector {
     replica: Replica,
+    catalogs: Catalogs,
     archiving: archive::SharedStatus,
     recovery: Option<Arc<Recoverability>>,
     broken: BrokenDecisions,
@@ -21,12 +23,14 @@ pub(crate) struct ServerCollector {
 impl ServerCollector {
     pub fn of(
         replica: Replica,
+        catalogs: Catalogs,
         archiving: archive::SharedStatus,
         recovery: Option<Arc<Recoverability>>,
         broken: BrokenDecisions,
     ) -> Self {
         Self {
             replica,
+            catalogs,
             archiving,
             recovery,
             broken,
@@ -49,6 +53,7 @@ impl Collector for ServerCollector {
         log(&mut page, replica)?;
         queue(&mut page, replica)?;
         history(&mut page, replica)?;
+        objects(&mut page, replica, &self.catalogs)?;
         comparison(&mut page, replica)?;
         disk(&mut page, replica)?;
         archive(&mut page, replica, &self.archiving)?;
@@ -185,7 +190,7 @@ fn queue(page: &mut Page, replica: &Replica) -> fmt::Result {
 }
 
 fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
-    let (status, view) = (replica.store().status(), replica.view());
+    let status = replica.store().status();
     page.gauge(
         "reckon_revision",
         "Latest revision applied by this server",
@@ -228,16 +233,6 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
         "Failed history compaction steps, which are retried",
         pruning.failures,
     )?;
-    let objects: Vec<_> = view
-        .resources()
-        .map(|resource| (&**resource, view.count(resource) as u64))
-        .collect();
-    page.gauges(
-        "reckon_objects",
-        "Stored objects, by resource",
-        "resource",
-        &objects,
-    )?;
     page.gauge(
         "reckon_store_watches",
         "Open watches on the store, for clients and agents",
@@ -258,6 +253,23 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
         "Proposals applied on this server, from any origin, by outcome",
         "outcome",
         &[("accepted", status.accepted), ("rejected", status.rejected)],
+    )
+}
+
+/// The store remembers every resource that ever had an object, so those of deleted definitions are left out. Hidden ones have no kind.
+fn objects(page: &mut Page, replica: &Replica, catalogs: &Catalogs) -> fmt::Result {
+    let (view, catalog) = (replica.view(), catalogs.current());
+    let exists = |name: &str| name.starts_with('~') || catalog.by_resource(name).is_some();
+    let objects: Vec<_> = view
+        .resources()
+        .map(|resource| (&**resource, view.count(resource) as u64))
+        .filter(|(resource, count)| *count > 0 || exists(resource))
+        .collect();
+    page.gauges(
+        "reckon_objects",
+        "Stored objects, by resource",
+        "resource",
+        &objects,
     )
 }
 
@@ -309,6 +321,12 @@ fn disk(page: &mut Page, replica: &Replica) -> fmt::Result {
             ("history_compaction", store.compaction_bytes),
         ],
     )?;
+    page.of(
+        "reckon_database_write_stall_seconds",
+        "Time in which RocksDB delayed or stopped writes, because flushes or compactions were behind",
+        MetricType::Counter,
+    )?
+    .encode_counter::<NoLabelSet, _, u64>(&raft_storage::write_stall_time().as_secs_f64(), None)?;
     let Some(own) = replica.disk_monitor().own() else {
         return Ok(());
     };

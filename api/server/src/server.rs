@@ -335,6 +335,7 @@ impl Parts {
         };
         let collector = ServerCollector::of(
             replica.clone(),
+            registry.catalogs().clone(),
             archiving.clone(),
             recovery.clone(),
             broken.clone(),

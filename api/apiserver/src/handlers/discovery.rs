@@ -77,7 +77,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         ["metrics"] => Ok(Reply::new(
             200,
             "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            call.api.metrics().print(),
+            call.api.metrics().print(call.api.catalogs()),
         )),
         _ => Ok(not_found_page()),
     }

@@ -92,6 +92,7 @@ async fn every_metric_has_help_and_a_name_by_convention() {
         ("reckon_history_resource_horizon_revision", "gauge"),
         ("reckon_history_pruned_events", "counter"),
         ("reckon_history_prune_failures", "counter"),
+        ("reckon_database_write_stall_seconds", "counter"),
         ("reckon_clock_offset_seconds", "gauge"),
         ("reckon_archive_revision", "gauge"),
         ("reckon_archive_lag_seconds", "gauge"),
@@ -355,4 +356,50 @@ async fn wait_for(server: &Server, there: impl Fn(&Page) -> bool) {
         tokio::time::sleep(std::time::Duration::from_millis(50)).await;
     }
     panic!("not there in time: {:?}", Page::of(server).await.samples);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_series_of_a_deleted_definition_are_removed() {
+    const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
+    const WIDGETS: &str = "/apis/example.com/v1/widgets";
+    let server = server().await;
+    let wait_for = async |code: u16| {
+        for _ in 0..1_000 {
+            if server.get(WIDGETS).await.0 == code {
+                return;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+        panic!("widgets never answered {code}");
+    };
+    let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
+    let spec = json!({"group": "example.com", "scope": "Cluster", "names": {"plural": "widgets", "kind": "Widget"}, "versions": [version]});
+    let definition = json!({"metadata": {"name": "widgets.example.com"}, "spec": spec});
+    assert_eq!(server.json("POST", DEFINITIONS, definition).await.0, 201);
+    wait_for(200).await;
+    let widget =
+        json!({"apiVersion": "example.com/v1", "kind": "Widget", "metadata": {"name": "a"}});
+    assert_eq!(server.json("POST", WIDGETS, widget).await.0, 201);
+    let path = format!("{WIDGETS}/a");
+    assert_eq!(server.json("DELETE", &path, json!({})).await.0, 200);
+    let created = |resource: &str| {
+        format!(r#"reckon_api_requests_total{{verb="create",resource="{resource}",code="201"}}"#)
+    };
+    let page = Page::of(&server).await;
+    assert_eq!(page.value(&created("example.com/widgets")), 1.0);
+    assert_eq!(
+        page.value(r#"reckon_objects{resource="example.com/widgets"}"#),
+        0.0
+    );
+
+    let path = format!("{DEFINITIONS}/widgets.example.com");
+    assert_eq!(server.json("DELETE", &path, json!({})).await.0, 200);
+    wait_for(404).await;
+    let page = Page::of(&server).await;
+    let left = Vec::from_iter(page.samples.keys().filter(|name| name.contains("widgets")));
+    assert!(left.is_empty(), "{left:?}");
+    assert_eq!(
+        page.value(&created("apiextensions.k8s.io/customresourcedefinitions")),
+        1.0
+    );
 }
