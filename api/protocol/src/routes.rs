@@ -96,7 +96,10 @@ pub const ROUTES: &[Route] = &[
     route("POST", "holds", "Set a hold", &[Json(of::<NewHold>)]).body(of::<HoldRequest>).creates(),
     route("DELETE", "holds/{name}", "Release a hold", &[Json(of::<ReleasedHold>)]),
     route("GET", "status", "Get this server's state", &[Json(of::<Status>)]),
-    route("GET", "verify", "Check this server's digests", &[Lines(of::<VerifyLine>)]),
+    route("GET", "verify", "Check this server's digests", &[Lines(of::<VerifyLine>)]).query(&[
+        optional("after", Number, "A checkpoint's revision. Only later events are checked."),
+        optional("digest", Text, "That checkpoint's digest. Required with `after`."),
+    ]),
     route("GET", "checkpoint", "Sign the present digest", &[Json(of::<Checkpoint>)]),
     route("GET", "members", "List the members", &[Json(of::<MemberList>)]),
     route("POST", "members", "Invite a server", &[Json(of::<NewMember>)]).body(of::<MemberRequest>).creates(),

@@ -28,6 +28,9 @@ pub enum VerifyLine {
 pub struct Verification {
     /// Whether all digests are correct.
     pub ok: bool,
+    /// On success, if it continued from a checkpoint: that revision. The events up to it were not checked.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub after: Option<u64>,
     /// On success: the number of checked events.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub events: Option<u64>,

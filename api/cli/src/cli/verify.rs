@@ -26,6 +26,7 @@ Examples:
   reckon verify
   reckon verify -o json
   reckon verify --checkpoint checkpoint.json
+  reckon verify --checkpoint checkpoint.json --incremental
   reckon verify --checkpoint checkpoint.json --from s3://backups/reckon --ca ca.crt
 
 Verifies every member, including those that the kubeconfig does not list. A server runs one verification at a time, and queues the \
@@ -121,8 +122,12 @@ async fn verify_with(
     server: &Server,
     trusted: Option<&checkpoint::Trusted>,
 ) -> Result<Report, RequestError> {
-    let (mut found, mut checkpoint) = (verify(server).await?, None);
-    if let Some(trusted) = trusted.filter(|_| found.ok) {
+    let query = trusted
+        .and_then(checkpoint::Trusted::start_query)
+        .unwrap_or_default();
+    let (mut found, mut checkpoint) = (verify(server, &query).await?, None);
+    // A server of an earlier release ignores the query, and is verified in full.
+    if let Some(trusted) = trusted.filter(|_| found.ok && found.after.is_none()) {
         let report = trusted.against_server(server).await?;
         found.ok = report.ok;
         checkpoint = Some(Box::new(report));
@@ -135,7 +140,7 @@ async fn verify_with(
 }
 
 /// The server's last line, which tells how it ended.
-async fn verify(server: &Server) -> Result<Verification, RequestError> {
+async fn verify(server: &Server, query: &str) -> Result<Verification, RequestError> {
     let bar = ProgressBar::hidden();
     if std::io::stderr().is_terminal() {
         bar.set_draw_target(indicatif::ProgressDrawTarget::stderr());
@@ -146,7 +151,7 @@ async fn verify(server: &Server) -> Result<Verification, RequestError> {
         bar.set_message(server.name.clone());
     }
     let mut body = server
-        .send(Method::GET, "/reckon/v1/verify")
+        .send(Method::GET, &format!("/reckon/v1/verify{query}"))
         .await?
         .into_body();
     let mut buffer = Vec::new();
@@ -186,8 +191,14 @@ fn text(report: &Report) -> String {
         }
     };
     if found.ok {
+        let scope = match found.after {
+            Some(after) => {
+                format!("verified only the events after the checkpoint at revision {after}")
+            }
+            None => "all digests verified".to_owned(),
+        };
         return format!(
-            "{server}: all digests verified: {} events, {} object versions, up to revision {}, digest {}\n",
+            "{server}: {scope}: {} events, {} object versions, up to revision {}, digest {}\n",
             output::cell(&found.events),
             output::cell(&found.versions),
             output::cell(&found.revision),

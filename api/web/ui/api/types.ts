@@ -2753,6 +2753,10 @@ export interface Verification {
    */
   ok: boolean;
   /**
+   * On success, if it continued from a checkpoint: that revision. The events up to it were not checked.
+   */
+  after?: number | null;
+  /**
    * On success: the number of checked events.
    */
   events?: number | null;

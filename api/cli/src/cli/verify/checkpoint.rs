@@ -25,6 +25,9 @@ pub struct Flags {
     /// Also prove that history up to this checkpoint, a file from 'reckon checkpoint', was not rewritten
     #[arg(long, value_name = "FILE")]
     checkpoint: Option<PathBuf>,
+    /// Continue from the checkpoint: trust the history up to it, and read only the later events
+    #[arg(long, requires = "checkpoint", conflicts_with = "from")]
+    incremental: bool,
     /// The CA certificate that the checkpoint's signer must be from [default: the kubeconfig's]
     #[arg(long, value_name = "FILE", requires = "checkpoint")]
     ca: Option<PathBuf>,
@@ -40,6 +43,7 @@ pub struct Flags {
 pub struct Trusted {
     checkpoint: Checkpoint,
     signer: String,
+    incremental: bool,
 }
 
 /// Whether a checkpoint holds for one copy of history.
@@ -78,7 +82,11 @@ impl Flags {
         };
         let signer = verify(&checkpoint, ca.as_bytes());
         let signer = signer.map_err(|why| anyhow!("{} is not valid: {why}", path.display()))?;
-        Ok(Some(Trusted { checkpoint, signer }))
+        Ok(Some(Trusted {
+            checkpoint,
+            signer,
+            incremental: self.incremental,
+        }))
     }
 }
 
@@ -98,6 +106,13 @@ fn ca_of(connection: &Connection) -> Result<String> {
 }
 
 impl Trusted {
+    /// With `--incremental`, the query that makes a server continue from this checkpoint.
+    pub fn start_query(&self) -> Option<String> {
+        let (revision, digest) = (self.checkpoint.revision, &self.checkpoint.digest);
+        self.incremental
+            .then(|| format!("?after={revision}&digest={digest}"))
+    }
+
     /// The server only supplies the events.
     pub async fn against_server(&self, server: &Server) -> Result<Report, RequestError> {
         let mut chain = Recomputed::default();

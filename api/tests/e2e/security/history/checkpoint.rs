@@ -16,6 +16,12 @@ pub fn check(teams: &Teams) {
     let proven = format!("revisions 1 to {} are unchanged", checkpoint["revision"]);
     let live = teams.reckon("auditor", &verify);
     assert_eq!(live.matches(&proven).count(), 3, "{live}");
+    let later = teams.reckon("auditor", &format!("{verify} --incremental"));
+    let scope = format!(
+        "only the events after the checkpoint at revision {}:",
+        checkpoint["revision"]
+    );
+    assert_eq!(later.matches(&scope).count(), 3, "{later}");
 
     let url = format!("file://{}", teams.path("backup").display());
     teams.reckon("admin", &format!("backup create --to {url}"));
