@@ -206,3 +206,22 @@ async fn a_difference_is_shown_and_fails_the_command_but_another_logic_does_not(
         assert_eq!(scratch.path().read_dir().unwrap().count(), 0);
     }
 }
+
+#[test]
+fn the_rounds_in_the_backup_of_0_2_are_reproduced() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../tests/data/released/242065c4.tar.xz"
+    );
+    let mut tar = Command::new("tar");
+    tar.args(["-xf", data, "backup"]).current_dir(folder.path());
+    assert!(tar.status().unwrap().success());
+    let url = format!("file://{}/backup", folder.path().display());
+    let arguments = ["replay", "--backup", &url, "-o", "json"];
+    let output = Command::new(reckon()).args(arguments).output().unwrap();
+    assert!(output.status.success(), "{}", said_by(&output));
+    let summary: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let counts = json!([summary["equal"], summary["different"], summary["reasons"]]);
+    assert_eq!(counts, json!([58, 0, {}]), "{summary}");
+}

@@ -8,7 +8,7 @@ from session import PORT, Session
 
 SETTINGS = "resource=configmaps&namespace=shop-a&name=settings"
 POD = "resource=pods&namespace=shop-a&name=db-0"
-# Only a program with the release's controllers can decide its rounds again.
+# These are compared as long as the controllers reproduce all of the release's rounds.
 RECORDED_DECISIONS = [
     "GET replay?to=495",
     "GET replay?from=290&to=495&breakOn=deployment/web&namespace=shop-a",

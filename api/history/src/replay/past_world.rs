@@ -1,6 +1,7 @@
 //! The reconcilers' world as of a past revision, built once and then folded forward. It knows which of its parts were pruned.
 
-use super::{PAGE_EVENTS, ReplayError, Source, sessions};
+use super::sessions::{self, Method};
+use super::{PAGE_EVENTS, ReplayError, Source};
 use eventstore::{EventKind, Text};
 use eventstore_disk::ReadError;
 use reconcilers::{World, all_indexes, resource};
@@ -12,23 +13,25 @@ const PAGE_OBJECTS: usize = 2_000;
 
 pub(super) struct PastWorld {
     pub world: World,
+    /// How its sessions and its level were found.
+    pub method: Method,
     /// It lacks objects of resources with a shorter retention, such as Events.
     lacks_objects: bool,
-    /// Nodes whose session may be missing.
+    /// Nodes whose session may be missing or wrong.
     unknown_sessions: BTreeSet<Text>,
     is_level_known: bool,
 }
 
 impl PastWorld {
     /// `revision` must be the end of an event.
-    pub fn build(source: Source, revision: u64) -> Result<Self, ReplayError> {
+    pub fn build(source: Source, revision: u64, method: Method) -> Result<Self, ReplayError> {
         let view = source.store.view();
         let horizon = view.retention.horizon();
         if revision < horizon {
             let asked = revision;
             return Err(ReadError::Compacted { asked, horizon }.into());
         }
-        let past = sessions::as_of(source, &view, revision)?;
+        let past = sessions::as_of(source, &view, revision, method)?;
         let mut world = World::without_objects(revision, past.level, past.sessions, &all_indexes());
         let mut lacks_objects = revision < view.retention.complete_from();
         for resource in view.resources().filter(|resource| World::reads(resource)) {
@@ -48,6 +51,7 @@ impl PastWorld {
             .retain(|name| world.node(name).is_some() || world.pods_on(name).next().is_some());
         Ok(Self {
             world,
+            method,
             lacks_objects,
             unknown_sessions,
             is_level_known: past.is_level_known,

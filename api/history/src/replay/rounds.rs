@@ -1,7 +1,8 @@
 //! A cursor over the recorded rounds, which decides each again and compares it with its record.
 
 use super::past_world::PastWorld;
-use super::{ReplayError, Source};
+use super::sessions::Method;
+use super::{PAGE_EVENTS, ReplayError, Source};
 use eventstore::{Envelope, Round, RoundDigest};
 use eventstore_disk::ReadError;
 use reconcilers::{Comparison, Config, LOGIC, Reconcilers, Replayed, World};
@@ -23,7 +24,7 @@ pub enum Verdict {
 pub enum Reason {
     /// A part of the state that it read is no longer in the history.
     Pruned,
-    /// Another version of the controllers decided it.
+    /// Another version of the controllers decided it, and this one does not reproduce its digest.
     OtherLogic,
     /// The log has no readable configuration for it.
     NoConfiguration,
@@ -77,10 +78,15 @@ impl Rounds {
             mismatches: BTreeSet::new(),
             replayed: None,
         };
-        if round.logic == LOGIC {
-            result.verdict = match self.compare(source, &mut result) {
+        let is_own_logic = round.logic == LOGIC;
+        // Only a digest can prove that another version decided the same.
+        if is_own_logic || recorded.is_some() {
+            result.verdict = match self.judge(source, &mut result) {
                 Err(ReplayError::Read(ReadError::Compacted { .. })) => {
                     Verdict::NotComparable(Reason::Pruned)
+                }
+                Ok(verdict) if verdict != Verdict::Equal && !is_own_logic => {
+                    Verdict::NotComparable(Reason::OtherLogic)
                 }
                 verdict => verdict?,
             };
@@ -107,16 +113,36 @@ impl Rounds {
         Ok(self.found.pop_front())
     }
 
-    /// Fills in the decisions and their mismatches.
-    fn compare(
+    /// Searches outside the range for sessions and the level only if their estimate does not give the recorded digest.
+    fn judge(
         &mut self,
         source: Source,
         result: &mut ReplayedRound,
     ) -> Result<Verdict, ReplayError> {
+        // At the start of history, the search is a single read.
+        if result.recorded.is_some() && result.round.world > PAGE_EVENTS as u64 {
+            let verdict = self.compare(source, result, Method::Estimate)?;
+            let method = self.world.as_ref().map(|past| past.method);
+            if verdict == Verdict::Equal || method == Some(Method::Search) {
+                return Ok(verdict);
+            }
+            (result.mismatches, result.replayed) = (BTreeSet::new(), None);
+        }
+        self.world.take_if(|past| past.method == Method::Estimate);
+        self.compare(source, result, Method::Search)
+    }
+
+    /// Fills in the decisions and their mismatches. `method` applies if the world must be built.
+    fn compare(
+        &mut self,
+        source: Source,
+        result: &mut ReplayedRound,
+        method: Method,
+    ) -> Result<Verdict, ReplayError> {
         let round = &result.round;
         let mut past = match self.world.take() {
             Some(past) if past.can_reach(source, round.world) => past,
-            _ => PastWorld::build(source, round.world)?,
+            _ => PastWorld::build(source, round.world, method)?,
         };
         past.fold_to(source, round.world)?;
         let (world, is_complete) = (past.world.clone(), past.is_complete());

@@ -209,11 +209,14 @@ impl Replay {
         for (position, ((name, key), decision)) in
             round.round.decided.iter().zip(decisions).enumerate()
         {
-            if !self.viewer.sees(key) {
+            let is_mismatch = round.mismatches.contains(&position);
+            // That is what this version would decide, and not what happened.
+            let is_hypothetical =
+                is_mismatch && round.verdict == Verdict::NotComparable(Reason::OtherLogic);
+            if is_hypothetical || !self.viewer.sees(key) {
                 continue;
             }
-            let differs =
-                round.verdict == Verdict::Different && round.mismatches.contains(&position);
+            let differs = round.verdict == Verdict::Different && is_mismatch;
             if differs || self.selection.shows(name, key, decision) {
                 shown.push_back(position);
             }

@@ -1,17 +1,18 @@
 //! The agents' sessions and the log level as of a past revision.
 //!
-//! The store keeps only their current values. The later events tell which have changed since, and the earlier events what those were.
+//! The store keeps only their current values, and has no index of their events. An estimate from the current values reads no history, and
+//! is enough for a round whose digest then matches. A search of the surrounding events gives the exact values.
 
 use super::{PAGE_EVENTS, ReplayError, Source};
-use eventstore::{EventKind, Session, Text, View};
+use eventstore::{EventKind, Session, Text, Time, View};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// How many events are searched backwards. What is older counts as unknown, like what was pruned.
-const MAX_LOOK_BACK_EVENTS: usize = 2_000_000;
+/// How many events are searched in each direction. What is further away counts as unknown, like what was pruned.
+const MAX_SEARCH_EVENTS: usize = 2_000_000;
 
 pub(super) struct Past {
     pub sessions: BTreeMap<Text, Session>,
-    /// Nodes that may have had a session that `sessions` lacks.
+    /// Nodes whose entry in `sessions` may be missing or wrong.
     pub unknown: BTreeSet<Text>,
     /// Any node that `sessions` lacks may have had one.
     pub all_unknown: bool,
@@ -19,11 +20,61 @@ pub(super) struct Past {
     pub is_level_known: bool,
 }
 
-pub(super) fn as_of(source: Source, view: &View, revision: u64) -> Result<Past, ReplayError> {
-    let mut past = unchanged_since(source, view, revision)?;
-    look_back(source, view, revision, &mut past)?;
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Method {
+    Estimate,
+    Search,
+}
+
+pub(super) fn as_of(
+    source: Source,
+    view: &View,
+    revision: u64,
+    method: Method,
+) -> Result<Past, ReplayError> {
+    let mut past = Past {
+        sessions: BTreeMap::new(),
+        unknown: BTreeSet::new(),
+        all_unknown: true,
+        level: view.level,
+        is_level_known: false,
+    };
+    if method == Method::Search {
+        let later = view.revision.saturating_sub(revision);
+        let is_start_nearer = view.retention.horizon() == 0 && revision <= later;
+        if !is_start_nearer && later <= MAX_SEARCH_EVENTS as u64 {
+            past = unchanged_since(source, view, revision)?;
+        }
+        look_back(source, view, revision, &mut past)?;
+    }
+    estimate(source, view, revision, &mut past)?;
     past.all_unknown |= !source.has_all_sessions;
     Ok(past)
+}
+
+/// Fills in the unknown sessions from the current ones. They stay marked as unknown.
+fn estimate(
+    source: Source,
+    view: &View,
+    revision: u64,
+    past: &mut Past,
+) -> Result<(), ReplayError> {
+    let event = source.store.recorded_at(revision)?;
+    let time = event.map(|event| event.envelope.time);
+    for (node, current) in view.sessions() {
+        if past.sessions.contains_key(node) || !(past.all_unknown || past.unknown.contains(node)) {
+            continue;
+        }
+        let mut session = current.clone();
+        session.lost = current.lost.filter(|lost| Some(*lost) <= time);
+        // The agent has connected since. Most likely it had a session then too, which was not new.
+        if current.epoch > revision {
+            (session.epoch, session.opened) = (0, Time::from_s(0));
+        }
+        past.sessions.insert(node.clone(), session);
+        past.unknown.insert(node.clone());
+    }
+    Ok(())
 }
 
 /// The current values, of which all that changed after `revision` is marked as unknown.
@@ -74,7 +125,7 @@ fn look_back(
     let mut losses = BTreeMap::new();
     let lacks_sessions = |past: &Past| past.all_unknown || !past.unknown.is_empty();
     while to >= oldest
-        && searched < MAX_LOOK_BACK_EVENTS
+        && searched < MAX_SEARCH_EVENTS
         && (lacks_sessions(past) || !past.is_level_known)
     {
         // Each event has at least one revision, so this range fits in a page.

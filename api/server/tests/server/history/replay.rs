@@ -4,10 +4,12 @@ use crate::harness::{Server, cluster, lead, server};
 use eventstore::{
     Actor, Body, Cause, Change, Command, Horizons, Intent, Key, Mutation, Round, RoundDigest,
 };
+use history::replay::{Rounds, Source, Verdict};
 use http_body_util::BodyExt;
 use reconcilers::{Config, World};
 use replica::Draft;
 use serde_json::{Value, json};
+use std::cell::Cell;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -79,6 +81,24 @@ async fn append(server: &Server, command: Command) -> u64 {
         .await
         .unwrap()
         .revision()
+}
+
+fn open_session(node: &str) -> Command {
+    Command::OpenSession {
+        node: node.into(),
+        server: "elsewhere".into(),
+    }
+}
+
+fn ready_node(name: &str) -> Command {
+    let ready = json!({"type": "Ready", "status": "True"});
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name}, "status": {"conditions": [ready]}});
+    let what = Mutation::Put {
+        body: Body::cut(&node).unwrap(),
+        delete_grace_s: None,
+    };
+    let key = Key::node_object(name);
+    Command::Objects(vec![Change { key, what }])
 }
 
 /// The first round after a revision.
@@ -187,10 +207,14 @@ async fn a_difference_names_its_key_and_other_rounds_are_not_comparable() {
         clock: round.clock.plus_ms(5_000),
         ..round.clone()
     };
-    let from = append(&server, Command::DigestedRound(later, digest.clone())).await;
+    let from = append(
+        &server,
+        Command::DigestedRound(later.clone(), digest.clone()),
+    )
+    .await;
     let other_logic = Round {
         logic: round.logic - 1,
-        ..round.clone()
+        ..later
     };
     append(&server, Command::DigestedRound(other_logic, digest.clone())).await;
     let before_configuration = Round {
@@ -229,24 +253,13 @@ async fn a_difference_names_its_key_and_other_rounds_are_not_comparable() {
 #[tokio::test(flavor = "multi_thread")]
 async fn earlier_sessions_are_rebuilt_and_pruned_inputs_are_no_failure() {
     let server = server().await;
-    let open = || Command::OpenSession {
-        node: "n1".into(),
-        server: "elsewhere".into(),
-    };
-    let ready = json!({"type": "Ready", "status": "True"});
-    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "n1"}, "status": {"conditions": [ready]}});
-    let what = Mutation::Put {
-        body: Body::cut(&node).unwrap(),
-        delete_grace_s: None,
-    };
-    let key = Key::node_object("n1");
-    let epoch = append(&server, open()).await;
-    append(&server, Command::Objects(vec![Change { key, what }])).await;
+    let epoch = append(&server, open_session("n1")).await;
+    append(&server, ready_node("n1")).await;
     let before_loss = settle(&server).await;
     let node = "n1".into();
     let lost = append(&server, Command::LoseSession { node, epoch }).await;
     settle(&server).await;
-    append(&server, open()).await;
+    append(&server, open_session("n1")).await;
     let created = deploy(&server, "web").await;
     for from in [1, epoch, before_loss, lost, created] {
         assert_all_equal(&server, &format!("from={from}")).await;
@@ -301,4 +314,85 @@ async fn a_new_leader_stores_its_configuration_only_if_it_differs() {
         Config::read(&first).unwrap()
     );
     assert_all_equal(&servers[0], "").await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn decisions_of_another_logic_are_shown_only_if_their_digests_match() {
+    let server = server().await;
+    let created = deploy(&server, "web").await;
+    let (mut round, mut digest) = round_after(&server, created);
+    round.logic -= 1;
+    let from = append(
+        &server,
+        Command::DigestedRound(round.clone(), digest.clone()),
+    )
+    .await;
+    assert_all_equal(&server, &format!("from={from}")).await;
+
+    // The other version also decided something about a Deployment that does not exist.
+    let gone = Key::new("apps/deployments", "default", "gone");
+    round.decided.push(("deployment-controller".into(), gone));
+    digest.decisions.push(eventstore::DecisionRecord {
+        woken_by: 0,
+        digest: 7,
+    });
+    digest.all.0[0] ^= 1;
+    let from = append(&server, Command::DigestedRound(round, digest)).await;
+    let query = format!("from={from}&controller=deployment&verbose=true");
+    let (lines, summary) = replay(&server, &query).await;
+    assert_eq!(summary["reasons"], json!({"otherLogic": 1}));
+    let shown = lines
+        .iter()
+        .map(|line| json!([line["result"], line["key"]["name"]]));
+    assert_eq!(
+        Value::from_iter(shown),
+        json!([["notComparable", null], ["equal", "web"]])
+    );
+}
+
+/// Replays a range whose rounds must be equal, and counts the pages of events and objects that it reads.
+fn pages_read(server: &Server, (from, to): (u64, u64)) -> usize {
+    let pages = Cell::new(0);
+    let source = Source {
+        store: server.replica().store(),
+        has_all_sessions: true,
+        is_cancelled: &|| {
+            pages.set(pages.get() + 1);
+            false
+        },
+    };
+    let mut rounds = Rounds::starting_at(from);
+    let rounds = std::iter::from_fn(|| rounds.next(source, to).unwrap());
+    let mut verdicts = Vec::from_iter(rounds.map(|round| round.verdict));
+    verdicts.dedup();
+    assert_eq!(verdicts, [Verdict::Equal]);
+    pages.get()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn reads_do_not_grow_with_the_history_outside_the_range() {
+    let server = server().await;
+    let pad = async |events: usize| {
+        let sessions = (0..events).map(|_| append(&server, open_session("other")));
+        futures::future::join_all(sessions).await;
+    };
+    let epoch = append(&server, open_session("n1")).await;
+    append(&server, ready_node("n1")).await;
+    pad(300).await;
+    let rollout = (deploy(&server, "web").await, settle(&server).await);
+    let node = "n1".into();
+    let lost = append(&server, Command::LoseSession { node, epoch }).await;
+    let loss = (lost, settle(&server).await);
+    let at_first = [rollout, loss].map(|range| pages_read(&server, range));
+
+    // The new session replaces the lost one, which the rounds after the loss must then search for.
+    append(&server, open_session("n1")).await;
+    let mut searches = Vec::new();
+    for _ in 0..3 {
+        pad(400).await;
+        assert_eq!(pages_read(&server, rollout), at_first[0]);
+        searches.push(pages_read(&server, loss));
+    }
+    assert!(searches[1] > at_first[1], "{searches:?} {at_first:?}");
+    assert_eq!(searches[1], searches[2]);
 }
