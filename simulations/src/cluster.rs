@@ -445,6 +445,7 @@ impl SimCluster {
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: None,
+            archive_retention_s: None,
             queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: server.max_supported_version,

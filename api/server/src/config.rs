@@ -51,6 +51,8 @@ pub struct Config {
     pub election_timeout_ms: u64,
     /// Where the leader writes history away as it is made: a URL.
     pub archive: Option<String>,
+    /// The seconds of history that the archive keeps at least. None keeps everything.
+    pub archive_retention_s: Option<u64>,
     pub queue: QueueLimits,
     /// Below it users' writes are refused.
     pub disk_reserve: DiskReserve,
@@ -161,6 +163,9 @@ impl Config {
             .filter(|(_, retain)| *retain != Retain::default());
         let kept = kept.map(|(flag, retain)| (flag, retain.to_string()));
         let archive = self.archive.clone().map(|url| ("archive", url));
+        let expiry = self
+            .archive_retention_s
+            .map(|age_s| ("archive-retention", format!("{age_s}s")));
         let reserve = Some(self.disk_reserve).filter(|own| *own != DiskReserve::default());
         let reserve = reserve.map(|own| ("disk-reserve", own.to_string()));
         let pods = Some(self.cluster_cidr.clone()).filter(|own| own != Self::CLUSTER_CIDR);
@@ -169,7 +174,12 @@ impl Config {
         let ranges = pods
             .into_iter()
             .chain(services.map(|own| ("service-cidr", own)));
-        let all = archive.into_iter().chain(kept).chain(reserve).chain(ranges);
+        let all = archive
+            .into_iter()
+            .chain(expiry)
+            .chain(kept)
+            .chain(reserve)
+            .chain(ranges);
         let tokens = self.security.service_accounts.flags().into_iter();
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
@@ -264,6 +274,7 @@ mod tests {
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,
+            archive_retention_s: None,
             queue: QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: Config::MAX_SUPPORTED_VERSION,

@@ -394,7 +394,13 @@ impl Parts {
         ]);
         if let Some(url) = config.archive.clone() {
             let keeper = recovery.map(|it| it.keeper.clone());
-            let keeping = archive::run(replica.clone(), url, archiving.clone(), keeper);
+            let keeping = archive::run(
+                replica.clone(),
+                url,
+                config.archive_retention_s,
+                archiving.clone(),
+                keeper,
+            );
             background.push(tasks::spawn("archive", keeping));
         }
         let leading = tokio::spawn(controller_loop::run(

@@ -2,7 +2,7 @@
 
 use super::opener::Opener;
 use super::write::{Next, Source, Written, find_end, write};
-use super::{Archive, ArchiveError, RecoveryPoint, integrity, keyring, merge, new_base};
+use super::{Archive, ArchiveError, RecoveryPoint, integrity, keyring, merge, new_base, retention};
 use crate::recovery_key::{BundleSet, Keeper};
 use apiserver::registry::outbound;
 use async_trait::async_trait;
@@ -79,7 +79,13 @@ pub fn initial_status(url: Option<&str>) -> SharedStatus {
 }
 
 /// Runs as long as the server; works while it leads.
-pub async fn run(replica: Replica, url: String, shared: SharedStatus, keeper: Option<Arc<Keeper>>) {
+pub async fn run(
+    replica: Replica,
+    url: String,
+    retention_s: Option<u64>,
+    shared: SharedStatus,
+    keeper: Option<Arc<Keeper>>,
+) {
     let (opener, has_gap) = (Opener::at(&url), AtomicBool::new(false));
     let written = run_every(
         INTERVAL,
@@ -93,8 +99,9 @@ pub async fn run(replica: Replica, url: String, shared: SharedStatus, keeper: Op
     // Beside, for what is new must not wait for them.
     let merged = merge::run(&replica, opener.clone());
     let bases = new_base::run(&replica, opener.clone());
+    let expired = retention::run(&replica, opener.clone(), retention_s);
     let checked = integrity::run(&replica, opener, &has_gap);
-    tokio::join!(written, merged, bases, checked);
+    tokio::join!(written, merged, bases, expired, checked);
 }
 
 /// Whether the archive is this server's to look after. The history of one that is fenced is not the majority's.

@@ -19,6 +19,12 @@ pub struct BaseFiles {
     pub without: BTreeSet<Text>,
 }
 
+impl BaseFiles {
+    pub fn revision(&self) -> u64 {
+        self.head.beginning.revision
+    }
+}
+
 /// An unbroken stretch of one cluster's history: its files in the order in which they are loaded.
 #[derive(Clone, Debug)]
 pub struct Chain {

@@ -4,7 +4,7 @@
 
 use super::chain::read_segment;
 use super::defects::{Defect, Gap};
-use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, StoredFile};
+use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, StoredFile, expired};
 use eventstore::{Digest, Envelope, Time, decode};
 use eventstore_disk::backup::{BaseHead, FileError, SegmentHead};
 use futures::{StreamExt, TryStreamExt};
@@ -39,6 +39,8 @@ pub struct Chains {
     pub latest: Time,
     /// The scan started at a base, and left out history before it.
     pub omits_earlier_files: bool,
+    /// The revision of the base before which history has expired; 0 if none has.
+    pub expired: u64,
 }
 
 impl Chains {
@@ -97,11 +99,17 @@ impl Chains {
         heads: &mut Heads,
     ) -> Result<Option<Self>, ArchiveError> {
         let mut contents = archive.contents(cluster).await?;
-        let omits_earlier_files = since > 0 && contents.retain_since(since);
-        let Contents { bases, segments } = contents;
-        if segments.is_empty() && bases.is_empty() {
+        // Read after the list, so that it explains every file that an expiry has deleted.
+        let expired = expired::revision(archive, cluster).await?;
+        let omits_earlier_files = since > expired && contents.retain_since(since);
+        if contents == Contents::default() {
             return Ok(None);
         }
+        if expired > 0 {
+            expired::take_files(archive, &mut contents, expired).await?;
+        }
+        let since = since.max(expired);
+        let Contents { bases, segments } = contents;
         let mut chains = Self {
             cluster,
             all: Vec::new(),
@@ -112,9 +120,11 @@ impl Chains {
             highest: 0,
             latest: Time::default(),
             omits_earlier_files,
+            expired,
         };
         let mut segments = chains.segments(archive, segments, heads).await?;
-        chains.omits_earlier_files |= segments.iter().any(|(_, head)| head.first <= since);
+        chains.omits_earlier_files |=
+            since > expired && segments.iter().any(|(_, head)| head.first <= since);
         segments.retain(|(_, head)| head.last > since);
         let bases = chains.bases(archive, bases).await?;
         let first_event = (since == 0).then_some(None);
@@ -125,6 +135,12 @@ impl Chains {
         }
         chains.find_disconnected(archive, segments).await?;
         chains.separate_redundant();
+        if since == expired && chains.lacks_first_base() {
+            let mark = expired::name(archive, cluster, expired);
+            chains.wrong.push(Defect { files: Vec::new(), last: expired,
+why: format!("{mark}: the base at revision {expired}, with which the archive begins, is missing or damaged"),
+damaged: false });
+        }
         Ok(Some(chains))
     }
 
@@ -391,7 +407,9 @@ impl Chains {
                     let ends = self.all.iter().map(Chain::last);
                     let ends = ends.chain(before.as_ref().map(|before| before.last));
                     let after = ends.filter(|end| *end < head.first).max().unwrap_or(0);
-                    let why = if after + 1 < head.first {
+                    let why = if after == 0 && self.expired > 0 {
+                        "no usable base precedes the file".to_owned()
+                    } else if after + 1 < head.first {
                         let missing = (after + 1, head.first - 1);
                         format!(
                             "events {} to {} are missing before it",
@@ -450,6 +468,30 @@ impl Chains {
             last: next.first() - 1,
         };
         pairs.map(gap).filter(|gap| gap.first <= gap.last).collect()
+    }
+
+    /// The bases that have all their pages, oldest first.
+    pub(super) fn whole_bases(&self) -> Vec<&BaseFiles> {
+        let first = self.all.iter().filter_map(|chain| chain.base.as_ref());
+        let mut bases = Vec::from_iter(first.chain(&self.spare));
+        bases.sort_by_key(|base| base.revision());
+        bases
+    }
+
+    /// The chain that has the events up to a base.
+    pub(super) fn leading_to(&self, base: &BaseFiles) -> Option<&Chain> {
+        self.all
+            .iter()
+            .find(|chain| chain.first() < base.first && base.revision() <= chain.last())
+    }
+
+    /// Whether the base that has replaced the expired history is unusable.
+    pub(super) fn lacks_first_base(&self) -> bool {
+        self.expired > 0
+            && self
+                .whole_bases()
+                .iter()
+                .all(|base| base.revision() != self.expired)
     }
 
     /// The one that reaches furthest.

@@ -24,7 +24,9 @@ pub async fn fill(
         let Some((revision, digest)) = first(&chains, from) else {
             break;
         };
-        if let Next::Segment(file) = source.segment_after(revision).await? {
+        if revision == chains.expired && chains.lacks_first_base() {
+            writer.base().await?;
+        } else if let Next::Segment(file) = source.segment_after(revision).await? {
             (writer.written.revision, writer.written.digest) = (revision, digest);
             writer.segment(file).await?;
         }
@@ -33,11 +35,14 @@ pub async fn fill(
     Ok(writer.written)
 }
 
-/// The last revision before the first hole that starts at `from` or later, and the digest there.
+/// The last revision before the first hole that starts at `from` or later, and the digest there. Expired history is no hole.
 pub(super) fn first(chains: &Chains, from: u64) -> Option<(u64, Digest)> {
     let newest = chains.newest()?.last();
-    let lacks_start = chains.all.iter().all(|chain| chain.base.is_some());
-    let start = lacks_start.then(|| (0, Digest::default()));
+    let lacks_start = match chains.expired {
+        0 => chains.all.iter().all(|chain| chain.base.is_some()),
+        _ => chains.lacks_first_base(),
+    };
+    let start = lacks_start.then(|| (chains.expired, Digest::default()));
     let ends = chains.all.iter();
     let ends = ends.map(|chain| (chain.last(), chain.digest()));
     let mut holes = start.into_iter().chain(ends);

@@ -111,6 +111,8 @@ async fn is_at_or_before(
         (Moment::Time(time), Some(page)) => match archive.base_head(page).await {
             Ok(head) => Ok(head.beginning.clock <= time),
             Err(ArchiveError::File { .. }) => Ok(false),
+            // It has expired meanwhile.
+            Err(error) if error.is_not_found() => Ok(false),
             Err(error) => Err(error),
         },
     }

@@ -1,8 +1,27 @@
 //! Finds the event that a moment names by reading one segment, so that a load can end there.
 
 use super::chain::read_segment;
-use super::{Archive, ArchiveError, Chain, Moment, StoredFile};
+use super::{Archive, ArchiveError, Chain, Chains, Moment, StoredFile};
 use eventstore::{Digest, Envelope, EventKind, Time, decode};
+use uuid::Uuid;
+
+/// The last revision of the event that `moment` names. A time after the archive's end names that end.
+pub async fn revision_at(
+    archive: &Archive,
+    cluster: Uuid,
+    moment: Moment,
+) -> Result<u64, ArchiveError> {
+    let newest = Chains::from_latest_base(archive, cluster, Moment::End).await?;
+    let moment = match moment {
+        Moment::Time(time) if time > newest.latest => Moment::End,
+        moment => moment,
+    };
+    let chains = match newest.holding(moment).is_ok() {
+        true => newest,
+        false => Chains::from_latest_base(archive, cluster, moment).await?,
+    };
+    chains.holding(moment)?.revision_at(archive, moment).await
+}
 
 impl Chain {
     /// The last revision of the event that `moment` names. The chain must contain the moment.

@@ -1,6 +1,6 @@
 //! Adds a base to an archive that has grown, so that a restore's time follows the live objects and not all history.
 //!
-//! The events before the base stay, so earlier moments can still be restored. Every release reads such an archive.
+//! The events before the base stay until they expire, so earlier moments can still be restored. Every release reads such an archive.
 
 use super::archiver::{ReplicaSource, is_archiver};
 use super::locate::envelopes;

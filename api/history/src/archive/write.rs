@@ -9,7 +9,7 @@ use super::chain::{read_page, read_segment};
 use super::chains::{Heads, MAX_SCANS};
 use super::contents::Merged;
 use super::keyring::Saved;
-use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, file_error};
+use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, expired, file_error};
 use crate::recovery_key::BundleSet;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -264,16 +264,25 @@ impl<'a> Writer<'a> {
         Ok(())
     }
 
-    /// Writes a base, if one is needed: segments follow it, or else the founding.
-    async fn base(&mut self) -> Result<(), ArchiveError> {
+    /// Writes a base, if one is needed: segments follow it, or else the founding. It never precedes the expired history's end.
+    pub async fn base(&mut self) -> Result<(), ArchiveError> {
         let written = &mut self.written;
         (written.revision, written.digest, written.last) = (0, Digest::default(), None);
-        let mut from = None;
-        while let Some(page) = self.source.base_page(from).await? {
-            from = self.base_page(page).await?;
-            if from.is_none() {
-                break;
-            }
+        let expired = expired::revision(self.archive, written.cluster).await?;
+        let mut next = self.source.base_page(None).await?;
+        let oldest = next
+            .as_deref()
+            .map(Base::read_head)
+            .transpose()
+            .map_err(invalid_source_file)?;
+        if oldest.map_or(0, |head| head.beginning.revision) < expired {
+            next = self.source.base_page(Some(Continue::at(expired))).await?;
+        }
+        while let Some(page) = next {
+            next = match self.base_page(page).await? {
+                Some(from) => self.source.base_page(Some(from)).await?,
+                None => None,
+            };
         }
         Ok(())
     }

@@ -52,6 +52,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 json!({ "revision": at.revision, "time": at.clock.milli(), "bytes": bytes })
             });
             let bases: Vec<Value> = bases.collect();
+            if chain.base.as_ref().is_some_and(|base| base.revision() == chains.expired) {
+                item["expiredBefore"] = chains.expired.into();
+            }
             if !bases.is_empty() {
                 item["bases"] = bases.into();
             }
@@ -125,12 +128,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 fn base_lines(item: &Value) -> impl Iterator<Item = String> {
     let cluster = item["cluster"].as_str().unwrap_or_default();
     let bases = item["bases"].as_array().into_iter().flatten();
-    bases.map(move |base| {
+    let expired = item["expiredBefore"].as_u64().map(|base| {
+        format!("Cluster {cluster}: the history before the base at revision {base} has expired.\n")
+    });
+    expired.into_iter().chain(bases.map(move |base| {
         format!(
             "Cluster {cluster}: base at revision {} ({}), {}.\n",
             base["revision"],
             base["time"].as_str().unwrap_or_default(),
             size(base["bytes"].as_u64().unwrap_or_default())
         )
-    })
+    }))
 }

@@ -1,6 +1,7 @@
 //! `reckon backup`: history as files, from which a cluster can be restored as of any moment. One file per subcommand.
 
 mod create;
+mod expire;
 mod list;
 mod source;
 mod verify;
@@ -23,6 +24,8 @@ pub struct Args {
 enum Command {
     /// Back up the cluster's history to a URL; repeated runs are incremental
     Create(create::Args),
+    /// Delete the history before a base from a backup
+    Expire(expire::Args),
     /// List the backups at a URL, and the range of history that each covers
     List(list::Args),
     /// Read a whole backup and verify every checksum, hash and digest
@@ -32,6 +35,7 @@ enum Command {
 pub async fn run(args: Args) -> Result<ExitCode> {
     match args.command {
         Command::Create(args) => create::run(args).await,
+        Command::Expire(args) => expire::run(args).await,
         Command::List(args) => list::run(args).await,
         Command::Verify(args) => verify::run(args).await,
     }

@@ -106,6 +106,7 @@ pub async fn config(args: Args) -> Result<Config> {
             keep_bytes: tunables.snapshot_keep_bytes,
         },
         archive: tunables.archive,
+        archive_retention_s: tunables.archive_retention,
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),

@@ -26,6 +26,9 @@ pub struct TunableArgs {
     /// environment (AWS_ACCESS_KEY_ID, …); see 'reckon backup create --help'
     #[arg(long, value_name = "URL")]
     pub archive: Option<String>,
+    /// Delete archived history that is older than this, such as 1y, as 'reckon backup expire' does [default: keep everything]
+    #[arg(long, value_name = "DURATION", requires = "archive", value_parser = duration::seconds_with_unit)]
+    pub archive_retention: Option<u64>,
     /// How long a follower waits without hearing from the leader before it starts an election. Use at least three round trips between
     /// servers, and the same value on every server. The heartbeat interval is derived from it. A number without a unit is milliseconds
     #[arg(long, value_name = "DURATION", default_value_t = Config::ELECTION_TIMEOUT_MS, value_parser = election_timeout)]
@@ -92,6 +95,10 @@ impl TunableArgs {
             ("--disk-reserve", self.disk_reserve.to_string()),
         ];
         flags.extend(self.archive.clone().map(|url| ("--archive", url)));
+        flags.extend(
+            self.archive_retention
+                .map(|age_s| ("--archive-retention", format!("{age_s}s"))),
+        );
         flags.extend(
             self.max_level
                 .map(|level| ("--max-level", level.to_string())),

@@ -162,7 +162,7 @@ impl ObjectStore for Stopping {
 }
 
 /// The same files, for one who is stopped after so many changes.
-fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize>) {
+pub fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize>) {
     let listed = Arc::<AtomicUsize>::default();
     let store = Stopping {
         unstored: Arc::default(),

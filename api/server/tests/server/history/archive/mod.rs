@@ -2,6 +2,7 @@
 
 mod archiver;
 mod chains;
+mod expire;
 mod files;
 mod fork;
 mod integrity;

@@ -13,7 +13,7 @@ use std::fs;
 use std::time::Duration;
 
 /// Archives what is new, then writes a base if one is due. Returns its revision.
-async fn base(scene: &mut Scene, when: When) -> Option<u64> {
+pub async fn base(scene: &mut Scene, when: When) -> Option<u64> {
     let source = scene.source();
     let end = write(&scene.archive, &source, None, |_| {}).await.unwrap();
     let hold = source.store.view().retention.floor();
@@ -22,7 +22,7 @@ async fn base(scene: &mut Scene, when: When) -> Option<u64> {
 }
 
 /// A moment before a base, the base's revision, and a moment after it.
-async fn around_a_base() -> (Scene, Was, u64, Was) {
+pub async fn around_a_base() -> (Scene, Was, u64, Was) {
     let mut scene = Scene::begin().await;
     let early = scene.write("early").await;
     for number in 0..10 {
@@ -35,7 +35,7 @@ async fn around_a_base() -> (Scene, Was, u64, Was) {
     (scene, early, revision, late)
 }
 
-async fn wrong(scene: &Scene) -> Vec<String> {
+pub async fn wrong(scene: &Scene) -> Vec<String> {
     let (chains, place) = (scene.chains().await, scene.folder.path().join("verified"));
     let report = verify(&scene.archive, &chains, &place, |_| {}).await;
     report.unwrap().wrong
@@ -215,7 +215,7 @@ async fn a_replay_loads_from_the_base_before_its_start() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn verify_finds_a_base_whose_objects_are_of_another_revision() {
+async fn verify_and_expire_find_a_base_whose_objects_are_of_another_revision() {
     let (scene, _, _, late) = around_a_base().await;
     let page = scene.files("base").remove(0);
     let sound = fs::read(&page).unwrap();
@@ -236,6 +236,14 @@ async fn verify_finds_a_base_whose_objects_are_of_another_revision() {
     let (start, rest) = content.split_first_chunk().unwrap();
     let sum = Digest(*start).chain(rest);
     fs::write(&page, [&content[..], &sum.0].concat()).unwrap();
+    let refused = super::expire::plan(&scene, 0)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refused.contains("the history before it differ in"),
+        "{refused}"
+    );
     let said = wrong(&scene).await;
     assert!(
         said.len() == 1 && said[0].contains("the segments before it differ in"),
