@@ -64,6 +64,17 @@ pub(crate) fn too_large(error: &TooLarge) -> StatusError {
     StatusError::too_large_resource_version(error.asked, error.current)
 }
 
+/// Ends the 410 for a pruned moment. It has no real URL, which not every reader of history may see.
+pub const BACKUP_HINT: &str = ". To read older history from a backup, use 'reckon history --backup URL', or the same flag of 'reckon diff' and 'reckon export'";
+
+/// For `/at/` and Reckon's own routes. The errors of Kubernetes' lists and watches do not pass through here.
+pub fn with_backup_hint(mut error: StatusError) -> StatusError {
+    if error.code == 410 && error.message.contains("before the horizon") {
+        error.message += BACKUP_HINT;
+    }
+    error
+}
+
 /// What a read of the past runs into.
 pub fn past(error: ReadError) -> StatusError {
     match error {

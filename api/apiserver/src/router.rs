@@ -318,13 +318,18 @@ impl Api {
                 Err(error) if call.info.is_discovery() && matches!(error.code, 400 | 410 | 504) => {
                     None
                 }
-                Err(error) => return Err(error),
+                Err(error) => return Err(errors::with_backup_hint(error)),
             },
         };
         call.catalog = request_catalog::for_request(&call, moment.as_ref()).await?;
         let call = &call;
         match call.info.resource.clone() {
-            Some(path) => resource(call, path, moment).await,
+            Some(path) => resource(call, path, moment)
+                .await
+                .map_err(|error| match call.info.at {
+                    Some(_) => errors::with_backup_hint(error),
+                    None => error,
+                }),
             None => match routes::find(&self.0.routes, &call.info.path) {
                 Some(routes) => routes.serve(call).await,
                 None => discovery::serve(call).await,

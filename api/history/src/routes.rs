@@ -9,8 +9,8 @@ use apiserver::Routes;
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
 use apiserver::request::RequestContext;
-use apiserver::response::Reply;
-use futures::future::BoxFuture;
+use apiserver::response::{Reply, with_backup_hint};
+use futures::future::{BoxFuture, TryFutureExt};
 use serde_json::Value;
 use std::sync::{Arc, LazyLock};
 use types::error::StatusError;
@@ -29,7 +29,7 @@ impl Routes for HistoryRoutes {
     }
 
     fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
-        Box::pin(serve(call, self))
+        Box::pin(serve(call, self).map_err(with_backup_hint))
     }
 }
 

@@ -14,6 +14,7 @@ use serde_json::{Value, json};
 use crate::cluster::{Cluster, Options, reckon, said_by};
 use crate::wait;
 
+mod long_memory;
 mod s3;
 
 const OBJECTS: &str = r#"

@@ -10,7 +10,9 @@ mod json_list;
 pub(crate) mod pretty;
 mod protobuf_list;
 
-pub use errors::{past as past_error, propose as propose_error, unavailable};
+pub use errors::{
+    BACKUP_HINT, past as past_error, propose as propose_error, unavailable, with_backup_hint,
+};
 pub(crate) use json_list::list_value;
 
 use crate::request::negotiate::{Accept, Encoding, Form};

@@ -32,6 +32,7 @@ use client::commands::{
     apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
     revocation, shred, status, token, token_key, undo, version, why,
 };
+use fork::{Query, WithBackup};
 
 /// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
 /// while one of its servers lags.
@@ -82,9 +83,9 @@ enum Command {
     /// Apply a set of manifests as one event, or not at all
     Apply(apply::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
-    History(history::Args),
+    History(WithBackup<history::Args>),
     /// Write history as JSON Lines, a Kubernetes audit log or Parquet
-    Export(export::Args),
+    Export(WithBackup<export::Args>),
     /// Explain an object's state, and trace its causes back to a user's request
     Why(why::Args),
     /// Show all that a change caused, as a tree
@@ -94,7 +95,7 @@ enum Command {
     /// Start a throw-away local cluster from a moment of a cluster or a backup, with simulated nodes
     Fork(fork::Args),
     /// Show how an object, a namespace or the cluster differs between two revisions or times
-    Diff(diff::Args),
+    Diff(WithBackup<diff::Args>),
     /// Show who set each field of an object, and when
     Blame(blame::Args),
     /// Invert one change, one user's changes or a Helm operation, and keep all others
@@ -103,7 +104,7 @@ enum Command {
     Restore(restore::Args),
     /// Recover a lost cluster from a backup, exactly as it was at a moment
     Recover(recover::Args),
-    /// Create, list and verify backups in a directory or an object store
+    /// Create, list, verify and expire backups in a directory or an object store
     Backup(backup::Args),
     /// Create or replace the key that unlocks the CA, the Secrets and the settings in backups
     RecoveryKey(recovery_key::Args),
@@ -146,13 +147,13 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
         Command::Certificate(args) => block_on(revocation::run(args)),
         Command::Apply(args) => block_on(apply::run(args)),
-        Command::History(args) => block_on(history::run(args)),
-        Command::Export(args) => block_on(export::run(args)),
+        Command::History(args) => args.run(Query::History),
+        Command::Export(args) => args.run(Query::Export),
         Command::Why(args) => block_on(why::run(args)),
         Command::Effects(args) => block_on(effects::run(args)),
         Command::Replay(args) => block_on(replay::run(args)),
         Command::Fork(args) => fork::run(args),
-        Command::Diff(args) => block_on(diff::run(args)),
+        Command::Diff(args) => args.run(Query::Diff),
         Command::Blame(args) => block_on(blame::run(args)),
         Command::Undo(args) => block_on(undo::run(args)),
         Command::Restore(args) => block_on(restore::run(args)),

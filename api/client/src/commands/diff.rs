@@ -39,10 +39,10 @@ pub struct Args {
     all_namespaces: bool,
     /// The revision or time (10m, yesterday, 2026-11-21T08:00:00Z) to compare from
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
-    from: String,
+    pub from: String,
     /// The revision or time to compare to [default: now]
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
-    to: Option<String>,
+    pub to: Option<String>,
     /// List the objects that differ, without their diffs
     #[arg(long, conflicts_with = "output")]
     summary: bool,
@@ -56,7 +56,7 @@ pub struct Args {
     #[arg(long)]
     show_secrets: bool,
     #[command(flatten)]
-    connection: Connection,
+    pub connection: Connection,
 }
 
 /// `--from` and `--to` as the server takes them.

@@ -31,12 +31,12 @@ pub struct Args {
     #[arg(long, value_enum, default_value = "jsonl")]
     format: Format,
     #[command(flatten)]
-    search: search::Args,
+    pub search: search::Args,
     /// Leave out the controllers' changes that 'reckon history' folds into a count
     #[arg(long)]
     fold: bool,
     #[command(flatten)]
-    connection: Connection,
+    pub connection: Connection,
 }
 
 #[derive(Clone, Copy, clap::ValueEnum)]

@@ -30,6 +30,7 @@ Examples:
   reckon history -n shop --verb delete --since yesterday --until today
   reckon history -A --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
   reckon history -A --since 10m --follow
+  reckon history deployment/web --backup s3://backups/reckon
 
 Without -n or -A, the namespace is that of the kubeconfig context, or 'default'. Changes are listed oldest first. A deleted object keeps its \
 history. By default only the newest 10,000 changes are listed: use --limit to change that number, and --before to page through older changes.
@@ -37,16 +38,16 @@ history. By default only the newest 10,000 changes are listed: use --limit to ch
 With -o and one object but no filter, every change is listed and Secrets are not masked.")]
 pub struct Args {
     #[command(flatten)]
-    search: search::Args,
+    pub search: search::Args,
     /// List only the newest N changes
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
     limit: Option<u32>,
     /// List only changes older than the event at this revision
     #[arg(long, value_name = "REVISION")]
-    before: Option<u64>,
+    pub before: Option<u64>,
     /// Keep printing changes as they happen
     #[arg(short, long, conflicts_with_all = ["until", "before"])]
-    follow: bool,
+    pub follow: bool,
     /// List controllers' status updates and other routine changes instead of counting them
     #[arg(long)]
     unfold: bool,
@@ -54,9 +55,9 @@ pub struct Args {
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
         "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "limit", "before", "follow", "unfold",
     ])]
-    id: Option<String>,
+    pub id: Option<String>,
     #[command(flatten)]
-    connection: Connection,
+    pub connection: Connection,
 }
 
 /// The newest changes of a search, oldest first.

@@ -32,7 +32,7 @@ pub struct Args {
     pub since: Option<String>,
     /// Only changes at or before this time or revision
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
-    until: Option<String>,
+    pub until: Option<String>,
     /// Only changes by this user (also as an impersonator), controller or node
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: Option<String>,

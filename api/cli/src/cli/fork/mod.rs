@@ -1,9 +1,12 @@
 //! `reckon fork`: a throw-away local cluster with the objects that a cluster or a backup had at one moment.
 //!
-//! `directory` holds its files, and `serve` runs its server and its simulated nodes in this process.
+//! `directory` holds its files, and `serve` runs its server and its simulated nodes in this process. `query` asks a fork about a backup.
 
 mod directory;
+mod query;
 mod serve;
+
+pub use query::{Query, WithBackup};
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -70,14 +73,18 @@ pub struct Args {
 }
 
 pub fn run(args: Args) -> Result<ExitCode> {
-    // It is dropped after the runtime, whose threads write to it.
     let mut directory = Directory::open(args.data_dir.as_deref())?;
+    on_server_runtime(start(&args, &mut directory))
+}
+
+/// The fork's directory must outlive this call, because the runtime's threads write to it.
+fn on_server_runtime(work: impl Future<Output = Result<ExitCode>>) -> Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .thread_stack_size(server::STACK_BYTES)
         .enable_all()
         .build()
         .context("failed to start the async runtime")?;
-    let ended = runtime.block_on(start(&args, &mut directory));
+    let ended = runtime.block_on(work);
     runtime.shutdown_timeout(SHUTDOWN_TIMEOUT);
     ended
 }

@@ -49,6 +49,28 @@ pub async fn run(
     kms_endpoint: Option<&str>,
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
+    let nodes = async |ready: Ready| run_nodes(directory, forked, ready, format).await;
+    with_server(socket, directory, forked, kms_endpoint, stop, nodes)
+        .await
+        .map(drop)
+}
+
+/// A fork's server that is ready, and whose directory has a kubeconfig.
+pub struct Ready {
+    pki: Pki,
+    url: String,
+    client: Client,
+}
+
+/// Runs the server until `work` ends. None: `stop` resolved first.
+pub async fn with_server<T>(
+    socket: TcpListener,
+    directory: &Directory,
+    forked: &Forked,
+    kms_endpoint: Option<&str>,
+    stop: impl Future<Output = ()>,
+    work: impl AsyncFnOnce(Ready) -> Result<T>,
+) -> Result<Option<T>> {
     let address = socket.local_addr()?;
     log_to_file(directory)?;
     let pki = Pki::open(directory.root(), None, SystemTime::now().into())?;
@@ -60,13 +82,14 @@ pub async fn run(
     let serving = server::server::run_on(socket, Limits::of_process, config, stopped);
     let mut serving = tokio::spawn(serving);
     let url = format!("https://{address}");
+    let working = async { work(wait_until_ready(directory, pki, url).await?).await };
     let result = tokio::select! {
         ended = &mut serving => {
             ended??;
             bail!("the fork's server stopped unexpectedly");
         }
-        failed = run_nodes(directory, forked, &pki, url, format) => failed.map(drop),
-        stopped = tasks::supervise(stop) => stopped.map_err(Into::into),
+        done = working => done.map(Some),
+        stopped = tasks::supervise(stop) => stopped.map(|()| None).map_err(Into::into),
     };
     drop(stop_server);
     serving.await??;
@@ -108,18 +131,15 @@ fn server_flags(
     Ok(flags)
 }
 
-/// Waits for the server, prints how to use the fork, and runs the nodes for ever.
+/// Prints how to use the fork, and runs the nodes for ever.
 async fn run_nodes(
     directory: &Directory,
     forked: &Forked,
-    pki: &Pki,
-    url: String,
+    Ready { pki, url, client }: Ready,
     format: Option<Format>,
 ) -> Result<Infallible> {
     let path = directory.root().join(ADMIN_FILE);
-    let config = pki.admin_kubeconfig(&path, &[(SERVER_NAME.to_owned(), url.clone())])?;
-    files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
-    let nodes = ready_nodes(&Client::new(&config, Some(ALIAS))?).await?;
+    let nodes = ready_nodes(&client).await?;
     let answer = json!({
         "kubeconfig": path, "server": url, "cluster": forked.cluster, "sourceCluster": forked.source_cluster,
         "at": forked.at, "atTime": forked.at_time, "simulatedNodes": nodes.len(),
@@ -149,8 +169,11 @@ async fn run_nodes(
     bail!("the simulated nodes stopped unexpectedly")
 }
 
-/// A node that was down stays down, because that may be the incident.
-async fn ready_nodes(client: &Client) -> Result<Vec<Value>> {
+async fn wait_until_ready(directory: &Directory, pki: Pki, url: String) -> Result<Ready> {
+    let path = directory.root().join(ADMIN_FILE);
+    let config = pki.admin_kubeconfig(&path, &[(SERVER_NAME.to_owned(), url.clone())])?;
+    files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
+    let client = Client::new(&config, Some(ALIAS))?;
     let _progress = Progress::start("Starting the fork");
     let is_ready = async {
         for server in client.servers() {
@@ -162,6 +185,11 @@ async fn ready_nodes(client: &Client) -> Result<Vec<Value>> {
     let limit_s = READY_TIMEOUT.as_secs();
     let waited = timeout(READY_TIMEOUT, is_ready).await;
     waited.with_context(|| format!("the fork's server is not ready after {limit_s} s"))?;
+    Ok(Ready { pki, url, client })
+}
+
+/// A node that was down stays down, because that may be the incident.
+async fn ready_nodes(client: &Client) -> Result<Vec<Value>> {
     let list = client.get("/api/v1/nodes").await?;
     let nodes = items(&list["items"]).iter().filter(|node| {
         let mut conditions = items(&node["status"]["conditions"]).iter();

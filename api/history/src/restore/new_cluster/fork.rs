@@ -74,6 +74,19 @@ pub async fn of_backup(
 ) -> Result<Forked, ArchiveError> {
     let cluster = select_cluster(archive, cluster).await?;
     let chains = Chains::from_latest_base(archive, cluster, moment).await?;
+    of_chains(archive, chains, moment, data_dir, user, keys, on_progress).await
+}
+
+/// The fork's history is the chain that contains `moment`, up to that moment.
+pub async fn of_chains(
+    archive: &Archive,
+    chains: Chains,
+    moment: Moment,
+    data_dir: &Path,
+    user: &str,
+    keys: &SecretKeys,
+    on_progress: impl Fn(Progress),
+) -> Result<Forked, ArchiveError> {
     let (directory, database) = open(data_dir)?;
     let extent = (moment, Until::Moment);
     let loading = chains.load(archive, extent, &*directory, &database, on_progress);

@@ -186,6 +186,12 @@ async fn what_is_before_the_horizon_is_refused_by_its_number() {
         (of("why", "default", "never"), 404, 410),
         (of("why", "shop", "kube-root-ca.crt"), 200, 200),
         (format!("{MAPS}?limit=1&continue={token}"), 200, 410),
+        (format!("/at/2{MAPS}"), 200, 410),
+        (
+            format!("{MAPS}?resourceVersion=2&resourceVersionMatch=Exact"),
+            200,
+            410,
+        ),
         ("/reckon/v1/events".to_owned(), 200, 200),
         ("/reckon/v1/events?from=1".to_owned(), 200, 410),
         ("/reckon/v1/events?from=1&to=2".to_owned(), 200, 410),
@@ -204,7 +210,13 @@ async fn what_is_before_the_horizon_is_refused_by_its_number() {
         let (found, answer) = server.get(path).await;
         assert_eq!(found, *code, "{path}: {answer}");
         let message = answer["message"].as_str().unwrap_or_default();
-        let names = message.ends_with(&format!(" before the horizon {horizon}"));
+        // Kubernetes' own errors get no advice.
+        let hint = if path.starts_with(MAPS) {
+            ""
+        } else {
+            apiserver::response::BACKUP_HINT
+        };
+        let names = message.ends_with(&format!(" before the horizon {horizon}{hint}"));
         assert_eq!(names, *code == 410, "{path}: {answer}");
     }
     // Of the chain there is what lies behind the horizon, and it says that it is not all.
