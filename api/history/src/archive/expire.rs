@@ -8,7 +8,7 @@ mod holds;
 
 use super::chains::{Heads, MAX_SCANS};
 use super::{Archive, ArchiveError, BaseFiles, Chains, StoredFile, expired};
-use eventstore::{Text, Time};
+use eventstore::{Text, Time, VERSION_RECOVERY};
 use uuid::Uuid;
 
 /// What an expiry deletes. Its base has been verified.
@@ -80,6 +80,7 @@ impl Plan {
         let mut contents = archive.contents(chains.cluster).await?;
         plan.files = expired::take_files(archive, &mut contents, base.revision()).await?;
         if !plan.files.is_empty() {
+            check_level(chains)?;
             check::base(archive, chains, base).await?;
             plan.base = Some((base.revision(), base.head.beginning.clock));
         }
@@ -96,6 +97,21 @@ impl Plan {
             archive.remove(self.files.clone()).await?;
         }
         Ok(())
+    }
+}
+
+/// Earlier releases do not know the mark, and the cluster can go back to one until its level has risen.
+fn check_level(chains: &Chains) -> Result<(), ArchiveError> {
+    match chains
+        .whole_bases()
+        .pop()
+        .map_or(0, |base| base.head.beginning.level)
+    {
+        VERSION_RECOVERY.. => Ok(()),
+        level => Err(ArchiveError::Refused(format!(
+            "expiry needs log level {VERSION_RECOVERY}, and the newest base has level {level}; upgrade every server, then run \
+             'reckon backup create --new-base'"
+        ))),
     }
 }
 

@@ -17,8 +17,8 @@ use tempfile::TempDir;
 use uuid::Uuid;
 
 /// A cluster's store. Each event is one second after the one before.
-struct History {
-    store: Store,
+pub(super) struct History {
+    pub(super) store: Store,
     /// The user who writes the next events. Empty for the cluster itself.
     user: &'static str,
     keys: SecretKeys,
@@ -49,7 +49,7 @@ impl History {
         }
     }
 
-    fn new(level: u32) -> Self {
+    pub(super) fn new(level: u32) -> Self {
         let history = Self::open(tempfile::tempdir().unwrap());
         let cluster = Uuid::from_u128(7);
         history.apply(Command::Bootstrap { cluster, level });
@@ -61,7 +61,7 @@ impl History {
         self.store.view()
     }
 
-    fn apply(&self, command: Command) {
+    pub(super) fn apply(&self, command: Command) {
         let index = self.view().position.index + 1;
         let mut entry = entry(index, command);
         if !self.user.is_empty() {
