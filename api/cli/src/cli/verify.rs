@@ -151,7 +151,7 @@ async fn verify(server: &Server, query: &str) -> Result<Verification, RequestErr
         bar.set_message(server.name.clone());
     }
     let mut body = server
-        .send(Method::GET, &format!("/reckon/v1/verify{query}"))
+        .send(Method::GET, &format!("/reckon/v1/verify?{query}"))
         .await?
         .into_body();
     let mut buffer = Vec::new();

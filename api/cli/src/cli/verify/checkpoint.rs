@@ -110,7 +110,7 @@ impl Trusted {
     pub fn start_query(&self) -> Option<String> {
         let (revision, digest) = (self.checkpoint.revision, &self.checkpoint.digest);
         self.incremental
-            .then(|| format!("?after={revision}&digest={digest}"))
+            .then(|| format!("after={revision}&digest={digest}"))
     }
 
     /// The server only supplies the events.
