@@ -263,6 +263,9 @@ fn full_events_and_leases_may_go_before_the_rest() {
                     "{refused:?}"
                 );
                 let message = refused.body["message"].as_str().unwrap();
+                let message = message
+                    .strip_suffix(apiserver::response::BACKUP_HINT)
+                    .unwrap();
                 let horizon = message.rsplit(' ').next().unwrap();
                 assert!(horizons.contains(&horizon.parse().unwrap()), "{message}");
             }
@@ -277,6 +280,25 @@ fn full_events_and_leases_may_go_before_the_rest() {
         said.contains("History is kept for coordination.k8s.io/leases from revision "),
         "{said}"
     );
+    // The other resources of that moment can still be restored.
+    let (at, since) = (then.to_string(), (then + 1).to_string());
+    for command in [
+        ["restore", "--at", &at, "-n", "default"],
+        ["restore", "--at", &at, "-l", "!absent"],
+        ["undo", "--user", "admin", "--since", &since],
+    ] {
+        let plan = cluster.reckon_json(&[&command[..], &["--dry-run"]].concat());
+        let mut items = plan["items"].as_array().unwrap().iter();
+        assert!(
+            items
+                .clone()
+                .any(|item| item["key"]["resource"] == "configmaps"),
+            "{plan}"
+        );
+        assert!(items.all(|item| item["change"] == "updated"), "{plan}");
+    }
+    let said = said_by(&cluster.reckon(&["restore", "lease/one", "--at", &at]));
+    assert!(said.contains("before the horizon"), "{said}");
     let held = cluster.reckon(&["hold", "late", "--at", &then.to_string()]);
     let said = said_by(&held);
     assert!(

@@ -120,6 +120,7 @@ impl Dependents {
         for kind in catalog.stored() {
             let resource = kind.resource();
             if RECORDS.contains(&&*resource)
+                || has_expired(moment, &resource)
                 || namespace
                     .as_ref()
                     .is_some_and(|name| name.is_empty() == kind.namespaced)
@@ -154,6 +155,18 @@ impl Dependents {
             }
         }
     }
+}
+
+/// Whether only this resource's shorter retention, which Leases may have, makes it unreadable at the moment.
+pub(super) fn has_expired(moment: &Moment, resource: &str) -> bool {
+    let Moment::Past {
+        store, revision, ..
+    } = moment
+    else {
+        return false;
+    };
+    let retention = &store.view().retention;
+    (retention.horizon()..retention.horizon_of(resource)).contains(revision)
 }
 
 fn links(object: &Object) -> Vec<Link> {

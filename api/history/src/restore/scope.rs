@@ -1,7 +1,7 @@
 //! Which objects a restore covers: the cluster, a namespace with its contents, or objects chosen by name, kind or label.
 //! If a chosen object has been deleted since, the objects that went with it are covered too.
 
-use super::dependents::{Dependents, RECORDS};
+use super::dependents::{Dependents, RECORDS, has_expired};
 use super::set_claims::{self, STATEFUL_SETS};
 use super::volumes::CLAIMS;
 use apiserver::registry::read_at::Moment;
@@ -117,7 +117,11 @@ impl Scope {
     ) -> Result<(), StatusError> {
         for kind in catalog.stored() {
             let is_chosen = match self.resources.is_empty() {
-                true => self.selector.is_some() && (kind.namespaced || self.namespace.is_none()),
+                true => {
+                    self.selector.is_some()
+                        && !has_expired(past, &kind.resource())
+                        && (kind.namespaced || self.namespace.is_none())
+                }
                 false => self.resources.contains(&kind.resource()),
             };
             for moment in [past, &Moment::now(view.clone())]

@@ -20,7 +20,7 @@ mod volume_binding;
 mod volume_data;
 
 use super::definitions::{definition_key, kind_for};
-use super::dependents::Dependents;
+use super::dependents::{Dependents, has_expired};
 use super::rights::{Rights, SECRET_NEEDS_RIGHT};
 use super::scope::{Objects, Scope};
 use super::step::{Action, Note, Plan, Restored, Step};
@@ -68,6 +68,8 @@ pub(super) struct Inputs<'a> {
 
 pub(super) fn plan(inputs: &Inputs) -> Result<Plan, StatusError> {
     let mut kinds = Vec::from_iter(inputs.catalog.stored());
+    // Asking for such an object by name or kind has failed with 410 already.
+    kinds.retain(|kind| !has_expired(inputs.past, &kind.resource()));
     kinds.sort_by_key(|kind| kind.strategy.restore().order());
     let mut findings = Findings::default();
     for _ in 0..MAX_PASSES {

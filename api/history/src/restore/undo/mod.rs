@@ -10,8 +10,9 @@ mod scan;
 mod select;
 
 use super::dependents::RECORDS;
+use super::locks::LEASES;
 use super::step::Note;
-use super::writers::Writers;
+use super::writers::{Version, Writers};
 use crate::audit::event_json::UNDO;
 use crate::audit::viewer::Viewer;
 use apiserver::filters::own_routes::{RESTORES, own};
@@ -103,6 +104,13 @@ impl Undo {
         versions.retain(|version| {
             Some(version.event.id.uuid) != request.id && is_inside(&version.record.key)
         });
+        // Leases may have a shorter retention. If they are all that was selected, reading them fails with 410.
+        let retention = &store.view().retention;
+        let is_retained =
+            |it: &Version| it.record.revision >= retention.horizon_of(&it.record.key.resource);
+        if versions.iter().any(is_retained) {
+            versions.retain(|it| is_retained(it) || it.record.key.resource != LEASES);
+        }
         versions.sort_by_key(|version| version.record.revision);
         let Some(first) = versions.first() else {
             let place = request
