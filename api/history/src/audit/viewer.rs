@@ -248,7 +248,7 @@ pub(crate) fn access_to(verb: &str, key: &Key) -> Access {
 }
 
 /// As in the Kubernetes API, a Namespace counts as being in itself.
-fn namespace_of(key: &Key) -> &Text {
+pub(crate) fn namespace_of(key: &Key) -> &Text {
     match key.resource == NAMESPACES {
         true => &key.name,
         false => &key.namespace,

@@ -2,6 +2,7 @@
 //!
 //! Handing a lock back to an earlier holder makes two leaders, so neither a restore nor a recovery does that.
 
+use super::desired::contains;
 use super::writers::{Identity, Role, Version, Writers};
 use eventstore::{Object, Time};
 use serde_json::Value;
@@ -68,11 +69,10 @@ pub(super) fn holders(
 
 /// Avoids parsing most objects.
 fn may_declare(object: &Object) -> bool {
-    let json = str::from_utf8(&object.bytes).unwrap_or_default();
     object.key.resource == LEASES
         || ["leader\"", "\"renewTime\"", "\"acquireTime\""]
             .iter()
-            .any(|mark| json.contains(mark))
+            .any(|mark| contains(object, mark))
 }
 
 /// `run` is newest first.

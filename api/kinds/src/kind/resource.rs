@@ -61,7 +61,7 @@ pub struct Version {
     pub selectable: Vec<String>,
 }
 
-/// Desired state is restored, observed state is not (node, lease, event, endpoint slice …).
+/// Observed kinds, such as Nodes and EndpointSlices, are usually written by the cluster. A live restore covers only what users wrote of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Nature {
     Desired,

@@ -13,14 +13,14 @@ use super::dependents::RECORDS;
 use super::locks::LEASES;
 use super::step::Note;
 use super::writers::{Version, Writers};
-use crate::audit::event_json::UNDO;
-use crate::audit::viewer::Viewer;
+use crate::audit::viewer::{Viewer, namespace_of};
 use apiserver::filters::own_routes::{RESTORES, own};
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use apiserver::secrets::Secrets;
 use cascade::Cascade;
 use eventstore::{Folded, Intent, Key, Object};
+use eventstore_disk::Store;
 use protocol::{RestoreRequest, UndoSelection};
 use seams::blocking;
 use select::Selector;
@@ -85,11 +85,7 @@ impl Undo {
             if key.hidden() || RECORDS.contains(&&*key.resource) || !viewer.sees(key) {
                 return false;
             }
-            let namespace = if key.resource == "namespaces" {
-                &key.name
-            } else {
-                &key.namespace
-            };
+            let namespace = namespace_of(key);
             // A release is named by its namespace, and may have objects anywhere.
             let limit = request
                 .namespace
@@ -127,27 +123,7 @@ impl Undo {
                 serde_json::Value::Null,
             ));
         };
-        let (mut loaded, mut bytes) = (Vec::new(), 0);
-        for version in &versions {
-            let change = store.change_objects(&version.record).map_err(past_error)?;
-            bytes += change
-                .before
-                .iter()
-                .chain(&change.after)
-                .map(|object| object.bytes.len())
-                .sum::<usize>();
-            if bytes > MAX_BYTES {
-                return Err(scan::too_much());
-            }
-            // The later steps of a deletion add nothing to its start.
-            if change
-                .before
-                .as_ref()
-                .is_none_or(|before| !before.is_terminating())
-            {
-                loaded.push((version.event.first - 1, change));
-            }
-        }
+        let loaded = load(store, &versions)?;
         let mut cascades = cascade::find(call, &loaded)?;
         for cascade in &mut cascades {
             cascade.retain(&mut is_inside);
@@ -157,18 +133,7 @@ impl Undo {
             changes.entry(change.key.clone()).or_default().push(change);
         }
         let events = BTreeSet::from_iter(versions.iter().map(|version| version.event.last));
-        // A relative `since` means another revision each time, and a second run must recognize the first by its intent.
-        let what = match selector {
-            Selector::User { name, .. } => Selector::User {
-                name: name.clone(),
-                since: first.event.last,
-            }
-            .to_string(),
-            _ => selector.to_string(),
-        };
-        let intent = Intent::Reconcile {
-            what: format!("{UNDO}{what}").into(),
-        };
+        let intent = selector.intent(first.event.last);
         for (key, changes) in &mut changes {
             let after = changes.last().map_or(at, |change| change.revision);
             changes.extend(scan::earlier_runs(store, key, after + 1..=at, &intent)?);
@@ -188,4 +153,30 @@ impl Undo {
             secrets: call.registry().secrets().clone(),
         })
     }
+}
+
+/// The objects of each change, with the revision before its event.
+fn load(store: &Store, versions: &[Version]) -> Result<Vec<(u64, Folded)>, StatusError> {
+    let (mut loaded, mut bytes) = (Vec::new(), 0);
+    for version in versions {
+        let change = store.change_objects(&version.record).map_err(past_error)?;
+        bytes += change
+            .before
+            .iter()
+            .chain(&change.after)
+            .map(|object| object.bytes.len())
+            .sum::<usize>();
+        if bytes > MAX_BYTES {
+            return Err(scan::too_much());
+        }
+        // The later steps of a deletion add nothing to its start.
+        if change
+            .before
+            .as_ref()
+            .is_none_or(|before| !before.is_terminating())
+        {
+            loaded.push((version.event.first - 1, change));
+        }
+    }
+    Ok(loaded)
 }

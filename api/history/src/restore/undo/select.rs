@@ -1,6 +1,7 @@
 //! Finds the changes that an undo's request names.
 
 use super::{helm, scan};
+use crate::audit::event_json::UNDO;
 use crate::audit::viewer::Viewer;
 use crate::restore::writers::{MAX_VERSIONS, Version, Writers};
 use apiserver::request::RequestContext;
@@ -54,6 +55,21 @@ impl Selector {
             _ => Err(StatusError::bad_request(
                 "an undo needs exactly one of: revision, id, user with since, or release with the request's namespace",
             )),
+        }
+    }
+
+    /// `first` is the first selected event. It replaces `since`, because a relative time means another revision in each run, and a
+    /// second run recognizes the first by its intent.
+    pub fn intent(&self, first: u64) -> Intent {
+        let selector = match self {
+            Self::User { name, .. } => &Self::User {
+                name: name.clone(),
+                since: first,
+            },
+            _ => self,
+        };
+        Intent::Reconcile {
+            what: format!("{UNDO}{selector}").into(),
         }
     }
 
