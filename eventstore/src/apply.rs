@@ -5,9 +5,10 @@
 use crate::codec::encode;
 use crate::outcome::{OutcomePosition, OutcomeRecord};
 use crate::{
-    Actor, Cause, Change, ChangeRecord, Command, Deletion, Digest, Entry, Envelope, Event,
-    EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome, Position, Proposal,
-    ProposalId, Rejection, Retention, Session, Stamps, State, Time, VERSION_LATE_GRACE, View,
+    Actor, Cause, Change, ChangeRecord, ClockStep, Command, Deletion, Digest, Entry, Envelope,
+    Event, EventKind, Expectation, Expected, Folded, Key, Mutation, Object, Outcome, Position,
+    Proposal, ProposalId, Rejection, Retention, Session, Stamps, State, Time, VERSION_LATE_GRACE,
+    View, renewal,
 };
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -57,7 +58,10 @@ impl State {
                 | Command::Prune(_)
                 | Command::Hold { .. }
                 | Command::Release { .. }
-                | Command::Restored { .. } => None,
+                | Command::Restored { .. }
+                | Command::SetRetention(_)
+                | Command::ExpireRenewals { .. }
+                | Command::StepClock { .. } => None,
             });
         let supported = self.max_supported_version();
         match raised.chain([self.view().level]).max() {
@@ -116,7 +120,7 @@ impl State {
                     last: view.revision,
                     position: view.position,
                     slot,
-                    time: view.clock,
+                    time: view.time(),
                     id: proposal.id,
                     actor: proposal.actor.clone(),
                     cause: cause(proposal, round),
@@ -124,7 +128,7 @@ impl State {
                     happened,
                 };
                 let encoded = Bytes::from(encode(&envelope));
-                view.digest = view.digest.chain(&encoded);
+                view.digest = envelope.chain(view.digest, &encoded);
                 let event = Event {
                     envelope,
                     digest: view.digest,
@@ -227,6 +231,7 @@ fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejec
 fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folded>), Rejection> {
     let not_now = |why: &str| Err(Rejection::NotNow(why.to_owned()));
     check_level(view, proposal)?;
+    renewal::check(view, proposal)?;
     let happened = match &proposal.command {
         Command::Bootstrap { .. } if view.level > 0 => {
             return not_now("the cluster is founded already");
@@ -319,6 +324,25 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
             view.end_sessions();
             happened
         }
+        Command::SetRetention(policy) => {
+            policy.check()?;
+            Arc::make_mut(&mut view.settings).policy = Some(policy.clone());
+            EventKind::RetentionSet(policy.clone())
+        }
+        Command::ExpireRenewals { before } => {
+            let newest = view.revision;
+            let before = retention(view, |retention| retention.expire_renewals(*before, newest))?;
+            EventKind::RenewalsExpired { before }
+        }
+        Command::StepClock { offset_ms } => {
+            let step = ClockStep {
+                revision: view.revision + 1,
+                clock: view.clock,
+                offset_ms: *offset_ms,
+            };
+            let by_ms = Arc::make_mut(&mut view.settings).calendar.step(step)?;
+            EventKind::ClockStepped { by_ms }
+        }
     };
     Ok((happened, Vec::new()))
 }
@@ -367,7 +391,7 @@ fn apply_changes(
         };
         let folded = match put {
             Some((body, delete_grace_s, chosen_uid)) => {
-                let (cluster, clock, level) = (view.cluster, view.clock, view.level);
+                let (cluster, clock, level) = (view.cluster, view.time(), view.level);
                 let salt = proposal.salt.of_change(index as u32);
                 let (before, object) = view.change(&change.key, |before| {
                     let mut stamps =

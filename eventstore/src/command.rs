@@ -1,6 +1,9 @@
 //! Commands: what an accepted proposal does. A new command is a compile error until apply, the folds and the disk handle it.
 
-use crate::{Body, Digest, Horizons, Key, Text, Time, VERSION_CHOSEN_UID, VERSION_ROUND_DIGEST};
+use crate::{
+    Body, Digest, Horizons, Key, RetentionPolicy, Text, Time, VERSION_CHOSEN_UID,
+    VERSION_RETENTION, VERSION_ROUND_DIGEST,
+};
 use serde::{Deserialize, Serialize};
 use uuid::Uuid;
 
@@ -50,6 +53,16 @@ pub enum Command {
     },
     /// Opens a round, and records what its reconcilers decided. It replaces `Round` from level 4 on.
     DigestedRound(Round, RoundDigest),
+    /// Replaces the retention policy.
+    SetRetention(RetentionPolicy),
+    /// Allows the removal of each renewal that another renewal replaced before this revision.
+    ExpireRenewals {
+        before: u64,
+    },
+    /// Sets calendar time to the continuous clock plus this offset. It is absolute, so that two proposers cannot step twice.
+    StepClock {
+        offset_ms: i64,
+    },
 }
 
 impl Command {
@@ -66,7 +79,10 @@ impl Command {
             | Self::Hold { .. }
             | Self::Release { .. }
             | Self::Restored { .. }
-            | Self::DigestedRound(..) => &[],
+            | Self::DigestedRound(..)
+            | Self::SetRetention(_)
+            | Self::ExpireRenewals { .. }
+            | Self::StepClock { .. } => &[],
         }
     }
 
@@ -92,6 +108,9 @@ impl Command {
             | Self::RaiseVersion { .. } => 1,
             Self::Prune(_) | Self::Hold { .. } | Self::Release { .. } | Self::Restored { .. } => 2,
             Self::DigestedRound(..) => VERSION_ROUND_DIGEST,
+            Self::SetRetention(_) | Self::ExpireRenewals { .. } | Self::StepClock { .. } => {
+                VERSION_RETENTION
+            }
         }
     }
 }

@@ -1,7 +1,8 @@
 //! The digest chain: each event's digest covers the previous digest, and each body through a salted hash.
 //!
 //! digest(n) = SHA-256(digest(n-1) ‖ envelope(n)). The envelope holds, for each change, SHA-256(salt ‖ head ‖ tail) and not the
-//! body, so a body may be pruned, or destroyed for good with its salt, and the chain still verifies.
+//! body, so a body may be pruned, or destroyed for good with its salt, and the chain still verifies. Renewals of Leases are not in the chain:
+//! see `renewal`.
 
 use crate::Body;
 use aws_lc_rs::digest::{Context, SHA256};

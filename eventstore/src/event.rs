@@ -4,8 +4,8 @@
 //! it changed. Projections consume events in order through `Fold`.
 
 use crate::{
-    Actor, Cause, Deletion, Digest, Horizons, Intent, Key, Object, Position, ProposalId, Round,
-    RoundDigest, Text, Time,
+    Actor, Cause, Deletion, Digest, Horizons, Intent, Key, LEASES, Object, Position, ProposalId,
+    RetentionPolicy, Round, RoundDigest, Text, Time,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -45,7 +45,7 @@ pub struct Envelope {
     pub position: Position,
     /// The index of the proposal within its entry.
     pub slot: u32,
-    /// The log's clock.
+    /// Calendar time.
     pub time: Time,
     pub id: ProposalId,
     pub actor: Actor,
@@ -95,6 +95,35 @@ pub enum EventKind {
         at: u64,
     },
     DigestedRound(Round, RoundDigest),
+    RetentionSet(RetentionPolicy),
+    /// The new horizon of renewals.
+    RenewalsExpired {
+        before: u64,
+    },
+    /// Calendar time moved. The event itself has the new time.
+    ClockStepped {
+        by_ms: i64,
+    },
+}
+
+impl Envelope {
+    /// Whether the event is a plain renewal of a Lease, which may expire.
+    pub fn is_renewal(&self) -> bool {
+        matches!(self.intent, Intent::Renew(_))
+            && matches!(self.happened.changes(), [change] if change.key.resource == LEASES
+                && change.before > 0
+                && change.hash.is_some())
+            && self.first == self.last
+    }
+
+    /// The chain's digest after this event, from the digest before it and the event's encoding. A renewal leaves it unchanged.
+    pub fn chain(&self, previous: Digest, encoded: &[u8]) -> Digest {
+        if self.is_renewal() {
+            previous
+        } else {
+            previous.chain(encoded)
+        }
+    }
 }
 
 impl EventKind {
@@ -120,7 +149,10 @@ impl EventKind {
             | Self::Held { .. }
             | Self::Released { .. }
             | Self::Restored { .. }
-            | Self::DigestedRound(..) => &[],
+            | Self::DigestedRound(..)
+            | Self::RetentionSet(_)
+            | Self::RenewalsExpired { .. }
+            | Self::ClockStepped { .. } => &[],
         }
     }
 }

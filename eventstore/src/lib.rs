@@ -2,10 +2,11 @@
 //!
 //! A `proposal` requests a change, and an `entry` carries proposals through Raft. `apply` checks their expectations, stamps the
 //! objects and updates the `state`. Each accepted proposal becomes an `event`, chained by its `digest`. To this crate an object
-//! is a key, stamps and bytes; it must not depend on any Kubernetes kind.
+//! is a key, stamps and bytes; only `renewal` looks into a Kubernetes kind.
 
 mod apply;
 mod body;
+mod calendar;
 mod codec;
 mod command;
 mod digest;
@@ -15,15 +16,19 @@ pub mod json;
 mod key;
 mod object;
 mod outcome;
+mod policy;
 mod proposal;
+mod renewal;
 mod replay;
 mod retention;
+mod settings;
 mod state;
 mod table;
 mod time;
 
 pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
+pub use calendar::{Calendar, ClockStep};
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};
 pub use command::{Change, Command, DecisionRecord, Mutation, Round, RoundDigest};
 pub use digest::{Digest, Salt};
@@ -32,11 +37,14 @@ pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
 pub use key::{Key, Text};
 pub use object::{Deletion, Object, Stamps};
 pub use outcome::{Outcome, OutcomePosition, OutcomeRecord, Outcomes, Rejection};
+pub use policy::{Retain, RetentionPolicy};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
+pub use renewal::{LEASES, RenewedBy, is_plain_renewal};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
+pub use settings::Settings;
 pub use state::{
     MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_LATE_GRACE,
-    VERSION_RECOVERY, VERSION_ROUND_DIGEST, View,
+    VERSION_RECOVERY, VERSION_RETENTION, VERSION_ROUND_DIGEST, View,
 };
 pub use time::Time;

@@ -1,6 +1,6 @@
 //! A proposal: a request to append one event, with its actor, cause, intent, preconditions and changes.
 
-use crate::{Command, Key, Salt, Text};
+use crate::{Command, Key, RenewedBy, Salt, Text, VERSION_RETENTION};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -138,6 +138,10 @@ pub enum Intent {
     Restore {
         at: u64,
     },
+    /// A write that changes nothing but the times of a Lease. See [`Proposal::mark_if_renewal`].
+    Renew(RenewedBy),
+    SetRetention,
+    StepClock,
 }
 
 impl Intent {
@@ -145,6 +149,7 @@ impl Intent {
     pub fn level(&self) -> u32 {
         match self {
             Self::Prune | Self::Hold | Self::Release | Self::Restore { .. } => 2,
+            Self::Renew(_) | Self::SetRetention | Self::StepClock => VERSION_RETENTION,
             Self::Create
             | Self::Update
             | Self::Patch { .. }

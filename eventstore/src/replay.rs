@@ -6,7 +6,7 @@
 use crate::codec::decode;
 use crate::{
     Body, CodecError, Digest, Envelope, Event, EventKind, Folded, Key, Object, Retention, Salt,
-    Session, Stamps, State,
+    Session, Settings, Stamps, State, VERSION_RETENTION,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -42,14 +42,27 @@ impl State {
             revision: after + 1,
             error,
         })?;
-        if envelope.first != after + 1 || envelope.last < envelope.first {
+        // Only renewals can be missing without a change to the digest, which the caller compares.
+        let skips_renewals = envelope.first > after + 1 && self.view().level >= VERSION_RETENTION;
+        if (envelope.first != after + 1 && !skips_renewals) || envelope.last < envelope.first {
             return Err(ReplayError::Gap {
                 after,
                 first: envelope.first,
             });
         }
         let objects = self.replay_changes(&envelope.happened, bodies, excluded)?;
+        if skips_renewals {
+            self.skip_renewals(envelope.first - 1);
+        }
         let view = self.view_mut();
+        if let EventKind::ClockStepped { by_ms } = envelope.happened {
+            let calendar = &mut Arc::make_mut(&mut view.settings).calendar;
+            calendar.replay_step(envelope.last, envelope.time, by_ms);
+        }
+        let clock = view
+            .settings
+            .calendar
+            .clock_at(envelope.last, envelope.time);
         match &envelope.happened {
             EventKind::Bootstrapped { cluster, level } => {
                 (view.cluster, view.level) = (*cluster, *level);
@@ -59,7 +72,7 @@ impl State {
                 let session = Session {
                     server: server.clone(),
                     epoch: envelope.last,
-                    opened: envelope.time,
+                    opened: clock,
                     lost: None,
                 };
                 view.set_session(node.clone(), session);
@@ -67,7 +80,7 @@ impl State {
             EventKind::SessionLost { node, epoch } => {
                 let open = view.session(node).filter(|open| open.epoch == *epoch);
                 if let Some(open) = open.cloned() {
-                    let lost = Some(envelope.time);
+                    let lost = Some(clock);
                     view.set_session(node.clone(), Session { lost, ..open });
                 }
             }
@@ -83,17 +96,32 @@ impl State {
                 // The hold is unknown if it was placed before the replay's start.
                 let _ = Arc::make_mut(&mut view.retention).release(name);
             }
-            EventKind::Objects(_) | EventKind::Pruned(_) => {}
+            EventKind::RetentionSet(policy) => {
+                Arc::make_mut(&mut view.settings).policy = Some(policy.clone());
+            }
+            EventKind::Objects(_)
+            | EventKind::Pruned(_)
+            | EventKind::RenewalsExpired { .. }
+            | EventKind::ClockStepped { .. } => {}
         }
         view.position = envelope.position;
-        view.clock = view.clock.max(envelope.time);
+        view.clock = view.clock.max(clock);
         view.revision = envelope.last;
-        view.digest = view.digest.chain(encoded);
+        view.digest = envelope.chain(view.digest, encoded);
         Ok(Event {
             digest: view.digest,
             envelope,
             objects,
         })
+    }
+
+    /// Advances to `revision` over renewals that the archive does not have.
+    pub fn skip_renewals(&mut self, revision: u64) {
+        let view = self.view_mut();
+        if revision > view.revision {
+            view.revision = revision;
+            Arc::make_mut(&mut view.retention).replay_gap(revision + 1);
+        }
     }
 
     fn replay_changes(
@@ -154,6 +182,11 @@ impl State {
     /// Sets how far back the replayed history can be read.
     pub fn set_retention(&mut self, retention: Retention) {
         self.view_mut().retention = Arc::new(retention);
+    }
+
+    /// Sets the settings that were in force at the replay's start.
+    pub fn set_settings(&mut self, settings: Settings) {
+        self.view_mut().settings = Arc::new(settings);
     }
 
     /// Adds an object that existed at the replay's start.

@@ -18,6 +18,9 @@ pub struct Retention {
     horizon: u64,
     resources: BTreeMap<Text, u64>,
     holds: BTreeMap<Text, u64>,
+    /// Stored apart, because the other fields are a frozen format.
+    #[serde(skip)]
+    renewals: u64,
 }
 
 impl Retention {
@@ -30,8 +33,40 @@ impl Retention {
         Self {
             horizon: horizons.all,
             resources: horizons.resources.iter().cloned().collect(),
-            holds: self.holds.clone(),
+            ..self.clone()
         }
+    }
+
+    /// A copy with the given horizon of renewals.
+    #[must_use]
+    pub fn with_renewals_horizon(&self, renewals: u64) -> Self {
+        Self {
+            renewals,
+            ..self.clone()
+        }
+    }
+
+    /// Revisions before this one may belong to renewals that have expired; 0 if none has. Only renewals can be missing, so a Lease read
+    /// at such a revision has the right holder and an earlier `renewTime`.
+    pub fn renewals_horizon(&self) -> u64 {
+        self.renewals
+    }
+
+    /// Advances the horizon of renewals as far as requested and as the holds allow, and returns it.
+    pub(crate) fn expire_renewals(&mut self, before: u64, newest: u64) -> Result<u64, Rejection> {
+        let before = before.min(self.floor().unwrap_or(newest)).min(newest);
+        if before <= self.renewals {
+            return Err(not_now(
+                "those renewals have expired already, or are held".to_owned(),
+            ));
+        }
+        self.renewals = before;
+        Ok(before)
+    }
+
+    /// Notes that a replay found renewals missing before this revision.
+    pub(crate) fn replay_gap(&mut self, before: u64) {
+        self.renewals = self.renewals.max(before);
     }
 
     /// The oldest readable revision; 0 if nothing was pruned.

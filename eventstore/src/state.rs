@@ -5,14 +5,14 @@
 
 use crate::outcome::Outcomes;
 use crate::table::Table;
-use crate::{Digest, Event, Key, Object, Position, Retention, Text, Time};
+use crate::{Digest, Event, Key, Object, Position, Retain, Retention, Settings, Text, Time};
 use imbl::OrdMap;
 use std::ops::Bound;
 use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 6;
+pub const MAX_SUPPORTED_VERSION: u32 = 7;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
@@ -26,6 +26,10 @@ pub const VERSION_CHOSEN_UID: u32 = 5;
 /// From this level on, the log and the archive can hold a recovery key's records, and released volumes are kept for a time.
 pub const VERSION_RECOVERY: u32 = 6;
 
+/// From this level on, the log can hold the retention policy, renewals of Leases and steps of the clock, and history is stored packed
+/// and indexed.
+pub const VERSION_RETENTION: u32 = 7;
+
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub struct View {
@@ -36,7 +40,7 @@ pub struct View {
     pub revision: u64,
     /// The digest of the last event.
     pub digest: Digest,
-    /// The log's clock at the last entry.
+    /// The log's continuous clock at the last entry. See [`Self::time`] for calendar time.
     pub clock: Time,
     /// The last entry applied.
     pub position: Position,
@@ -44,6 +48,7 @@ pub struct View {
     pub round: u64,
     /// How far back history reaches.
     pub retention: Arc<Retention>,
+    pub settings: Arc<Settings>,
     resources: OrdMap<Text, Table>,
     sessions: OrdMap<Text, Session>,
 }
@@ -54,12 +59,24 @@ pub struct Session {
     pub server: Text,
     /// The revision of the event that opened it.
     pub epoch: u64,
+    /// On the continuous clock, as `lost` is.
     pub opened: Time,
     /// When it was lost; None while it is open.
     pub lost: Option<Time>,
 }
 
 impl View {
+    /// Calendar time at the last entry.
+    pub fn time(&self) -> Time {
+        self.clock.plus_ms(self.settings.calendar.offset_ms())
+    }
+
+    /// Whether plain renewals of Leases are recorded so that they can expire.
+    pub fn expires_renewals(&self) -> bool {
+        let policy = self.settings.policy.as_ref();
+        policy.is_some_and(|policy| policy.renewals != Retain::Forever)
+    }
+
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
         self.resources.get(&key.resource)?.get(key)
     }

@@ -1,5 +1,6 @@
 //! Settings for history retention and the disk reserve.
 
+pub use eventstore::Retain;
 use std::fmt;
 
 /// How long history is kept. The leader's settings apply to the cluster.
@@ -8,26 +9,6 @@ pub struct HistoryRetention {
     pub all: Retain,
     /// The retention of Events and Leases, if it is shorter than `all`.
     pub ephemeral: Retain,
-}
-
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Retain {
-    #[default]
-    Forever,
-    AgeS(u64),
-    /// Keep this many of the newest revisions.
-    Revisions(u64),
-}
-
-/// The syntax of `--history-retention`.
-impl fmt::Display for Retain {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Self::Forever => f.write_str("forever"),
-            Self::AgeS(age_s) => write!(f, "{age_s}s"),
-            Self::Revisions(revisions) => write!(f, "{revisions}"),
-        }
-    }
 }
 
 /// The space to keep free on the data directory's disk.

@@ -176,7 +176,10 @@ fn is_rejected_when_low(proposal: &Proposal) -> bool {
         Command::Objects(changes) => changes.iter().any(|change| {
             &*change.key.resource != LEASES && &*change.key.resource != keys::MEMBERS
         }),
-        Command::Release { .. } => false,
+        Command::Release { .. }
+        | Command::SetRetention(_)
+        | Command::ExpireRenewals { .. }
+        | Command::StepClock { .. } => false,
         Command::Bootstrap { .. }
         | Command::Round(_)
         | Command::DigestedRound(..)

@@ -119,6 +119,10 @@ impl Disk for Tracked<Arc<dyn Disk>> {
         self.damages.observe(self.inner.reclaim())
     }
 
+    fn use_zstd(&self) -> Result<(), DiskError> {
+        self.inner.use_zstd()
+    }
+
     fn prefetch(&self, newest_bytes: u64) {
         self.inner.prefetch(newest_bytes);
     }

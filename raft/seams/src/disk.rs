@@ -197,6 +197,11 @@ pub trait Disk: Reader + Send + Sync + 'static {
         Ok(())
     }
 
+    /// Compresses new files with zstd and in larger blocks, until the database is closed. Earlier releases cannot read such files.
+    fn use_zstd(&self) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     /// A hint that about this many of the newest bytes will be read soon. Reading whole files ahead is faster than random reads. Errors are
     /// left for the reads to report.
     fn prefetch(&self, _newest_bytes: u64) {}

@@ -205,7 +205,10 @@ impl World {
             | EventKind::DigestedRound(..)
             | EventKind::Pruned(_)
             | EventKind::Held { .. }
-            | EventKind::Released { .. } => Vec::new(),
+            | EventKind::Released { .. }
+            | EventKind::RetentionSet(_)
+            | EventKind::RenewalsExpired { .. }
+            | EventKind::ClockStepped { .. } => Vec::new(),
         }
     }
 

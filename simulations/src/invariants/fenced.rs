@@ -47,7 +47,10 @@ impl HistoryInvariant for Fenced {
             | EventKind::VersionRaised { .. }
             | EventKind::Pruned(_)
             | EventKind::Held { .. }
-            | EventKind::Released { .. } => {}
+            | EventKind::Released { .. }
+            | EventKind::RetentionSet(_)
+            | EventKind::RenewalsExpired { .. }
+            | EventKind::ClockStepped { .. } => {}
             EventKind::Restored { .. } => self.open.clear(),
         }
         Ok(())

@@ -233,6 +233,9 @@ fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Hold => ("Hold", "Hold history".into()),
         Intent::Release => ("Release", "Release a hold".into()),
         Intent::Restore { at } => ("Restore", format!("Restore as of revision {at}")),
+        Intent::Renew(by) => self::intent(&by.intent()),
+        Intent::SetRetention => ("SetRetention", "Set the retention".into()),
+        Intent::StepClock => ("StepClock", "Step the clock".into()),
     }
 }
 
@@ -268,6 +271,11 @@ fn happened(happened: &EventKind) -> String {
                 .collect();
             format!("history pruned: {}", gone.join(", "))
         }
+        EventKind::RetentionSet(_) => "retention policy set".into(),
+        EventKind::RenewalsExpired { before } => {
+            format!("renewals of Leases before revision {before} expired")
+        }
+        EventKind::ClockStepped { by_ms } => format!("clock stepped by {by_ms:+} ms"),
         EventKind::Held { name, revision } => {
             format!("hold {name} set at revision {revision}")
         }

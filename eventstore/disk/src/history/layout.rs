@@ -14,6 +14,7 @@
 //! | `s` node | an agent's session |
 //! | `r` resource | its last change, and the number of key changes since its last key set |
 //! | `h` | retention: the horizons and the holds |
+//! | `g` | the cluster's settings and the horizon of renewals; from level 7 |
 //! | `p` | the progress of pruning |
 //!
 //! A key is resource NUL namespace NUL name; none of the three contains a NUL.
@@ -28,6 +29,7 @@ pub(crate) type KeyChange = (Name, bool);
 
 pub(crate) const META: &[u8] = b"m";
 pub(crate) const RETENTION: &[u8] = b"h";
+pub(crate) const SETTINGS: &[u8] = b"g";
 pub(crate) const CURRENT_UP_TO: &[u8] = b"u";
 pub(crate) const PRUNED: &[u8] = b"p";
 const CURRENT: u8 = b'c';

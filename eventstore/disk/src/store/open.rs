@@ -12,7 +12,7 @@ use crate::outcomes::records;
 use crate::store::write::Writer;
 use crate::{StoreConfig, StoreError};
 use eventstore::{
-    Key, Object, Outcomes, Retention, Session, State, Text, UnsupportedVersion, View,
+    Key, Object, Outcomes, Retention, Session, Settings, State, Text, UnsupportedVersion, View,
 };
 use seams::{Directory, Order, Range};
 use serde::de::DeserializeOwned;
@@ -74,8 +74,14 @@ pub(crate) fn open(
             .map_err(|damage| history.corrupt("retention state", damage))?,
         None => Retention::default(),
     };
+    let (settings, renewals_horizon) = match history.disk.get(layout::SETTINGS)? {
+        Some(value) => unseal_coded::<(Settings, u64)>(layout::SETTINGS, &value)
+            .map_err(|damage| history.corrupt("cluster settings", damage))?,
+        None => Default::default(),
+    };
     let mut view = View::default();
-    view.retention = Arc::new(retention);
+    view.retention = Arc::new(retention.with_renewals_horizon(renewals_horizon));
+    view.settings = Arc::new(settings);
     (view.position, view.clock, view.cluster) = (meta.position, meta.clock, meta.cluster);
     (view.level, view.revision, view.digest, view.round) =
         (meta.level, meta.revision, meta.digest, meta.round);

@@ -90,10 +90,11 @@ impl Writer {
         let mut batch = Batch::new();
         let mut resources = BTreeSet::new();
         let mut sessions = BTreeSet::new();
-        let mut retention = false;
+        let (mut retention, mut settings) = (false, false);
         for applied in applied {
             for (event, encoded) in &applied.events {
                 retention |= moves_retention(&event.envelope.happened);
+                settings |= changes_settings(&event.envelope.happened);
                 if matches!(event.envelope.happened, EventKind::Restored { .. }) {
                     sessions.clear();
                     let Range { from, to } = layout::all_sessions();
@@ -124,6 +125,9 @@ impl Writer {
         if retention {
             let value = seal_coded(layout::RETENTION, &*view.retention);
             batch.put(layout::RETENTION, value);
+        }
+        if settings {
+            put_settings(&mut batch, view);
         }
         self.put_meta(&mut batch, view, metadata);
         batch
@@ -221,7 +225,10 @@ fn session_of(happened: &EventKind) -> Option<&Text> {
         | EventKind::Pruned(_)
         | EventKind::Held { .. }
         | EventKind::Released { .. }
-        | EventKind::Restored { .. } => None,
+        | EventKind::Restored { .. }
+        | EventKind::RetentionSet(_)
+        | EventKind::RenewalsExpired { .. }
+        | EventKind::ClockStepped { .. } => None,
     }
 }
 
@@ -230,4 +237,19 @@ fn moves_retention(happened: &EventKind) -> bool {
         happened,
         EventKind::Pruned(_) | EventKind::Held { .. } | EventKind::Released { .. }
     )
+}
+
+fn changes_settings(happened: &EventKind) -> bool {
+    matches!(
+        happened,
+        EventKind::RetentionSet(_)
+            | EventKind::RenewalsExpired { .. }
+            | EventKind::ClockStepped { .. }
+    )
+}
+
+/// Writes the settings with the horizon of renewals.
+pub(crate) fn put_settings(batch: &mut Batch, view: &View) {
+    let stored = (&*view.settings, view.retention.renewals_horizon());
+    batch.put(layout::SETTINGS, seal_coded(layout::SETTINGS, &stored));
 }

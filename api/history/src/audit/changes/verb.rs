@@ -1,6 +1,6 @@
 //! The Kubernetes verb of a change, derived from its event without reading the object.
 
-use eventstore::{ChangeRecord, Envelope, Intent};
+use eventstore::{ChangeRecord, Envelope, Intent, RenewedBy};
 use types::error::StatusError;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,7 +32,12 @@ impl Verb {
             }
             (None, Intent::Create | Intent::Hold) => Self::Create,
             (None, Intent::Delete { .. } | Intent::Release) => Self::Delete,
-            (_, Intent::Patch { .. } | Intent::Apply { .. }) => Self::Patch,
+            (
+                _,
+                Intent::Patch { .. }
+                | Intent::Apply { .. }
+                | Intent::Renew(RenewedBy::Patch { .. } | RenewedBy::Apply { .. }),
+            ) => Self::Patch,
             _ => Self::Update,
         }
     }
