@@ -41,6 +41,19 @@ pub trait Directory: Send + Sync + 'static {
     /// The total and free space of the directory's file system.
     fn capacity(&self) -> Result<DiskCapacity, DiskError>;
 
+    /// Sets the free bytes that [`Disk::reclaim`] leaves alone. With less than that free, it frees even small amounts of garbage.
+    fn set_reserve(&self, _bytes: u64) {}
+
+    /// The size of the ballast: disk space that is allocated and unused, for release on a full disk. `None` if this directory keeps none.
+    fn ballast(&self) -> Option<u64> {
+        None
+    }
+
+    /// Allocates the ballast, or releases it if `bytes` is zero.
+    fn set_ballast(&self, _bytes: u64) -> Result<(), DiskError> {
+        Ok(())
+    }
+
     /// The files of a checkpoint, or of a database that is not open, by name.
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError>;
 
@@ -192,7 +205,7 @@ pub trait Disk: Reader + Send + Sync + 'static {
     fn checkpoint(&self, into: &str) -> Result<(), DiskError>;
 
     /// Frees the space of deleted keys if there are enough of them, even if that rewrites live data. Call it periodically when deleting
-    /// much. It waits for a flush at most; the rest runs in the background.
+    /// or overwriting much. It waits for a flush at most; the rest runs in the background.
     fn reclaim(&self) -> Result<(), DiskError> {
         Ok(())
     }
