@@ -28,7 +28,7 @@ mod time;
 
 pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
-pub use calendar::{Calendar, ClockStep};
+pub use calendar::{AmbiguousTime, Calendar, ClockStep, Period};
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};
 pub use command::{Change, Command, DecisionRecord, Mutation, Round, RoundDigest};
 pub use digest::{Digest, Salt};

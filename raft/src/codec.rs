@@ -93,7 +93,7 @@ pub(crate) fn decode_entry(bytes: &Bytes) -> io::Result<Entry> {
 /// A vote in its stored and wire form.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct WireVote {
-    term: u64,
+    pub(crate) term: u64,
     node: u64,
     committed: bool,
 }

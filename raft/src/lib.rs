@@ -49,6 +49,7 @@ mod status;
 mod transport;
 mod types;
 
+pub use clock::{COUNTED_STOP_MS, CalendarOffset, MajorityOffset, resume_ms};
 pub use durations::{DurationHistogram, HistogramSnapshot};
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{

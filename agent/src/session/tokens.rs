@@ -1,7 +1,7 @@
 //! Requests the service account tokens that a pod projects, and replaces them before they expire.
 //!
-//! A token is replaced after 80 % of its lifetime or a day, or when its signing key is retired. Until the new one arrives the old one
-//! stays. Tokens are kept only in memory and in the volume's tmpfs.
+//! A token is replaced after 80 % of its lifetime or a day, when its signing key is retired, or when the cluster's clock is stepped.
+//! Until the new one arrives the old one stays. Tokens are kept only in memory and in the volume's tmpfs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -14,7 +14,7 @@ use tokio::time::{sleep, timeout};
 use types::json::text;
 use types::pod::{Pod, Volume};
 
-use crate::proto::{Token, TokenRequest};
+use crate::proto::{Token, TokenKeys, TokenRequest};
 use crate::session::dial::Dialer;
 use crate::session::jitter::Jitter;
 
@@ -71,8 +71,8 @@ pub type PodTokens = BTreeMap<TokenSource, TokenState>;
 pub struct TokenClient {
     dialer: OnceLock<Arc<dyn Dialer>>,
     calls: Semaphore,
-    /// The ids of the keys that the cluster accepts.
-    keys: watch::Sender<Vec<String>>,
+    /// The keys that the cluster accepts, and the last step of its clock.
+    keys: watch::Sender<TokenKeys>,
 }
 
 impl Default for TokenClient {
@@ -100,7 +100,7 @@ impl TokenClient {
                 continue;
             };
             match timeout(CALL_TIMEOUT, dialer.token_keys()).await {
-                Ok(Ok(Some(keys))) => drop(self.keys.send_replace(keys.ids)),
+                Ok(Ok(Some(keys))) => drop(self.keys.send_replace(keys)),
                 Ok(Ok(None)) if !has_warned => {
                     has_warned = true;
                     tracing::warn!(
@@ -150,11 +150,11 @@ impl TokenClient {
         loop {
             match self.request(pod, &source).await {
                 Ok(Some(token)) => {
-                    set(TokenState::Issued(token.token));
+                    set(TokenState::Issued(token.token.clone()));
                     let lifetime = Duration::from_secs(token.expiration_seconds.unsigned_abs());
                     let age = (lifetime / 5 * 4).min(AGE_MAX);
                     let age = age.saturating_sub(jitter.spread(JITTER_MAX));
-                    let _ = timeout(age.max(RETRY_LONGEST), self.retired(&token.key_id)).await;
+                    let _ = timeout(age.max(RETRY_LONGEST), self.outdated(&token)).await;
                     retry = RETRY_FIRST;
                     continue;
                 }
@@ -190,10 +190,13 @@ impl TokenClient {
         answer.map_err(|error| error.to_string())
     }
 
-    /// Resolves when a later list of keys lacks this one.
-    async fn retired(&self, id: &str) {
+    /// Resolves when a later list of keys lacks the token's, or reports a later step of the clock.
+    async fn outdated(&self, token: &Token) {
+        let is_valid = |keys: &TokenKeys| {
+            keys.ids.contains(&token.key_id) && keys.clock_step <= token.clock_step
+        };
         let mut keys = self.keys.subscribe();
-        while keys.changed().await.is_ok() && keys.borrow().iter().any(|one| one == id) {}
+        while keys.changed().await.is_ok() && is_valid(&keys.borrow()) {}
     }
 }
 

@@ -102,7 +102,7 @@ impl Overlay {
                         Mutation::Put { .. } | Mutation::Remove => Default::default(),
                     },
                     revision: 0,
-                    created: self.base.clock,
+                    created: self.base.time(),
                     deletion: None,
                 };
                 let stamps = self.base.get(key).map_or(new, |object| object.stamps);

@@ -84,7 +84,9 @@ pub fn past(error: ReadError) -> StatusError {
         error @ ReadError::Lost { .. } => StatusError::expired(format!(
             "The resourceVersion for the provided request is too old: {error}"
         )),
-        error @ ReadError::Inside { .. } => StatusError::bad_request(error.to_string()),
+        error @ (ReadError::Inside { .. } | ReadError::Ambiguous(_)) => {
+            StatusError::bad_request(error.to_string())
+        }
         ReadError::FutureRevision { asked, current } => {
             StatusError::too_large_resource_version(asked, current)
         }

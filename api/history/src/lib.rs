@@ -5,6 +5,7 @@
 pub mod archive;
 pub mod audit;
 mod backup_source;
+mod clock;
 mod local_proposal;
 pub mod offline;
 mod recoverability;

@@ -37,6 +37,7 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     match path.split_once('/') {
         None if path == "recovery-key" => return recovery_key::route::serve(call).await,
+        None if path == "clock" => return crate::clock::serve(call).await,
         None if path == "holds" => return holds::serve(call, None).await,
         None if path == "restore" => return live::serve(call, false).await,
         Some(("restore", "upload")) => return live::serve(call, true).await,

@@ -40,6 +40,7 @@ pub(super) async fn issue(
     Ok(Token {
         token: issued.token,
         key_id: issued.key_id,
+        clock_step: view.settings.calendar.last_step(),
         expiration_seconds: issued.expiration_s,
     })
 }
@@ -104,7 +105,8 @@ pub(super) fn list_keys(
     let view = accounts.registry().replica().view();
     let objects = view.list(keys::RESOURCE, None);
     let ids = objects.map(|object| object.key.name.to_string()).collect();
-    Ok(TokenKeys { ids })
+    let clock_step = view.settings.calendar.last_step();
+    Ok(TokenKeys { ids, clock_step })
 }
 
 fn node_of(identity: &AgentIdentity) -> Result<&str, Status> {

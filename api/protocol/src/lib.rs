@@ -8,6 +8,7 @@
 
 mod apply;
 mod causes;
+mod clock;
 mod compare;
 mod credentials;
 mod encryption;
@@ -30,6 +31,7 @@ mod verify;
 
 pub use apply::*;
 pub use causes::*;
+pub use clock::*;
 pub use compare::*;
 pub use credentials::*;
 pub use encryption::*;

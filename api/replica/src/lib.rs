@@ -5,6 +5,7 @@
 
 mod audit_id;
 mod batch_linger;
+pub mod clock;
 pub mod compaction;
 pub mod config;
 pub mod damage;

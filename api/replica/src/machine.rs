@@ -149,6 +149,15 @@ impl Machine for StoreMachine {
         self.database.clone()
     }
 
+    fn calendar_offset(&self) -> raft::CalendarOffset {
+        let store = self.store.clone();
+        Box::new(move || {
+            let view = store.view();
+            let has_steps = view.level >= eventstore::VERSION_RETENTION;
+            has_steps.then(|| view.settings.calendar.offset_ms())
+        })
+    }
+
     fn clock_ms(&self) -> u64 {
         self.store.view().clock.ms().max(0) as u64
     }

@@ -9,7 +9,7 @@ use crate::queue::{Queue, QueueLimits};
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
 
-use eventstore::{Actor, Cause, Entry, Position, Time, View};
+use eventstore::{Actor, Cause, Entry, Position, View};
 use eventstore_disk::Store;
 use raft::Node;
 use seams::Seams;
@@ -183,11 +183,6 @@ impl Replica {
     /// This server's applied state, which may lag behind the leader's.
     pub fn view(&self) -> View {
         self.0.store.view()
-    }
-
-    /// The log's clock as this server knows it: for times that a writer puts into bodies. Never earlier than the last entry's.
-    pub fn now(&self) -> Time {
-        Time::from_ms(self.0.node.clock_estimate_ms() as i64).max(self.0.store.view().clock)
     }
 
     /// The view for a read with `resourceVersion=0`. Just after a restart, the state may be older than what this server served

@@ -7,8 +7,6 @@ use raft::Role;
 use serde::Serialize;
 use std::sync::atomic::Ordering;
 
-/// The clock offset above which a warning is given. Smaller offsets may be due to network delay.
-const CLOCK_OFFSET_WARNING_MS: u64 = 5_000;
 /// How long before a certificate expires the warning starts.
 const CERTIFICATE_WARNING_S: i64 = 30 * 86_400;
 
@@ -23,7 +21,7 @@ pub struct Status {
     /// The last applied log index.
     pub applied: u64,
     pub digest: String,
-    /// The log's clock at the last entry, RFC 3339.
+    /// Calendar time at the last entry, RFC 3339.
     pub clock: String,
     /// The reason why the server is not serving, if any.
     pub fault: Option<String>,
@@ -52,19 +50,6 @@ fn role(role: Role) -> &'static str {
         Role::Leader => "leader",
         Role::Stopped => "stopped",
     }
-}
-
-/// The warning for a wall clock that is `offset_ms` ahead of the log's clock. The wall clock may be the correct one: after the
-/// whole cluster was suspended, the log's clock is behind on all servers.
-fn clock_offset_warning(name: &str, offset_ms: i64) -> Option<String> {
-    let offset = offset_ms.unsigned_abs();
-    let direction = if offset_ms > 0 { "ahead of" } else { "behind" };
-    (offset > CLOCK_OFFSET_WARNING_MS).then(|| {
-        format!(
-            "{name}'s wall clock is {} s {direction} the cluster's. If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s",
-            offset / 1_000
-        )
-    })
 }
 
 fn expiry_warning(name: &str, expiry_s: i64, now_s: i64) -> Option<String> {
@@ -102,8 +87,7 @@ impl Replica {
         let low_space = low_space.map(|low_space| {
             format!("{low_space}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
         });
-        let offset_ms = self.node().metrics().clock_offset_ms;
-        let offset = offset_ms.and_then(|ms| clock_offset_warning(self.name(), ms));
+        let offset = self.clock_warning();
         let unpruned = self.pruning().failing();
         let unpruned = unpruned.map(|(since_s, error)| {
             format!("history compaction has been failing for {since_s} s, so disk space is not reclaimed; retrying: {error}")
@@ -139,7 +123,7 @@ impl Replica {
             revision: view.revision,
             applied: view.position.index,
             digest: view.digest.to_string(),
-            clock: view.clock.milli(),
+            clock: view.time().milli(),
             fault: raft.failed.or(fenced.as_deref().map(str::to_owned)),
             fenced: fenced.is_some(),
             warnings: self.warnings(),
@@ -161,25 +145,6 @@ impl Replica {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn clock_offset_warning_names_both_possible_causes() {
-        let then = "If only this server reports it, correct its clock. If all servers do, the cluster clock is off and adjusts itself by 1 s every 100 s";
-        for (offset_ms, warns) in [
-            (5_000, None),
-            (-5_000, None),
-            (5_001, Some("5 s ahead of")),
-            (-3_600_000, Some("3600 s behind")),
-        ] {
-            let expected = warns
-                .map(|warns| format!("server-1's wall clock is {warns} the cluster's. {then}"));
-            assert_eq!(
-                clock_offset_warning("server-1", offset_ms),
-                expected,
-                "{offset_ms}"
-            );
-        }
-    }
 
     #[test]
     fn certificate_warning_starts_30_days_before_expiry() {

@@ -39,7 +39,7 @@ pub fn start(
         policy_status::run(registry.clone()),
     ));
     let mut security = Security {
-        audit: audit::start(&config.audit, background)?.into(),
+        audit: audit::start(&config.audit, registry.replica(), background)?.into(),
         authorizers: authorization::start(&config.authorization, background)?,
         ..Security::default()
     };

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
 use nodes::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub};
+use replica::clock::{self, METHOD_WALL_CLOCKS};
 use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
 use replica::log_version::{self, METHOD_LOG_VERSION};
@@ -46,6 +47,7 @@ impl Peers {
             METHOD_PIN,
             METHOD_ARCHIVED,
             METHOD_BUILD,
+            METHOD_WALL_CLOCKS,
         ];
         for method in methods {
             replica.node().handle(method, peers.clone());
@@ -67,6 +69,7 @@ impl Handler for Peers {
                 hub.replica().forwarded(&from.name, method, body).await
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
+            METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),

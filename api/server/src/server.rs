@@ -381,6 +381,7 @@ impl Parts {
                 bootstrap::run(registry.clone(), config.clone()),
             ),
             tasks::spawn("membership", reconcile::run(replica.clone())),
+            tasks::spawn("clock", replica::clock::run(replica.clone())),
             tasks::spawn("log-level", log_version::run(replica.clone())),
             tasks::spawn(
                 "retention",

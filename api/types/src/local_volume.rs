@@ -22,10 +22,16 @@ pub const KEEP_ANNOTATION: &str = "reckon.dev/keep-after-release";
 pub const DEFAULT_KEEP_MS: i64 = 24 * 60 * 60 * 1000;
 /// When a released volume is deleted, in RFC 3339.
 pub const KEPT_UNTIL_ANNOTATION: &str = "reckon.dev/kept-until";
+/// The offset of calendar time with which that deadline was written, in milliseconds. Absent if it was 0.
+pub const KEPT_OFFSET_ANNOTATION: &str = "reckon.dev/kept-until-clock-offset";
 /// Set for a node's agent when it needs the space of a kept volume.
 pub const DISK_PRESSURE_ANNOTATION: &str = "reckon.dev/disk-pressure";
 /// These describe one release of a volume, and must not outlive it.
-const RELEASE_ANNOTATIONS: [&str; 2] = [KEPT_UNTIL_ANNOTATION, DISK_PRESSURE_ANNOTATION];
+const RELEASE_ANNOTATIONS: [&str; 3] = [
+    KEPT_UNTIL_ANNOTATION,
+    KEPT_OFFSET_ANNOTATION,
+    DISK_PRESSURE_ANNOTATION,
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum State {

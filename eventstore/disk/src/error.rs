@@ -66,6 +66,8 @@ pub enum ReadError {
     #[error("revision {asked} is in the future: this server is at revision {current}")]
     FutureRevision { asked: u64, current: u64 },
     #[error(transparent)]
+    Ambiguous(#[from] eventstore::AmbiguousTime),
+    #[error(transparent)]
     Store(#[from] StoreError),
 }
 

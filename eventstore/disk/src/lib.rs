@@ -20,6 +20,7 @@ pub use error::{ReadError, StoreError};
 pub use history::database::Recorded;
 pub use history::past::Version;
 pub use history::prune::Pruned;
+pub use history::times::TimeBound;
 pub use store::outcomes::{OutcomeWaiter, ProposalResult};
 pub use store::past::Page;
 pub use store::scan::EventBatch;

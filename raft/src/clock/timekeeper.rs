@@ -7,9 +7,12 @@ use openraft::async_runtime::watch::WatchReceiver;
 use seams::Clock;
 use tokio::time::Instant;
 
-use super::log_clock::{LogClock, Monotonic};
+use super::log_clock::{LastEntry, LogClock, MajorityOffset, Monotonic};
 use crate::state_machine::MachineHandle;
 use crate::types::{Metrics, NodeId};
+
+/// Reads calendar time minus the log's clock at the last applied entry, in milliseconds. `None` while the log cannot record steps.
+pub type CalendarOffset = Box<dyn Fn() -> Option<i64> + Send + Sync>;
 
 pub(crate) struct Timekeeper {
     clock: Mutex<LogClock>,
@@ -40,8 +43,8 @@ impl Timekeeper {
         self.wall.wall_ms()
     }
 
-    pub(crate) fn record_leader_clock(&self, clock_ms: u64) {
-        self.with(|clock, at| clock.record_leader_clock(clock_ms, at));
+    pub(crate) fn record_leader_clock(&self, term: u64, clock_ms: u64) {
+        self.with(|clock, at| clock.record_leader_clock(term, clock_ms, at));
     }
 
     pub(crate) fn record_wall_clock(&self, member: NodeId, wall_ms: u64) {
@@ -64,19 +67,52 @@ impl Timekeeper {
             self.with(|clock, _| clock.retain_members(|id| membership.get_node(&id).is_some()));
             metrics.current_term
         };
-        let (wall_ms, last_entry_ms) = (self.wall.wall_ms(), self.machine.clock_ms());
-        Some(self.with(|clock, at| clock.advance_as_leader(term, at, wall_ms, last_entry_ms)))
+        let (wall_ms, last) = (self.wall.wall_ms(), self.last_entry());
+        Some(self.with(|clock, at| clock.advance_as_leader(term, at, wall_ms, last)))
     }
 
     pub(crate) fn estimate_ms(&self) -> u64 {
-        let (wall_ms, last_entry_ms) = (self.wall.wall_ms(), self.machine.clock_ms());
-        self.with(|clock, at| clock.estimate(at, wall_ms, last_entry_ms))
+        let (wall_ms, last) = (self.wall.wall_ms(), self.last_entry());
+        self.with(|clock, at| clock.estimate(at, wall_ms, last))
     }
 
-    /// How far this server's wall clock is ahead of the log's clock, if that is known.
+    pub(crate) fn has_leader_clock(&self) -> bool {
+        self.with(|clock, _| clock.has_leader_clock())
+    }
+
+    /// How far this server's wall clock is ahead of calendar time, if that is known.
     pub(crate) fn offset_ms(&self) -> Option<i64> {
         let wall_ms = self.wall.wall_ms();
-        self.with(|clock, at| clock.offset_ms(at, wall_ms))
+        let offset_ms = self.with(|clock, at| clock.offset_ms(at, wall_ms))?;
+        Some(offset_ms - self.last_entry().offset_ms.unwrap_or(0))
+    }
+
+    pub(crate) fn majority_offset(&self) -> Option<MajorityOffset> {
+        self.leader_ms()?;
+        let (own, voters) = {
+            let metrics = self.metrics.get()?.borrow_watched();
+            let voters = metrics.membership_config.membership().voter_ids();
+            (metrics.id, Vec::from_iter(voters))
+        };
+        let wall_ms = self.wall.wall_ms();
+        self.with(|clock, at| clock.majority_offset(at, (own, wall_ms), &voters))
+    }
+
+    pub(crate) fn due_offset_ms(&self) -> Option<i64> {
+        let offset_ms = self.last_entry().offset_ms?;
+        self.majority_offset()?.due(offset_ms)
+    }
+
+    /// Whether an entry should wait, because it would get the calendar time at which the cluster stopped.
+    pub(crate) fn awaits_step(&self) -> bool {
+        self.with(|clock, at| clock.is_new_leader(at)) && self.due_offset_ms().is_some()
+    }
+
+    fn last_entry(&self) -> LastEntry {
+        LastEntry {
+            clock_ms: self.machine.clock_ms(),
+            offset_ms: (self.machine.calendar_offset)(),
+        }
     }
 
     fn with<T>(&self, work: impl FnOnce(&mut LogClock, Monotonic) -> T) -> T {

@@ -52,7 +52,7 @@ pub struct NodeMetrics {
     pub snapshots_taken: u64,
     /// Bytes of log since the last snapshot.
     pub log_bytes: u64,
-    /// How far this server's wall clock is ahead of the log's clock. `None` until it has heard from a leader.
+    /// How far this server's wall clock is ahead of calendar time. `None` until it has heard from a leader.
     pub clock_offset_ms: Option<i64>,
 }
 
@@ -172,6 +172,9 @@ impl Node {
             let leads = metrics.borrow_and_update().state == openraft::ServerState::Leader;
             match self.clock_ms() {
                 None if leads => metrics.changed().await.ok()?,
+                Some(_) if self.inner.transport.time.awaits_step() => {
+                    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+                }
                 stamp => return stamp,
             }
         }
@@ -184,6 +187,21 @@ impl Node {
             .time
             .leader_ms()
             .unwrap_or_else(|| self.inner.transport.time.estimate_ms())
+    }
+
+    /// Whether this server has learnt the log's clock from a leader since its start.
+    pub fn has_leader_clock(&self) -> bool {
+        self.inner.transport.time.has_leader_clock()
+    }
+
+    /// The offset of calendar time that the voters' wall clocks call for. `None` except on a leader that hears a majority.
+    pub fn majority_offset(&self) -> Option<crate::MajorityOffset> {
+        self.inner.transport.time.majority_offset()
+    }
+
+    /// The offset to which the leader should step calendar time, because a majority's wall clocks are ahead of it.
+    pub fn due_offset_ms(&self) -> Option<i64> {
+        self.inner.transport.time.due_offset_ms()
     }
 
     /// Stops cleanly: transfers leadership, shuts Raft down, flushes the state machine and the log, and purges the log for a fast restart.

@@ -250,6 +250,7 @@ impl RpcHandler {
                 outcome: AppendOutcome::NoSpace,
             }));
         }
+        let term = append.vote.term;
         let request = AppendEntriesRequest {
             vote: append.vote.into(),
             prev_log_id: append.previous.map(LogId::from),
@@ -271,7 +272,7 @@ impl RpcHandler {
             self.transport.id_mismatch.record_leader_contact();
             self.transport.step_down.record_leader_contact();
             if let Some(clock_ms) = append.clock_ms {
-                self.transport.time.record_leader_clock(clock_ms);
+                self.transport.time.record_leader_clock(term, clock_ms);
             }
         }
         Ok(self.reply(AppendReply {

@@ -56,6 +56,7 @@ pub(crate) struct MachineHandle {
     log: LogStore,
     applied: watch::Sender<Option<Position>>,
     clock_ms: Arc<AtomicU64>,
+    pub(crate) calendar_offset: crate::CalendarOffset,
     failed: watch::Sender<Option<String>>,
     /// The latency of applying a batch.
     applies: Arc<DurationHistogram>,
@@ -75,6 +76,7 @@ impl Applier {
         let remover = remover.map_err(io::Error::other)?;
         let snapshots = Snapshots::open(directory, &machine.database(), remover.into())?;
         let shared = MachineHandle {
+            calendar_offset: machine.calendar_offset(),
             machine: Arc::new(Mutex::new(machine)),
             worker: runtime.worker("apply").map_err(io::Error::other)?,
             flush_worker: runtime.worker("snapshot-flush").map_err(io::Error::other)?,

@@ -25,6 +25,11 @@ pub trait Machine: Send + 'static {
     /// The log's clock as stamped on the last entry applied, in milliseconds; zero where there is none.
     fn clock_ms(&self) -> u64;
 
+    /// Returns a function that reads the offset of calendar time from any thread.
+    fn calendar_offset(&self) -> crate::CalendarOffset {
+        Box::new(|| None)
+    }
+
     /// Makes all that was applied durable.
     fn flush(&mut self) -> Result<(), MachineError>;
 

@@ -32,9 +32,9 @@ impl Reconciler for EventRetention {
             Ok(event) => event,
             Err(why) => return Decision::wait(Waiting::Unreadable { why }),
         };
+        let created = world.created(cached, now);
         let until = last_seen(&event)
-            .unwrap_or(cached.object.stamps.created)
-            .max(cached.object.stamps.created)
+            .map_or(created, |seen| world.rebase(seen, cached, now).max(created))
             .plus_ms(self.ttl_ms);
         if until > now {
             return Decision::nothing().requeue(until);

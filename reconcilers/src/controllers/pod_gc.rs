@@ -128,7 +128,7 @@ impl Reconciler for PodGc {
             return collect(Why::Unbound);
         };
         if let Some((node, _)) = world.node(name) {
-            return match finished_deadline(cached, pod) {
+            return match finished_deadline(world, cached, pod, now) {
                 _ if is_out_of_service(node) => collect(Why::OutOfService),
                 Some(until) if until > now => Decision::nothing().requeue(until),
                 Some(_) => collect(Why::GraceOver),
@@ -143,7 +143,7 @@ impl Reconciler for PodGc {
             return Decision::nothing();
         }
         let bound_at = pod.scheduled_since.unwrap_or(cached.object.stamps.created);
-        let until = bound_at.plus_ms(QUARANTINE_MS);
+        let until = world.rebase(bound_at, cached, now).plus_ms(QUARANTINE_MS);
         if until > now {
             return Decision::wait(Waiting::Grace { until }).requeue(until);
         }
@@ -170,16 +170,21 @@ fn concerns(world: &World, cached: &CachedObject, pod: &Pod) -> bool {
         None => terminating,
         Some(None) => true,
         Some(Some((node, _))) => {
-            terminating && (is_out_of_service(node) || finished_deadline(cached, pod).is_some())
+            terminating && (is_out_of_service(node) || awaits_cleanup(cached, pod))
         }
     }
 }
 
+fn awaits_cleanup(cached: &CachedObject, pod: &Pod) -> bool {
+    let deletion = cached.object.stamps.deletion;
+    pod.finished() && deletion.is_some_and(|deletion| deletion.grace_s > 0)
+}
+
 /// When a finished pod stops waiting for its agent to set the grace period to 0. The agent does that once, and below
 /// `VERSION_LATE_GRACE` apply ignores it after the deletion time.
-fn finished_deadline(cached: &CachedObject, pod: &Pod) -> Option<Time> {
-    let deletion = cached.object.stamps.deletion?;
-    (pod.finished() && deletion.grace_s > 0).then(|| deletion.at.plus_ms(CLEANUP_MS))
+fn finished_deadline(world: &World, cached: &CachedObject, pod: &Pod, now: Time) -> Option<Time> {
+    let deleted = world.calendar.deletion_time(&cached.object.stamps, now)?;
+    awaits_cleanup(cached, pod).then(|| deleted.plus_ms(CLEANUP_MS))
 }
 
 /// A pod that finalizers hold is marked as failed in the same event, so that its Job can count it.

@@ -64,7 +64,7 @@ impl Reconciler for ResourceQuotas {
         let mut decision = Decision::nothing();
         let used = quota.count(&mut |resource| {
             let objects = world.list(resource, Some(&key.namespace));
-            let usages = objects.map(|object| match presumed_gone_at(object) {
+            let usages = objects.map(|object| match presumed_gone_at(world, object, now) {
                 Some(at) if at <= now => usage(world, object).released(),
                 at => {
                     decision.requeue_at = decision.requeue_at.into_iter().chain(at).min();
@@ -119,13 +119,10 @@ fn quotas_of(delta: &Delta, world: &World) -> Vec<Key> {
 }
 
 /// A pod that is still terminating one more grace period after its deletion was due, as on a lost node, no longer holds its quota.
-fn presumed_gone_at(cached: &CachedObject) -> Option<Time> {
+fn presumed_gone_at(world: &World, cached: &CachedObject, now: Time) -> Option<Time> {
     let deletion = cached.pod().and(cached.object.stamps.deletion)?;
-    Some(
-        deletion
-            .at
-            .plus_ms(deletion.grace_s.max(0).saturating_mul(1000)),
-    )
+    let deleted = world.calendar.deletion_time(&cached.object.stamps, now)?;
+    Some(deleted.plus_ms(deletion.grace_s.max(0).saturating_mul(1000)))
 }
 
 fn usage(world: &World, cached: &CachedObject) -> Usage {

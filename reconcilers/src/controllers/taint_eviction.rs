@@ -55,7 +55,7 @@ impl Reconciler for TaintEviction {
         if cached.object.is_terminating() {
             return Decision::nothing();
         }
-        let bound = bound_at(cached, pod);
+        let bound = bound_at(world, cached, pod, now);
         let taints = node
             .taints
             .iter()
@@ -73,11 +73,11 @@ impl Reconciler for TaintEviction {
                 return Some(Time::default());
             }
             // Without its time the taint was added only now: `node_health` writes it, which wakes this again.
-            let added = taint.time_added?;
+            let added = world.rebase(taint.time_added?, cached_node, now);
             if !is_health_taint(taint) {
                 return Some(after(added));
             }
-            let start = self.health_start(world, round, cached_node, added);
+            let start = self.health_start(world, round, cached_node, added, now);
             let until = after(start).max(added.plus_ms(CONFIRM_MS));
             Some(
                 match world
@@ -126,6 +126,7 @@ impl TaintEviction {
         round: &mut RoundState,
         node: &CachedObject,
         added: Time,
+        now: Time,
     ) -> Time {
         if !was_paused(node) {
             return added;
@@ -135,8 +136,8 @@ impl TaintEviction {
                 .readiness()
                 .ready()
                 .filter_map(|name| world.session(name));
-            let opened = sessions.map(|session| session.opened);
-            LastNodeReturn(opened.fold(node_lease::last_return(world), Time::max))
+            let opened = sessions.map(|session| session.opened.plus_ms(world.calendar.offset_ms()));
+            LastNodeReturn(opened.fold(node_lease::last_return(world, now), Time::max))
         });
         let recovering_until = last_return.clamp(added, added.plus_ms(MAX_RECOVERY_MS));
         recovering_until.plus_ms(self.node_grace_ms.max(CONFIRM_MS))
@@ -144,10 +145,11 @@ impl TaintEviction {
 }
 
 /// A pod that was created with its node name may have no condition PodScheduled.
-fn bound_at(cached: &CachedObject, pod: &Pod) -> Time {
-    let created = cached.object.stamps.created;
-    pod.scheduled_since
-        .map_or(created, |since| since.max(created))
+fn bound_at(world: &World, cached: &CachedObject, pod: &Pod, now: Time) -> Time {
+    let created = world.created(cached, now);
+    pod.scheduled_since.map_or(created, |since| {
+        world.rebase(since, cached, now).max(created)
+    })
 }
 
 fn evict(world: &World, cached: &Arc<CachedObject>, node: &CachedObject, now: Time) -> Decision {

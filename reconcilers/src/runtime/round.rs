@@ -17,7 +17,7 @@ use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
 /// `tests/scripts/DECISIONS` pins the scripts' decisions to it.
-pub const LOGIC: u32 = 10;
+pub const LOGIC: u32 = 11;
 
 /// What one round may take. The first key past a limit is not decided.
 #[derive(Clone, Copy, Debug)]

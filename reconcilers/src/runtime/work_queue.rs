@@ -86,6 +86,22 @@ impl WorkQueue {
         if matches!(event.envelope.happened, EventKind::VersionRaised { .. }) {
             self.enqueue_all(reconcilers, world);
         }
+        if let EventKind::ClockStepped { by_ms } = event.envelope.happened {
+            self.move_timers(by_ms);
+            // Schedules follow calendar time.
+            self.resync(reconcilers);
+        }
+    }
+
+    /// Keeps each timer's remaining time across a step of the clock.
+    fn move_timers(&mut self, by_ms: i64) {
+        let parked = self.parked.values_mut().flat_map(|it| &mut it.timer);
+        let timers = self.timer_of.values_mut().chain(parked).map(|(at, _)| at);
+        for at in timers.chain(self.paused.values_mut()) {
+            *at = at.plus_ms(by_ms);
+        }
+        let timers = self.timer_of.iter();
+        self.timers = timers.map(|(key, (at, _))| (*at, key.clone())).collect();
     }
 
     /// Has the following rounds decide every key of every reconciler. A new leader has an empty queue and no timers, and this restores both.

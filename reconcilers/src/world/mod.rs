@@ -41,7 +41,7 @@ pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;
 pub use types::toleration::Toleration;
 
-use eventstore::{Event, EventKind, Key, Object, Session, Text, View};
+use eventstore::{Calendar, Event, EventKind, Key, Object, Session, Text, Time, View};
 use imbl::{OrdMap, OrdSet};
 use index::Indexes;
 use std::ops::Bound::{Excluded, Unbounded};
@@ -58,6 +58,8 @@ pub struct World {
     pub revision: u64,
     /// The log level.
     pub level: u32,
+    /// The steps of calendar time up to the revision.
+    pub calendar: Arc<Calendar>,
     objects: OrdMap<Key, Arc<CachedObject>>,
     sessions: OrdMap<Text, Session>,
     by_uid: OrdMap<Uuid, Key>,
@@ -85,6 +87,7 @@ impl World {
         let sessions = view.sessions();
         let sessions = sessions.map(|(node, session)| (node.clone(), session.clone()));
         let mut world = Self::without_objects(view.revision, view.level, sessions, indexes);
+        world.calendar = Arc::new(view.settings.calendar.clone());
         view.objects().for_each(|object| world.load(object));
         world
     }
@@ -143,6 +146,7 @@ impl World {
 
     fn fold_state(&mut self, event: &Event) -> Vec<WorldChange> {
         self.revision = event.revision();
+        let clock = self.calendar.clock_at(self.revision, event.envelope.time);
         match &event.envelope.happened {
             EventKind::Objects(_) => {
                 let mut readings = Vec::new();
@@ -167,7 +171,7 @@ impl World {
                 let session = Session {
                     server: server.clone(),
                     epoch: event.revision(),
-                    opened: event.envelope.time,
+                    opened: clock,
                     lost: None,
                 };
                 self.sessions.insert(node.clone(), session);
@@ -182,7 +186,7 @@ impl World {
                     .get_mut(node)
                     .filter(|session| session.epoch == *epoch)
                 {
-                    session.lost = Some(event.envelope.time);
+                    session.lost = Some(clock);
                 }
                 vec![WorldChange::Session {
                     node: node.clone(),
@@ -201,15 +205,28 @@ impl World {
                 self.level = *level;
                 Vec::new()
             }
+            EventKind::ClockStepped { .. } => {
+                Arc::make_mut(&mut self.calendar).fold(&event.envelope);
+                Vec::new()
+            }
             EventKind::Round(_)
             | EventKind::DigestedRound(..)
             | EventKind::Pruned(_)
             | EventKind::Held { .. }
             | EventKind::Released { .. }
             | EventKind::RetentionSet(_)
-            | EventKind::RenewalsExpired { .. }
-            | EventKind::ClockStepped { .. } => Vec::new(),
+            | EventKind::RenewalsExpired { .. } => Vec::new(),
         }
+    }
+
+    /// A past time that `holder` stores, moved by the steps of the clock since. Every time-out that starts at a stored time needs this.
+    pub fn rebase(&self, time: Time, holder: &CachedObject, now: Time) -> Time {
+        self.calendar.rebase(time, &holder.object.stamps, now)
+    }
+
+    /// An object's creation time, moved like [`Self::rebase`].
+    pub fn created(&self, cached: &CachedObject, now: Time) -> Time {
+        self.rebase(cached.object.stamps.created, cached, now)
     }
 
     pub fn get(&self, key: &Key) -> Option<&Arc<CachedObject>> {
@@ -502,7 +519,7 @@ impl World {
             let stamps = eventstore::Stamps {
                 uid: Uuid::from_u128(revision.into()),
                 revision,
-                created: eventstore::Time::default(),
+                created: Time::default(),
                 deletion: None,
             };
             let body = eventstore::Body::cut(json).unwrap();

@@ -94,13 +94,21 @@ impl Pod {
     }
 
     /// Ready for at least `min_ready_s`; when it will be, if it is not yet.
-    pub fn available(&self, min_ready_s: i64, now: Time) -> Result<(), Option<Time>> {
+    pub fn available(
+        &self,
+        world: &super::World,
+        cached: &CachedObject,
+        min_ready_s: i64,
+        now: Time,
+    ) -> Result<(), Option<Time>> {
         match (self.ready, self.ready_since) {
             (false, _) => Err(None),
             (true, _) if min_ready_s == 0 => Ok(()),
             (true, None) => Err(None),
             (true, Some(since)) => {
-                let at = since.plus_ms(min_ready_s.saturating_mul(1000));
+                let at = world
+                    .rebase(since, cached, now)
+                    .plus_ms(min_ready_s.saturating_mul(1000));
                 if at <= now { Ok(()) } else { Err(Some(at)) }
             }
         }

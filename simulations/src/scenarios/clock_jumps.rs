@@ -1,4 +1,5 @@
-//! The leader's or a follower's wall clock jumps by an hour in either direction. The log's clock does not, so no timeout fires early or late.
+//! Wall clocks jump in either direction. The continuous clock does not, so no timeout fires early or late. Calendar time follows only a
+//! majority.
 
 use super::{Harness, done, run_scenario};
 use crate::fakes::EPOCH_MS;
@@ -14,6 +15,8 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 const HOUR_MS: i64 = 3_600_000;
+const FAR_MS: i64 = 400 * 24 * HOUR_MS;
+const CLOCK: &str = "/reckon/v1/clock";
 const NODES: u32 = 3;
 const PODS: &str = "/api/v1/namespaces/default/pods";
 const EVENTS: &str = "/api/v1/namespaces/default/events";
@@ -269,5 +272,88 @@ fn wrong_clock_is_not_used_after_a_full_outage() {
             checked = check_timestamps(&harness, checked, began);
             harness.cluster.servers[server].clock.set_offset(0);
         }
+    });
+}
+
+/// Checks that calendar time is `offset_ms` ahead of the true time on every server.
+fn check_calendar(harness: &Harness, began: Instant, offset_ms: i64) {
+    let expected = EPOCH_MS + began.elapsed().as_millis() as i64 + offset_ms;
+    for server in 0..3 {
+        let skew = harness.replica(server).now().ms() - expected;
+        assert!(skew.abs() < 2_000, "server {server} is {skew} ms off");
+    }
+}
+
+fn set_all_clocks(harness: &Harness, offset_ms: i64) {
+    let servers = harness.cluster.servers.iter();
+    servers.for_each(|server| server.clock.set_offset(offset_ms));
+}
+
+#[test]
+fn steps_lose_no_session_pod_or_event() {
+    run_scenario(async {
+        let began = Instant::now();
+        let harness = Harness::start(NODES, None).await;
+        let cluster = &harness.cluster;
+        prepare(&cluster.frontends, &cluster.net, &cluster.names()).await;
+        sleep(Duration::from_secs(60)).await;
+        let event =
+            json!({"metadata": {"name": "kept"}, "involvedObject": {"namespace": "default"}});
+        done(harness.call(0, Method::POST, EVENTS, Some(&event)).await);
+        let sessions = || {
+            let view = harness.replica(0).view();
+            Vec::from_iter(view.sessions().map(|(_, session)| session.clone()))
+        };
+        let before = (pods(&harness).await, sessions());
+        assert_eq!(before.0.len(), 6);
+
+        set_all_clocks(&harness, FAR_MS);
+        sleep(Duration::from_secs(60)).await;
+        check_calendar(&harness, began, FAR_MS);
+        set_all_clocks(&harness, 0);
+        sleep(Duration::from_secs(10)).await;
+        check_calendar(&harness, began, FAR_MS);
+        let follower = harness.followers()[0];
+        done(
+            harness
+                .call(follower, Method::POST, CLOCK, Some(&json!({})))
+                .await,
+        );
+        sleep(Duration::from_secs(60)).await;
+        check_calendar(&harness, began, 0);
+
+        assert_eq!((pods(&harness).await, sessions()), before);
+        done(
+            harness
+                .call(0, Method::GET, &format!("{EVENTS}/kept"), None)
+                .await,
+        );
+        let steps = harness.replica(0).view().settings.calendar.steps().len();
+        assert_eq!(steps, 2);
+    });
+}
+
+#[test]
+fn long_stop_steps_calendar_time_before_the_first_write_and_does_not_count() {
+    run_scenario(async {
+        let began = Instant::now();
+        let mut harness = Harness::start(0, None).await;
+        // An idle cluster records its clock, so that most of this hour counts.
+        sleep(Duration::from_secs(3_600)).await;
+        let stopped = harness.replica(0).clock();
+        (0..3).for_each(|server| harness.cluster.crash(server));
+        sleep(Duration::from_secs(3_600)).await;
+        for server in 0..3 {
+            harness.cluster.start(server).await.unwrap();
+        }
+        let proposals =
+            (0..300).map(|number| propose_after(harness.replica(number % 3), number as u64 * 5));
+        for event in join_all(proposals).await {
+            let stamped = event.unwrap().envelope.time;
+            assert!(stamped.since_ms(stopped) >= HOUR_MS, "{stamped}");
+        }
+        check_calendar(&harness, began, 0);
+        let counted_ms = harness.replica(0).clock().since_ms(stopped);
+        assert!((-310_000..20_000).contains(&counted_ms), "{counted_ms}");
     });
 }

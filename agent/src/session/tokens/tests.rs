@@ -14,7 +14,8 @@ enum Mode {
     Old,
     Down,
     /// Signs with the key of this id, and accepts no other.
-    Up(&'static str),
+    /// It has stepped its clock at this revision.
+    Up(&'static str, u64),
 }
 
 /// Its mode, and the number of tokens that it has issued.
@@ -31,11 +32,12 @@ impl Dialer for Server {
         match *mode {
             Mode::Old => Ok(None),
             Mode::Down => Err(DialError::Refused("down".to_owned())),
-            Mode::Up(key) => {
+            Mode::Up(key, clock_step) => {
                 *count += 1;
                 Ok(Some(Token {
                     token: format!("{}-{count}", request.audience),
                     key_id: key.to_owned(),
+                    clock_step,
                     expiration_seconds: request.expiration_seconds,
                 }))
             }
@@ -44,8 +46,9 @@ impl Dialer for Server {
 
     async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
         Ok(match self.0.lock().unwrap().0 {
-            Mode::Up(key) => Some(TokenKeys {
+            Mode::Up(key, clock_step) => Some(TokenKeys {
                 ids: vec![key.to_owned()],
+                clock_step,
             }),
             _ => None,
         })
@@ -65,14 +68,16 @@ async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
         for (mode, seconds, expected) in [
             (Mode::Down, 1, "failed: down"),
             (Mode::Old, 11, "unsupported"),
-            (Mode::Up("a"), 11, "vault-1"),
-            (Mode::Up("a"), 750, "vault-1"),
-            (Mode::Up("a"), 50, "vault-2"),
+            (Mode::Up("a", 0), 11, "vault-1"),
+            (Mode::Up("a", 0), 750, "vault-1"),
+            (Mode::Up("a", 0), 50, "vault-2"),
             (Mode::Down, 2_000, "vault-2"),
             (Mode::Old, 100, "vault-2"),
-            (Mode::Up("a"), 11, "vault-3"),
-            (Mode::Up("b"), 11, "vault-4"),
-            (Mode::Up("b"), 700, "vault-4"),
+            (Mode::Up("a", 0), 11, "vault-3"),
+            (Mode::Up("b", 0), 11, "vault-4"),
+            (Mode::Up("b", 0), 700, "vault-4"),
+            (Mode::Up("b", 9), 11, "vault-5"),
+            (Mode::Up("b", 9), 700, "vault-5"),
         ] {
             server.0.lock().unwrap().0 = mode;
             sleep(Duration::from_secs(seconds)).await;

@@ -74,6 +74,8 @@ pub const ROUTES: &[Route] = &[
     route("GET", "holds", Cluster("list", "holds")),
     route("POST", "holds", Cluster("create", "holds")),
     route("DELETE", "holds/*", Cluster("delete", "holds")),
+    // A step changes which tokens and certificates are valid.
+    route("POST", "clock", Administrator),
     route("GET", "status", Cluster("get", "status")),
     route("GET", "verify", Cluster("get", "verifications")),
     route("GET", "checkpoint", Cluster("get", "checkpoints")),

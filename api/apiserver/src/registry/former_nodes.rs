@@ -27,8 +27,10 @@ fn key() -> Key {
 /// The Nodes that may still return at `now`.
 pub fn names(view: &View, now: Time) -> BTreeSet<Text> {
     let record = view.get(&key());
+    let calendar = &view.settings.calendar;
+    let stepped_ms = record.map_or(0, |record| calendar.stepped_since_ms(record.revision()));
     let record = record.and_then(|record| stored::spec::<FormerNodes>(record));
-    let record = record.filter(|record| now.ms() < record.until_ms);
+    let record = record.filter(|record| now.ms() < record.until_ms + stepped_ms);
     record.map(|record| record.names).unwrap_or_default()
 }
 
@@ -58,8 +60,12 @@ pub fn is_registration(
     is_own
         && key.resource == "nodes"
         && matches!(operation, Operation::Create | Operation::Update)
-        && view
-            .get(key)
-            .is_none_or(|node| now < node.stamps.created.plus_ms(SETUP_MS))
+        && view.get(key).is_none_or(|node| {
+            now < view
+                .settings
+                .calendar
+                .rebase(node.stamps.created, &node.stamps, now)
+                .plus_ms(SETUP_MS)
+        })
         && names(view, now).contains(&key.name)
 }

@@ -3,6 +3,7 @@
 use crate::errors::{past as past_error, unavailable};
 use eventstore::{Key, Object, Text, Time, View};
 use eventstore_disk::Store;
+use eventstore_disk::TimeBound;
 use replica::Replica;
 use std::ops::Bound;
 use std::sync::Arc;
@@ -84,13 +85,17 @@ impl Moment {
             .await
             .map_err(|error| unavailable(&error))?;
         let now = replica.now();
-        if time > now {
+        let store = replica.store();
+        let revision = store.find_time(TimeBound::AtOrBefore, time, now);
+        let revision = revision.map_err(past_error)?;
+        // A step back leaves events whose times are still to come.
+        let last_step = store.view().settings.calendar.last_step();
+        if time > now && revision.is_none_or(|revision| revision >= last_step) {
             return Err(StatusError::bad_request(format!(
                 "{text} is in the future; the current time is {}",
                 now.milli()
             )));
         }
-        let revision = replica.store().revision_at(time).map_err(past_error)?;
         let revision = revision.ok_or_else(|| {
             StatusError::expired(format!("{text} is before this cluster's first event"))
         })?;

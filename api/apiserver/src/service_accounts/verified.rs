@@ -177,7 +177,8 @@ impl Verified {
                 "service account UID ({own}) does not match claim ({claim})"
             ));
         }
-        if is_past_grace(account, now) || (self.legacy.is_some() && account.is_terminating()) {
+        if is_past_grace(view, account, now) || (self.legacy.is_some() && account.is_terminating())
+        {
             return Err(format!(
                 "service account {namespace}/{name} has been deleted"
             ));
@@ -192,7 +193,7 @@ impl Verified {
                 "{kind} UID ({own}) does not match service account {kind} ref claim ({uid})"
             ));
         }
-        match is_past_grace(object, now) {
+        match is_past_grace(view, object, now) {
             true => Err(INVALIDATED.to_owned()),
             false => Ok(()),
         }
@@ -215,7 +216,7 @@ fn has_uid(object: &Object, uid: &str) -> bool {
     uid.parse() == Ok(object.uid())
 }
 
-fn is_past_grace(object: &Object, now: Time) -> bool {
-    let deletion = object.stamps.deletion;
-    deletion.is_some_and(|deletion| deletion.at.s() < now.s() - LEEWAY_S)
+fn is_past_grace(view: &View, object: &Object, now: Time) -> bool {
+    let deleted = view.settings.calendar.deletion_time(&object.stamps, now);
+    deleted.is_some_and(|deleted| deleted.s() < now.s() - LEEWAY_S)
 }

@@ -114,6 +114,8 @@ enum Command {
     Shred(shred::Args),
     /// Create, list and release holds, which protect history from pruning
     Hold(hold::Args),
+    /// Correct the cluster's time after its servers ran with wrong clocks
+    Clock(client::commands::clock::Args),
     /// Print the revision and digest of the history, signed by a server
     Checkpoint(checkpoint::Args),
     /// Verify the digests of the whole history on every server, or a checkpoint
@@ -162,6 +164,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::RecoveryKey(args) => block_on(recovery_key::run(args)),
         Command::Secrets(args) => block_on(secrets::run(args)),
         Command::Shred(args) => block_on(shred::run(args)),
+        Command::Clock(args) => block_on(client::commands::clock::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),
         Command::Checkpoint(args) => block_on(checkpoint::run(args)),
         Command::Verify(args) => block_on(verify::run(args)),

@@ -3,6 +3,7 @@
 pub mod apply;
 pub mod blame;
 pub mod checkpoint;
+pub mod clock;
 pub mod console;
 pub mod diff;
 pub mod effects;

@@ -270,9 +270,11 @@ fn lag_s(replica: &Replica, revision: u64) -> u64 {
     let store = replica.store();
     let first = store.recorded_at((revision + 1).max(store.horizon()));
     let first = first.ok().flatten();
-    let since: Option<Time> = first.map(|event| event.envelope.time);
+    let calendar = &store.view().settings.calendar;
+    let since: Option<Time> =
+        first.map(|event| calendar.clock_at(event.envelope.last, event.envelope.time));
     since.map_or(0, |since| {
-        (replica.now().ms() - since.ms()).max(0) as u64 / 1_000
+        replica.clock().since_ms(since).max(0) as u64 / 1_000
     })
 }
 

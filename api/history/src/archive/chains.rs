@@ -34,9 +34,11 @@ pub struct Chains {
     pub wrong: Vec<Defect>,
     /// Damaged segments of which a chain has all: nothing is lost with them, and they may be removed.
     pub needless: Vec<Defect>,
-    /// The highest revision that any file tells of, and the latest time.
+    /// The highest revision that any file tells of.
     pub highest: u64,
+    /// The time and revision of the newest event that a readable header names.
     pub latest: Time,
+    latest_revision: u64,
     /// The scan started at a base, and left out history before it.
     pub omits_earlier_files: bool,
     /// The revision of the base before which history has expired; 0 if none has.
@@ -119,6 +121,7 @@ impl Chains {
             needless: Vec::new(),
             highest: 0,
             latest: Time::default(),
+            latest_revision: 0,
             omits_earlier_files,
             expired,
         };
@@ -457,7 +460,9 @@ damaged: false });
 
     fn observe(&mut self, revision: u64, time: Time) {
         self.highest = self.highest.max(revision);
-        self.latest = self.latest.max(time);
+        if revision >= self.latest_revision {
+            (self.latest_revision, self.latest) = (revision, time);
+        }
     }
 
     /// What is missing between the chains.

@@ -15,6 +15,8 @@ pub enum ArchiveError {
     File { file: String, error: FileError },
     #[error("{file}: {error}")]
     Load { file: String, error: LoadError },
+    #[error(transparent)]
+    Ambiguous(#[from] eventstore::AmbiguousTime),
     #[error("{0}")]
     Source(String),
     #[error("{0}")]

@@ -8,7 +8,7 @@ mod holds;
 
 use super::chains::{Heads, MAX_SCANS};
 use super::{Archive, ArchiveError, BaseFiles, Chains, StoredFile, expired};
-use eventstore::{Text, Time, VERSION_RECOVERY};
+use eventstore::{Calendar, Text, Time, VERSION_RECOVERY};
 use uuid::Uuid;
 
 /// What an expiry deletes. Its base has been verified.
@@ -62,8 +62,9 @@ impl Plan {
         let mut bases = chains.whole_bases();
         // An interrupted expiry is finished whatever the retention and the holds are now.
         let is_marked = |base: &BaseFiles| base.revision() == chains.expired;
+        let calendar = chains.calendar(archive).await?;
         bases.retain(|base| {
-            let is_old = age_s(base.head.beginning.clock, chains.latest) >= retention_s;
+            let is_old = age_s(base, chains.latest, &calendar) >= retention_s;
             is_marked(base) || is_old && has_all_resources(chains, base)
         });
         if bases.iter().any(|base| !is_marked(base)) {
@@ -115,9 +116,10 @@ fn check_level(chains: &Chains) -> Result<(), ArchiveError> {
     }
 }
 
-/// The age of an event when the archive's newest was written. Both times are the log's, so this machine's clock has no say.
-fn age_s(event: Time, newest: Time) -> u64 {
-    (newest.ms() - event.ms()).max(0) as u64 / 1_000
+/// The age of a base when the archive's newest event was written, on the continuous clock: neither a step nor this machine's clock counts.
+fn age_s(base: &BaseFiles, newest: Time, calendar: &Calendar) -> u64 {
+    let stepped_ms = calendar.stepped_since_ms(base.revision());
+    (newest.since_ms(base.head.beginning.clock) - stepped_ms).max(0) as u64 / 1_000
 }
 
 /// A base that was written late may lack resources with a short retention. Starting from it would lose their later history too.

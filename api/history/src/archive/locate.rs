@@ -11,6 +11,7 @@ pub async fn revision_at(
     cluster: Uuid,
     moment: Moment,
 ) -> Result<u64, ArchiveError> {
+    let moment = moment.resolve(archive, cluster).await?;
     let newest = Chains::from_latest_base(archive, cluster, Moment::End).await?;
     let moment = match moment {
         Moment::Time(time) if time > newest.latest => Moment::End,
@@ -98,11 +99,11 @@ pub(super) async fn envelopes(
     events.collect()
 }
 
-fn is_restore(event: &Envelope) -> bool {
+pub(super) fn is_restore(event: &Envelope) -> bool {
     matches!(event.happened, EventKind::Restored { .. })
 }
 
-fn lost(moment: &str, restore: &Envelope) -> ArchiveError {
+pub(super) fn lost(moment: &str, restore: &Envelope) -> ArchiveError {
     ArchiveError::Refused(format!(
         "the state at {moment} is lost: this cluster was restored from a history that ended at revision {}",
         restore.first - 1

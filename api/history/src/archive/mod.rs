@@ -34,6 +34,7 @@ mod recovery_point;
 pub mod retention;
 mod select;
 mod tail;
+mod times;
 mod unlock;
 mod verify;
 pub mod write;

@@ -33,7 +33,7 @@ impl RecoveryPoint {
         let last = replica.store().recorded_at(written.revision).ok().flatten();
         Ok(Self {
             revision: written.revision,
-            time: last.map_or(before.clock, |event| event.envelope.time),
+            time: last.map_or(before.time(), |event| event.envelope.time),
             record: Record::of(before).unwrap_or_default(),
             encryption,
         })

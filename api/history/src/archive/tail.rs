@@ -85,8 +85,14 @@ impl Tail {
         Ok(tail)
     }
 
+    fn observe(&mut self, time: Time, revision: u64) {
+        if self.end.is_none_or(|(_, last)| last < revision) {
+            self.end = Some((time, revision));
+        }
+    }
+
     fn add_segment(&mut self, segment: Segment, keys: &[Key]) {
-        self.end = self.end.max(Some((segment.head.time, segment.head.last)));
+        self.observe(segment.head.time, segment.head.last);
         for event in segment.events.into_iter().rev() {
             let Ok(envelope) = decode::<Envelope>(&event.envelope) else {
                 continue;
@@ -134,9 +140,7 @@ impl Tail {
             if !is_whole {
                 break;
             }
-            self.end = self
-                .end
-                .max(Some((head.beginning.clock, head.beginning.revision)));
+            self.observe(head.beginning.clock, head.beginning.revision);
             for object in page.objects.into_iter().filter(|it| keys.contains(&it.key)) {
                 self.versions
                     .entry(object.key.clone())

@@ -301,7 +301,7 @@ fn stands(state: &State) -> HistoryPoint {
     HistoryPoint {
         index: view.position.index,
         revision: view.revision,
-        time: view.clock.milli(),
+        time: view.time().milli(),
         digest: view.digest.to_string(),
     }
 }

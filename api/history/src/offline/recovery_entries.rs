@@ -45,7 +45,7 @@ pub(super) fn recovery_entries(
         return Ok(None);
     }
     let mut writer = Writer {
-        now: Time::from_ms(clock.wall_ms() as i64).max(before.clock),
+        now: replica::clock::after_stop(&before, Time::from_ms(clock.wall_ms() as i64)),
         state,
         at,
         user: &asked.user,

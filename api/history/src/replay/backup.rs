@@ -37,6 +37,10 @@ pub async fn of_backup(
         Moment::parse(request.to.as_deref())?,
     ];
     let cluster = select_cluster(archive, cluster).await?;
+    let moments = [
+        moments[0].resolve(archive, cluster).await?,
+        moments[1].resolve(archive, cluster).await?,
+    ];
     let start = match moments[0] {
         _ if full_history => None,
         Moment::End => None,
@@ -62,5 +66,13 @@ pub async fn of_backup(
     let catalog = Catalogs::new(store.clone()).with_deleted();
     let catalog = catalog.map_err(|error| failed(&error))?;
     let (viewer, has_all_sessions) = (Viewer::unrestricted(), loaded.begins.is_none());
-    Replay::new(store, catalog, viewer, has_all_sessions, request).map_err(refused)
+    Replay::new(
+        store,
+        catalog,
+        viewer,
+        has_all_sessions,
+        request,
+        loaded.view.time(),
+    )
+    .map_err(refused)
 }

@@ -40,6 +40,7 @@ fn replay(
     }
     let view = source.store.view();
     let mut world = World::without_objects(round.world, view.level, [], &all_indexes());
+    world.calendar = view.settings.calendar.until(round.world).into();
     // Events and Leases are pruned early, and no plugin reads them.
     let is_read = |name: &str| {
         let is_kept_whole = view.retention.horizon_of(name) <= view.retention.horizon();

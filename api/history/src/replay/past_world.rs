@@ -33,6 +33,7 @@ impl PastWorld {
         }
         let past = sessions::as_of(source, &view, revision, method)?;
         let mut world = World::without_objects(revision, past.level, past.sessions, &all_indexes());
+        world.calendar = view.settings.calendar.until(revision).into();
         let mut lacks_objects = revision < view.retention.complete_from();
         for resource in view.resources().filter(|resource| World::reads(resource)) {
             match load(source, resource, &mut world) {

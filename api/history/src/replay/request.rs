@@ -1,8 +1,8 @@
 //! What a user asks of a replay, and its resolution into a range of revisions and a selection of decisions.
 
 use crate::archive::Moment;
-use eventstore::Key;
-use eventstore_disk::{ReadError, Store};
+use eventstore::{Key, Time};
+use eventstore_disk::{ReadError, Store, TimeBound};
 use kinds::catalog::Catalog;
 use reconcilers::{Config, Decision};
 use std::ops::RangeInclusive;
@@ -32,10 +32,14 @@ pub(super) struct Selection {
 }
 
 impl Request {
-    pub(super) fn range(&self, store: &Store) -> Result<RangeInclusive<u64>, StatusError> {
+    pub(super) fn range(
+        &self,
+        store: &Store,
+        now: Time,
+    ) -> Result<RangeInclusive<u64>, StatusError> {
         let last = store.view().revision;
-        // The last revision at or before a moment, or with `before_ms` of 1, strictly before a time.
-        let resolve = |name: &str, text: &str, before_ms: i64| {
+        // The last revision at or before a moment, or the first from a time on.
+        let resolve = |name: &str, text: &str, bound: TimeBound| {
             let moment = Moment::parse(Some(text));
             match moment.map_err(|error| StatusError::bad_request(format!("{name}: {error}")))? {
                 Moment::Revision(revision) if revision > last => {
@@ -45,8 +49,10 @@ impl Request {
                 }
                 Moment::Revision(revision) => Ok(revision),
                 Moment::End => Ok(last),
-                Moment::Time(time) => match store.revision_at(time.plus_ms(-before_ms)) {
-                    Ok(revision) => Ok(revision.unwrap_or(0) + before_ms as u64),
+                Moment::Time(time) => match store.find_time(bound, time, now) {
+                    Ok(revision) => {
+                        Ok(revision.unwrap_or(0) + u64::from(bound == TimeBound::Before))
+                    }
                     Err(ReadError::Compacted { asked, .. }) => Ok(asked),
                     Err(error) => Err(apiserver::response::past_error(error)),
                 },
@@ -55,12 +61,12 @@ impl Request {
         let from = self
             .from
             .as_deref()
-            .map(|text| resolve("from", text, 1))
+            .map(|text| resolve("from", text, TimeBound::Before))
             .transpose()?;
         let to = self
             .to
             .as_deref()
-            .map(|text| resolve("to", text, 0))
+            .map(|text| resolve("to", text, TimeBound::AtOrBefore))
             .transpose()?;
         // Two times with no event between them give an empty range, which is no mistake.
         if let (Some(from), Some(to)) = (from, to)

@@ -59,6 +59,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
         viewer.clone(),
         true,
         &request,
+        replica.now(),
     )?;
     if let Some(key) = replay.breakpoint() {
         viewer.require(key).await?;

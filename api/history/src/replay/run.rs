@@ -4,7 +4,7 @@ use super::lines::{self, Renderer};
 use super::request::Selection;
 use super::{Reason, ReplayError, ReplayedRound, Request, Rounds, Source, Verdict};
 use crate::audit::viewer::Viewer;
-use eventstore::Key;
+use eventstore::{Key, Time};
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
 use protocol::{Breakpoint, ReplayFailure, ReplayLine, ReplayProgress, ReplaySummary};
@@ -60,8 +60,9 @@ impl Replay {
         viewer: Viewer,
         has_all_sessions: bool,
         request: &Request,
+        now: Time,
     ) -> Result<Self, StatusError> {
-        let (selection, range) = (request.selection(&catalog)?, request.range(&store)?);
+        let (selection, range) = (request.selection(&catalog)?, request.range(&store, now)?);
         Ok(Self {
             viewer,
             store,

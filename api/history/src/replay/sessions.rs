@@ -60,7 +60,8 @@ fn estimate(
     past: &mut Past,
 ) -> Result<(), ReplayError> {
     let event = source.store.recorded_at(revision)?;
-    let time = event.map(|event| event.envelope.time);
+    let calendar = &view.settings.calendar;
+    let time = event.map(|event| calendar.clock_at(event.envelope.last, event.envelope.time));
     for (node, current) in view.sessions() {
         if past.sessions.contains_key(node) || !(past.all_unknown || past.unknown.contains(node)) {
             continue;
@@ -134,9 +135,10 @@ fn look_back(
         to = page.first().map_or(from, |event| event.first) - 1;
         searched += page.len();
         for event in page.into_iter().rev() {
+            let clock = view.settings.calendar.clock_at(event.last, event.time);
             match event.happened {
                 EventKind::SessionLost { epoch, .. } => {
-                    losses.insert(epoch, event.time);
+                    losses.insert(epoch, clock);
                 }
                 EventKind::SessionOpened { node, server } => {
                     let is_wanted = past.unknown.remove(&node) || past.all_unknown;
@@ -144,7 +146,7 @@ fn look_back(
                         past.sessions.entry(node).or_insert(Session {
                             server,
                             epoch: event.last,
-                            opened: event.time,
+                            opened: clock,
                             lost: losses.remove(&event.last),
                         });
                     }

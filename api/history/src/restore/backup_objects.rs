@@ -30,6 +30,7 @@ pub async fn read(
     on_progress: impl Fn(Progress),
 ) -> Result<(Uuid, u64, Vec<Arc<Object>>), ArchiveError> {
     let cluster = select_cluster(archive, cluster).await?;
+    let moment = moment.resolve(archive, cluster).await?;
     let chains = Chains::from_latest_base(archive, cluster, moment).await?;
     let directory = FileDirectory::open(folder);
     let directory = directory.map_err(|error| ArchiveError::Source(error.to_string()))?;

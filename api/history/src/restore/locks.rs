@@ -47,7 +47,11 @@ pub(super) fn holders(
 ) -> Result<Option<BTreeSet<Identity>>, StatusError> {
     let is_declared =
         may_declare(object) && declared_holder(&object.key.resource, &object.to_value()).is_some();
-    let is_recent = |version: &Version| now.ms() - version.event.time.ms() <= MAX_SILENCE_MS;
+    let settings = writers.store.view().settings;
+    let is_recent = |version: &Version| {
+        let stepped_ms = settings.calendar.stepped_since_ms(version.event.last);
+        now.since_ms(version.event.time) - stepped_ms <= MAX_SILENCE_MS
+    };
     if !is_declared && !writers.up_to(object, 0, 1)?.iter().any(is_recent) {
         return Ok(None);
     }

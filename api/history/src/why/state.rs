@@ -51,7 +51,7 @@ pub(super) async fn of(
         let world = World::from_view(view, &all_indexes());
         state.waiting = waiting(viewer, &world, key, view);
         state.autoscaling = autoscaling::last_rescale(call, viewer, &world, key)?;
-        state.scheduling = match pod::pending(viewer, &world, key, view.clock) {
+        state.scheduling = match pod::pending(viewer, &world, key, view.time()) {
             None if pod::is_bound(&world, key) => {
                 drop(world);
                 let store = call.replica().store();
@@ -66,7 +66,7 @@ pub(super) async fn of(
 fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<WaitReason> {
     let config = world.config().and_then(|stored| Config::read(stored));
     let reconcilers = reconcilers::all(&config.unwrap_or_default());
-    let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.clock);
+    let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.time());
     let of_reconciler = |(name, waiting): &(&str, Waiting)| {
         let actor = Some(Actor::new(ActorKind::Reconciler, name));
         reason(actor, waiting.name(), viewer.waiting_text(key, waiting))

@@ -67,10 +67,14 @@ impl Record {
     }
 
     /// Whether the invitation has expired, or there is none.
-    pub fn expired(&self, now: Time) -> bool {
-        self.invitation
-            .as_ref()
-            .is_none_or(|invitation| invitation.expires_ms < now.ms())
+    pub fn expired(&self, view: &View, now: Time) -> bool {
+        let written = view
+            .get(&key(self.id))
+            .map_or(view.revision, |object| object.revision());
+        self.invitation.as_ref().is_none_or(|invitation| {
+            let expires = Time::from_ms(invitation.expires_ms);
+            view.settings.calendar.expiry(expires, written) < now
+        })
     }
 }
 

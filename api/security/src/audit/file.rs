@@ -5,7 +5,8 @@
 use super::queue::{self, Receiver, Sender};
 use crate::config::audit::AuditLogConfig;
 use apiserver::audit::Counters;
-use eventstore::Time;
+use eventstore::{Stamps, Time, VERSION_RETENTION, View};
+use replica::Replica;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
@@ -22,21 +23,64 @@ const DAY_S: u64 = 86_400;
 /// How often the file is opened, if others keep rotating it meanwhile.
 const MAX_OPENS: usize = 8;
 
+/// The present, by the wall clock and by the cluster's continuous clock.
+struct Now {
+    wall: SystemTime,
+    clock: Time,
+    view: View,
+}
+
+impl Now {
+    fn of(replica: &Replica) -> Self {
+        Self {
+            wall: SystemTime::now(),
+            clock: replica.clock(),
+            view: replica.view(),
+        }
+    }
+
+    /// The time since a rotation in milliseconds, without steps of the clock. Negative for a time that is still to come.
+    fn age_ms(&self, rotated: Time) -> i64 {
+        let by_wall = since_epoch(self.wall).as_millis() as i64 - rotated.ms();
+        let calendar = &self.view.settings.calendar;
+        let now = self.clock.plus_ms(calendar.offset_ms());
+        let file = Stamps {
+            uid: Default::default(),
+            revision: u64::MAX,
+            created: Time::default(),
+            deletion: None,
+        };
+        let by_cluster = now.since_ms(calendar.rebase(rotated, &file, now));
+        match self.view.level {
+            // The state is not loaded yet.
+            0 => by_wall.min(0),
+            1..VERSION_RETENTION => by_wall,
+            _ if by_wall < 0 => by_cluster,
+            _ => by_wall.min(by_cluster),
+        }
+    }
+}
+
 pub(super) fn start(
     config: &AuditLogConfig,
+    replica: &Replica,
     counters: &Counters,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Sender, String> {
-    append(config, &[], SystemTime::now())
+    append(config, &[], &Now::of(replica))
         .map_err(|error| format!("--audit-log-path {}: {error}", config.path.display()))?;
     let (sender, receiver) = queue::new("log", QUEUED_EVENTS, counters);
     background.push(
-        tokio::spawn(tasks::finite("audit-log", run(config.clone(), receiver))).abort_handle(),
+        tokio::spawn(tasks::finite(
+            "audit-log",
+            run(config.clone(), replica.clone(), receiver),
+        ))
+        .abort_handle(),
     );
     Ok(sender)
 }
 
-async fn run(config: AuditLogConfig, mut queue: Receiver) {
+async fn run(config: AuditLogConfig, replica: Replica, mut queue: Receiver) {
     let mut is_failing = false;
     loop {
         // Without a wait for more events, a batch that has begun is never cut off by the time limit.
@@ -47,7 +91,8 @@ async fn run(config: AuditLogConfig, mut queue: Receiver) {
         };
         let lines = batch.iter().flat_map(|event| [&event[..], b"\n"]);
         let (lines, config) = (Vec::from_iter(lines).concat(), config.clone());
-        let write = move || append(&config, &lines, SystemTime::now());
+        let now = Now::of(&replica);
+        let write = move || append(&config, &lines, &now);
         let written = tokio::task::spawn_blocking(write).await;
         let written = written.unwrap_or_else(|error| Err(io::Error::other(error)));
         if let Err(error) = &written {
@@ -60,7 +105,7 @@ async fn run(config: AuditLogConfig, mut queue: Receiver) {
     }
 }
 
-fn append(config: &AuditLogConfig, lines: &[u8], now: SystemTime) -> io::Result<()> {
+fn append(config: &AuditLogConfig, lines: &[u8], now: &Now) -> io::Result<()> {
     if config.path == Path::new("-") {
         return io::stdout().lock().write_all(lines);
     }
@@ -68,10 +113,10 @@ fn append(config: &AuditLogConfig, lines: &[u8], now: SystemTime) -> io::Result<
     let metadata = file.metadata()?;
     let is_full = metadata.len() + lines.len() as u64 > config.max_bytes;
     // A file holds the events of one day, so that they are removed when they reach the age.
-    let is_old = config.max_age.is_some() && day(metadata.modified()?) < day(now);
+    let is_old = config.max_age.is_some() && day(metadata.modified()?) < day(now.wall);
     let is_rotated = metadata.is_file() && metadata.len() > 0 && (is_full || is_old);
     if is_rotated {
-        fs::rename(&config.path, backup_path(&config.path, now))?;
+        fs::rename(&config.path, backup_path(&config.path, now.wall))?;
         file = open_locked(&config.path)?;
     }
     let length = file.metadata()?.len();
@@ -129,7 +174,7 @@ fn backup_path(path: &Path, now: SystemTime) -> PathBuf {
     }
 }
 
-fn remove_backups(config: &AuditLogConfig, now: SystemTime) -> io::Result<()> {
+fn remove_backups(config: &AuditLogConfig, now: &Now) -> io::Result<()> {
     let (before, after) = name_parts(&config.path);
     let rotated_at = |name: &str| {
         let stamp = name.strip_prefix(&before)?.strip_suffix(&after)?;
@@ -140,11 +185,11 @@ fn remove_backups(config: &AuditLogConfig, now: SystemTime) -> io::Result<()> {
     for entry in fs::read_dir(std::path::absolute(&config.path)?.with_file_name(""))? {
         let entry = entry?;
         let time = entry.file_name().to_str().and_then(rotated_at);
-        backups.extend(time.map(|time| (time, entry.path())));
+        backups.extend(time.map(|time| (now.age_ms(time), entry.path())));
     }
     backups.sort();
-    for (newer, (time, path)) in backups.into_iter().rev().enumerate() {
-        let age = since_epoch(now).saturating_sub(Duration::from_millis(time.ms() as u64));
+    for (newer, (age_ms, path)) in backups.into_iter().enumerate() {
+        let age = Duration::from_millis(age_ms.max(0) as u64);
         if config.max_backups.is_some_and(|most| newer >= most)
             || config.max_age.is_some_and(|most| age > most)
         {
@@ -157,6 +202,13 @@ fn remove_backups(config: &AuditLogConfig, now: SystemTime) -> io::Result<()> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn at(wall: SystemTime, clock: SystemTime) -> Now {
+        let mut view = View::default();
+        view.level = VERSION_RETENTION;
+        let clock = Time::from_ms(since_epoch(clock).as_millis() as i64);
+        Now { wall, clock, view }
+    }
 
     /// The files' contents, by name.
     fn contents(folder: &Path) -> Vec<String> {
@@ -178,15 +230,18 @@ mod tests {
         };
         let now = SystemTime::now();
         for line in "abcdefg".as_bytes().chunks(1) {
-            append(&config, line, now).unwrap();
+            append(&config, line, &at(now, now)).unwrap();
         }
         assert_eq!(contents(folder.path()), ["cd", "ef", "kept", "g"]);
         let mode = fs::metadata(&config.path).unwrap().mode();
         assert_eq!(mode & 0o777, 0o600);
         config.max_age = Some(3 * day);
-        append(&config, b"h", now + 2 * day).unwrap();
+        append(&config, b"h", &at(now + 2 * day, now + 2 * day)).unwrap();
         assert_eq!(contents(folder.path()), ["ef", "g", "kept", "h"]);
-        append(&config, b"", now + 4 * day).unwrap();
+        append(&config, b"", &at(now + 4 * day, now + 4 * day)).unwrap();
+        assert_eq!(contents(folder.path()), ["g", "h", "kept", ""]);
+        // A wall clock that has jumped removes nothing.
+        append(&config, b"", &at(now + 400 * day, now + 4 * day)).unwrap();
         assert_eq!(contents(folder.path()), ["g", "h", "kept", ""]);
     }
 }

@@ -6,18 +6,20 @@ mod webhook;
 
 use crate::config::audit::AuditConfig;
 use apiserver::audit::{Audit, Backend, Counters, Policy};
+use replica::Replica;
 use std::path::Path;
 use tokio::task::AbortHandle;
 
 pub(super) fn start(
     config: &AuditConfig,
+    replica: &Replica,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Audit, String> {
     let policy = config.policy_file.as_deref().map(read_policy).transpose()?;
     let counters = Counters::default();
     let mut backends: Vec<Box<dyn Backend>> = Vec::new();
     if let Some(log) = &config.log {
-        backends.push(Box::new(file::start(log, &counters, background)?));
+        backends.push(Box::new(file::start(log, replica, &counters, background)?));
     }
     if let Some(webhook) = &config.webhook {
         backends.push(Box::new(webhook::start(webhook, &counters, background)?));

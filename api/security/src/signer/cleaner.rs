@@ -12,11 +12,16 @@ const FINISHED_MS: i64 = 3_600_000;
 /// While it waits for an approval or a signature.
 const WAITING_MS: i64 = 24 * FINISHED_MS;
 
-/// None: it has only conditions of other types, and stays.
-pub(super) fn delete_at(status: &Value, created: Time) -> Option<Time> {
+/// None: it has only conditions of other types, and stays. `rebase` moves a stored time by the steps of the clock since.
+pub(super) fn delete_at(
+    status: &Value,
+    created: Time,
+    rebase: impl Fn(Time) -> Time,
+) -> Option<Time> {
+    let created = rebase(created);
     let after = |name: &str, ms: i64| {
         let updated = Time::parse(text(&find(status, name)?["lastUpdateTime"]))?;
-        Some(updated.plus_ms(ms))
+        Some(rebase(updated).plus_ms(ms))
     };
     let certificate = STANDARD.decode(text(&status["certificate"]));
     let certificate = certificate.unwrap_or_default();

@@ -71,7 +71,7 @@ impl Signers {
     /// Never returns.
     pub async fn run(self) {
         let replica = self.api.registry().replica();
-        let (mut tracked, mut revision) = (BTreeMap::new(), 0);
+        let (mut tracked, mut revision, mut step) = (BTreeMap::new(), 0, 0);
         loop {
             sleep(POLL_INTERVAL).await;
             let leads = replica.node().status().leads();
@@ -80,11 +80,16 @@ impl Signers {
                 continue;
             }
             let view = replica.view();
+            if view.settings.calendar.last_step() != step {
+                (tracked, revision, step) =
+                    (BTreeMap::new(), 0, view.settings.calendar.last_step());
+            }
+            let log_time = replica.clock().plus_ms(view.settings.calendar.offset_ms());
             if view.last_change(RESOURCE) != revision {
                 revision = view.last_change(RESOURCE);
-                tracked = track(&view, tracked);
+                tracked = track(&view, tracked, log_time);
             }
-            let (now, log_time) = (Instant::now(), replica.now());
+            let now = Instant::now();
             let is_expired = |it: &Tracked| leads && it.delete_at.is_some_and(|at| at <= log_time);
             let needs_work = |it: &Tracked| match it.stage {
                 Stage::Pending => leads,
@@ -218,14 +223,15 @@ impl Signers {
     }
 }
 
-fn track(view: &View, mut known: BTreeMap<Key, Tracked>) -> BTreeMap<Key, Tracked> {
+fn track(view: &View, mut known: BTreeMap<Key, Tracked>, time: Time) -> BTreeMap<Key, Tracked> {
     let now = Instant::now();
     let tracked = view.list(RESOURCE, None).map(|object| {
         let same = known.remove(&object.key);
         let same = same.filter(|known| known.revision == object.revision());
         let tracked = same.unwrap_or_else(|| {
             let request = object.to_value();
-            let delete_at = cleaner::delete_at(&request["status"], object.stamps.created);
+            let rebase = |stored| view.settings.calendar.rebase(stored, &object.stamps, time);
+            let delete_at = cleaner::delete_at(&request["status"], object.stamps.created, rebase);
             Tracked {
                 revision: object.revision(),
                 stage: stage(&request),

@@ -167,7 +167,7 @@ fn requests_are_deleted_an_hour_after_they_finish_or_after_a_day() {
             let signed = Signer::Client.sign(&spec, &authority, hours * 3_600, NOW);
             status["certificate"] = STANDARD.encode(signed.unwrap()).into();
         }
-        let at = cleaner::delete_at(&status, hour(0));
+        let at = cleaner::delete_at(&status, hour(0), |time| time);
         assert_eq!(at, expected.map(hour), "{names:?} {expires:?}");
     }
 }

@@ -116,9 +116,10 @@ impl ControllerLoop {
     async fn wait(&mut self, events: &mut Events) -> Result<(), LeaderError> {
         let replica = self.shared.registry.replica().clone();
         let (term, revision) = (&mut self.term, self.world.revision);
+        let now = term::now_in(&self.world, &replica);
         let has_work = async {
             match term {
-                Some(term) => term.wait_for_work(revision, replica.now()).await,
+                Some(term) => term.wait_for_work(revision, now).await,
                 None => sleep(POLL_INTERVAL).await,
             }
         };

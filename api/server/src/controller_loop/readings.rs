@@ -69,7 +69,13 @@ async fn pass(hub: Hub, api: Api, world: World, kinds: Vec<ServedKind>) {
     let answers = adapter_metrics::fetch(api.aggregator(), queries).await;
     let (reports, replica) = (hub.gather_usage(&query).await, hub.replica());
     let writes = seams::blocking(|| {
-        autoscaler::collect(&world, &kinds, &by_pod(reports), &answers, replica.now())
+        autoscaler::collect(
+            &world,
+            &kinds,
+            &by_pod(reports),
+            &answers,
+            super::term::now_in(&world, replica),
+        )
     });
     drop(world);
     let deadline = Instant::now() + PROPOSE_TIMEOUT;

@@ -19,6 +19,11 @@ const RETRY_MS: i64 = 50;
 /// Decisions that may wait for webhooks at once. Further ones back off.
 const MAX_PARKED: usize = 1_000;
 
+/// Calendar time by the steps that the world has folded, so that it agrees with the world and the queue's timers.
+pub(super) fn now_in(world: &World, replica: &replica::Replica) -> Time {
+    replica.clock().plus_ms(world.calendar.offset_ms())
+}
+
 /// What outlives a term.
 pub(super) struct Shared {
     pub registry: Registry,
@@ -72,7 +77,7 @@ impl Term {
         // Admission catches panics, so a task ends only with its result.
         let answered = std::iter::from_fn(|| self.parked.try_join_next());
         self.resumed.extend(answered.flatten());
-        let now = shared.registry.replica().now();
+        let now = now_in(world, shared.registry.replica());
         if world.revision < self.min_revision {
             Ok(())
         } else if !self.resumed.is_empty() {

@@ -187,7 +187,7 @@ fn invited(replica: &Replica, view: &View, credential: &Credential) -> Result<Re
             let record = record.ok_or_else(|| {
                 forbidden("the token is invalid or was revoked: 'reckon member list' shows the invited servers".to_owned())
             })?;
-            if record.expired(replica.now()) {
+            if record.expired(view, replica.now()) {
                 return Err(forbidden(format!(
                     "the token of {} has expired: run 'reckon member remove {}', and add it again",
                     record.name, record.name

@@ -31,7 +31,7 @@ pub(super) struct Token {
     role: TokenRole,
     /// Of the secret.
     pub digest: String,
-    /// By the log's clock.
+    /// In calendar time.
     pub expires_ms: i64,
     created_by: String,
 }
@@ -57,8 +57,12 @@ fn key(id: &str) -> Key {
 }
 
 fn all(view: &View) -> impl Iterator<Item = Token> {
-    view.list(RESOURCE, None)
-        .filter_map(|object| stored::spec(object))
+    view.list(RESOURCE, None).filter_map(|object| {
+        let mut token: Token = stored::spec(object)?;
+        let (calendar, expires) = (&view.settings.calendar, Time::from_ms(token.expires_ms));
+        token.expires_ms = calendar.expiry(expires, object.revision()).ms();
+        Some(token)
+    })
 }
 
 /// The role that a token claims by its prefix.

@@ -548,6 +548,38 @@ export interface Checkpoint {
 }
 
 /**
+ * A step of the cluster's time.
+ */
+export interface ClockCorrection {
+  /**
+   * The cluster's time before the step, in RFC 3339.
+   */
+  from: string;
+  /**
+   * The cluster's time after it.
+   */
+  to: string;
+  /**
+   * Negative for a step back; 0 if the time is within a second of the wall clocks.
+   */
+  stepMs: number;
+  /**
+   * The event that records the step. Absent if nothing was changed.
+   */
+  revision?: number | null;
+}
+
+/**
+ * Asks to set the cluster's time to the wall clocks of a majority of its servers.
+ */
+export interface ClockRequest {
+  /**
+   * Only reports the step.
+   */
+  dryRun?: boolean;
+}
+
+/**
  * How a replayed round or decision compares with the recorded one.
  */
 export type Comparison = "equal" | "different" | "notComparable";

@@ -10,3 +10,4 @@ pub(crate) mod published;
 pub(crate) mod read_batch_size;
 pub(crate) mod record;
 pub(crate) mod shutdown_snapshot;
+pub(crate) mod times;

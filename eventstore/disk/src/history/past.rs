@@ -6,7 +6,7 @@ use crate::history::key_sets;
 use crate::history::layout::Name;
 use crate::history::published::Published;
 use crate::history::record::Versioned;
-use eventstore::{Event, Key, Object, Time};
+use eventstore::{Event, Key, Object};
 use std::ops::Bound;
 use std::sync::Arc;
 
@@ -107,25 +107,6 @@ impl Published {
             });
         }
         Ok(history)
-    }
-
-    /// The last revision at or before `time`, or `None` if that precedes `first`. Event times never decrease, so this is a binary search.
-    pub fn last_revision_at(&self, time: Time, first: u64) -> Result<Option<u64>, StoreError> {
-        let (mut low, mut high) = (first - 1, self.view.revision);
-        while low < high {
-            let middle = low + (high - low).div_ceil(2);
-            let missing = || {
-                self.history
-                    .corrupt(format_args!("event {middle}"), "record is missing")
-            };
-            let event = self.event_containing(middle)?.ok_or_else(missing)?.envelope;
-            if event.time <= time {
-                low = event.last;
-            } else {
-                high = event.first.max(first) - 1;
-            }
-        }
-        Ok((low >= first).then_some(low))
     }
 }
 

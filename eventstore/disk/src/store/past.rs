@@ -139,13 +139,15 @@ impl Store {
         let first = match event.happened {
             EventKind::Restored { .. } if revision < event.last => {
                 let before = containing(event.first - 1)?;
-                let raised = before.filter(|before| is_raise_for_restore(before, &event));
+                let raised = before.filter(|before| prepares_restore(before, &event));
                 raised.map_or(event.first, |raised| raised.first)
             }
-            EventKind::VersionRaised { .. } => match containing(event.last + 1)? {
-                Some(next) if is_raise_for_restore(&event, &next) => event.first,
-                _ => return Ok(()),
-            },
+            EventKind::VersionRaised { .. } | EventKind::ClockStepped { .. } => {
+                match containing(event.last + 1)? {
+                    Some(next) if prepares_restore(&event, &next) => event.first,
+                    _ => return Ok(()),
+                }
+            }
             _ => return Ok(()),
         };
         Err(ReadError::Lost {
@@ -172,7 +174,7 @@ impl Store {
         };
         let raised = events
             .next()
-            .is_some_and(|following| is_raise_for_restore(next, following));
+            .is_some_and(|following| prepares_restore(next, following));
         let restored = raised || matches!(next.happened, EventKind::Restored { .. });
         Ok((restored && last.time < time).then_some(last.time))
     }
@@ -233,25 +235,6 @@ impl Store {
         }
     }
 
-    /// The last event's revision stamped at or before a time. None: the time is before the first.
-    pub fn revision_at(&self, time: Time) -> Result<Option<u64>, ReadError> {
-        let published = self.published();
-        if published.view.revision > 0 && published.view.clock <= time {
-            return Ok(Some(published.view.revision));
-        }
-        let horizon = published.view.retention.horizon();
-        let found = self.read_at(None, horizon, |published| {
-            blocking(|| published.last_revision_at(time, horizon.max(1)))
-        })?;
-        match found {
-            None if horizon > 0 => Err(ReadError::Compacted {
-                asked: horizon - 1,
-                horizon,
-            }),
-            found => Ok(found),
-        }
-    }
-
     /// Runs a read at a revision. If pruning overtakes it, the result is `Compacted`, never wrong data or a corruption report.
     pub(crate) fn read_at<T>(
         &self,
@@ -275,10 +258,13 @@ impl Store {
     }
 }
 
-/// Whether `event` is the level raise that the restore `next` needed. The previous cluster may have issued that event's revision too.
-fn is_raise_for_restore(event: &Envelope, next: &Envelope) -> bool {
-    matches!(event.happened, EventKind::VersionRaised { .. })
-        && matches!(next.happened, EventKind::Restored { .. })
+/// Whether `event` is the level raise or the step of the clock that the restore `next` needed.
+/// The previous cluster may have issued that event's revision too.
+fn prepares_restore(event: &Envelope, next: &Envelope) -> bool {
+    matches!(
+        event.happened,
+        EventKind::VersionRaised { .. } | EventKind::ClockStepped { .. }
+    ) && matches!(next.happened, EventKind::Restored { .. })
         && event.id.uuid == next.id.uuid
 }
 

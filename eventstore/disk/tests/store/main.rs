@@ -20,4 +20,5 @@ mod past;
 mod prune;
 mod start;
 mod switch;
+mod times;
 mod watches;

@@ -80,7 +80,7 @@ pub(super) fn decide(
     let stored = world.get(&node_key);
     // A deleted Node may still have the volume mounted, and so may one that was registered anew and has no driver yet.
     let state = stored.and_then(|cached| NodeState::read(cached));
-    let deadline = since.map(|since| since.plus_ms(FORCE_AFTER_MS));
+    let deadline = since.map(|since| world.rebase(since, cached, now).plus_ms(FORCE_AFTER_MS));
     let reason = match (&state, deadline) {
         (Some(state), _) if !state.in_use.contains(volume) => "no pod there uses it",
         (Some(state), _) if state.is_out_of_service => "the node is out of service",

@@ -87,7 +87,9 @@ pub fn collect(
             };
             if one.spec.within_bounds(one.target.replicas) == one.target.replicas {
                 match one.check_selector(&Vec::from_iter(rivals)) {
-                    Ok(()) => reading.metrics = one.measure(&selection.pods, usage, answers, now),
+                    Ok(()) => {
+                        reading.metrics = one.measure(world, &selection.pods, usage, answers, now)
+                    }
                     Err(failure) => reading.selector_failure = Some(failure),
                 }
             }
@@ -165,12 +167,16 @@ impl<'a> Autoscaler<'a> {
 
     fn measure(
         &self,
+        world: &World,
         pods: &[&CachedObject],
         usage: &Usage,
         answers: &Answers,
         now: Time,
     ) -> Vec<Result<Sample, String>> {
-        let pods = Vec::from_iter(pods.iter().filter_map(|pod| TargetPod::read(pod, usage)));
+        let pods = Vec::from_iter(
+            pods.iter()
+                .filter_map(|pod| TargetPod::read(world, pod, usage, now)),
+        );
         let namespace = &self.cached.object.key.namespace;
         let metrics = self.spec.metrics.iter().zip(self.queries.clone());
         metrics
@@ -185,6 +191,8 @@ impl<'a> Autoscaler<'a> {
     fn write(&self, world: &World, mut reading: Reading) -> Option<ReadingWrite> {
         let (spec, object) = (&self.spec, &self.cached.object);
         let (stored, value) = (Reading::stored(world, self.cached), object.to_value());
+        let now = Time::from_ms(reading.time);
+        let stored = stored.map(|stored| stored.rebased(world, self.cached, now));
         reading.basis = Basis::of(&value, &self.target);
         // As in Kubernetes, a new autoscaler starts with the present size as a recommendation.
         let mut last = Some(self.target.replicas);
@@ -202,7 +210,12 @@ impl<'a> Autoscaler<'a> {
                 .recommendations
                 .push(Recommendation { replicas, until });
         }
-        let rescale = status::last_rescale(&value["status"]);
+        let rescale = status::last_rescale(&value["status"]).map(|mut rescale| {
+            rescale.time = world
+                .rebase(Time::from_ms(rescale.time), self.cached, now)
+                .ms();
+            rescale
+        });
         let rescale = rescale.filter(|rescale| reading.rescales.last() != Some(rescale));
         reading.rescales.extend(rescale);
         forget_expired(spec, &mut reading);

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use types::json::{items, text};
 use uuid::Uuid;
 
-/// A new field needs a default. Times are Unix milliseconds of the log's clock.
+/// A new field needs a default. Times are Unix milliseconds of calendar time.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Reading {
@@ -112,6 +112,28 @@ impl Reading {
     pub fn stored(world: &World, autoscaler: &CachedObject) -> Option<Self> {
         let object = world.reading(autoscaler.object.uid())?;
         Self::deserialize(object.to_value().get("spec")?).ok()
+    }
+
+    /// The stored reading of `autoscaler`, with its times moved by the steps of the clock since it was taken.
+    pub fn rebased(
+        mut self,
+        world: &World,
+        autoscaler: &CachedObject,
+        now: eventstore::Time,
+    ) -> Self {
+        let taken = eventstore::Time::from_ms(self.time);
+        let by_ms = world.reading(autoscaler.object.uid()).map_or(0, |object| {
+            world
+                .calendar
+                .rebase(taken, &object.stamps, now)
+                .since_ms(taken)
+        });
+        self.time += by_ms;
+        self.recommendations
+            .iter_mut()
+            .for_each(|one| one.until += by_ms);
+        self.rescales.iter_mut().for_each(|one| one.time += by_ms);
+        self
     }
 
     pub fn to_change(&self, autoscaler: Uuid) -> Change {

@@ -40,6 +40,8 @@ pub struct TargetPod<'a> {
     pod: &'a Pod,
     details: Details,
     usage: Option<&'a PodUsage>,
+    /// The steps of the clock since the pod started.
+    stepped_ms: i64,
 }
 
 /// What the world does not keep of a pod.
@@ -126,16 +128,24 @@ fn of_resource(source: &Source, pods: &[TargetPod], now: Time) -> Result<Sample,
 
 impl<'a> TargetPod<'a> {
     /// None for a pod that autoscaling ignores.
-    pub fn read(cached: &'a CachedObject, usage: &'a Usage) -> Option<Self> {
+    pub fn read(
+        world: &crate::world::World,
+        cached: &'a CachedObject,
+        usage: &'a Usage,
+        now: Time,
+    ) -> Option<Self> {
         let pod = cached.pod()?;
         if cached.object.is_terminating() || pod.phase == PodPhase::Failed {
             return None;
         }
         let node = pod.node.clone();
+        let details: Details = cached.decode(|bytes| serde_json::from_slice(bytes)).ok()?;
+        let started = details.status.start_time.as_deref().and_then(Time::parse);
         Some(Self {
+            stepped_ms: started.map_or(0, |at| world.rebase(at, cached, now).since_ms(at)),
             name: &cached.object.key.name,
             pod,
-            details: cached.decode(|bytes| serde_json::from_slice(bytes)).ok()?,
+            details,
             usage: node.and_then(|node| usage.get(&(node, cached.object.uid()))),
         })
     }
@@ -174,7 +184,7 @@ impl<'a> TargetPod<'a> {
         };
         let changed = ready.last_transition_time.as_deref().and_then(Time::parse);
         let (changed, is_unready) = (changed.unwrap_or_default(), ready.status == "False");
-        if now.since_ms(started) < CPU_INITIALIZATION_MS {
+        if now.since_ms(started) - self.stepped_ms < CPU_INITIALIZATION_MS {
             is_unready || usage.time < changed.plus_ms(usage.window_ms)
         } else {
             is_unready && changed.since_ms(started) < INITIAL_READINESS_MS

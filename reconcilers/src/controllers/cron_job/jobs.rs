@@ -56,10 +56,15 @@ pub fn observe(plan: &mut Plan) {
             plan.record(Severity::Normal, "SawCompletedJob", message);
         }
         let completed = finished::time(status.completion_time.as_ref());
-        plan.last_success = plan.last_success.max(completed);
+        let (world, now) = (plan.world, plan.now);
+        let successes = [(plan.last_success, plan.cron_job), (completed, &**job)];
+        let rebased = successes.map(|(time, holder)| time.map(|at| world.rebase(at, holder, now)));
+        if rebased[1] > rebased[0] {
+            plan.last_success = completed;
+        }
         if !job.object.is_terminating() {
             let start = finished::time(status.start_time.as_ref());
-            let start = start.unwrap_or(job.object.stamps.created);
+            let start = world.rebase(start.unwrap_or(job.object.stamps.created), job, now);
             history
                 .entry(outcome.clone())
                 .or_default()

@@ -29,8 +29,11 @@ pub fn start_if_due(plan: &mut Plan) -> Decision {
         Err((reason, why)) => return invalid(plan, reason, why),
     };
     // A CronJob that a restore has created again does not serve the times before that.
-    let created = cron_job.stamps.created;
-    let since = plan.last_schedule.map_or(created, |last| last.max(created));
+    let rewind = |time: Time| plan.world.calendar.rewind(time, plan.now);
+    let created = rewind(cron_job.stamps.created);
+    let since = plan
+        .last_schedule
+        .map_or(created, |last| rewind(last).max(created));
     let Some(next) = timetable.next(since, plan.now) else {
         let why = format!("invalid schedule: {} : it never fires", plan.spec.schedule);
         return invalid(plan, "InvalidSchedule", why);
@@ -128,6 +131,9 @@ fn start(plan: &mut Plan, timetable: &Timetable, time: Time) {
     plan.expectations.extend(expected);
     plan.writes.push(create(&key, job));
     plan.active.push((None, jobs::reference(&key, uid)));
+    // The next decision lists them by name, and a Job from before a step back has a later one.
+    plan.active
+        .sort_by(|(_, a), (_, b)| a["name"].as_str().cmp(&b["name"].as_str()));
     let message = format!("Created job {name}");
     plan.record(Severity::Normal, "SuccessfulCreate", message);
     plan.intent = Intent::Reconcile {

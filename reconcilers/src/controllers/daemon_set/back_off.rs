@@ -2,7 +2,7 @@
 //!
 //! A replacement records in an annotation how many pods finished before it, so the controller remembers nothing.
 
-use crate::world::CachedObject;
+use crate::world::{CachedObject, World};
 use eventstore::Time;
 
 pub const ANNOTATION: &str = "reckon.dev/replaced-pods";
@@ -15,8 +15,8 @@ const RESET_AFTER_MS: i64 = 2 * MAX_DELAY_MS;
 const MAX_DOUBLINGS: u32 = 10;
 
 /// The annotation's value for the pod that replaces this one now, or else the time until which this one stays.
-pub fn next_count(pod: &CachedObject, now: Time) -> Result<u32, Time> {
-    let created = pod.object.stamps.created;
+pub fn next_count(world: &World, pod: &CachedObject, now: Time) -> Result<u32, Time> {
+    let created = world.created(pod, now);
     let count = pod.meta.annotation(ANNOTATION);
     let count: u32 = count.and_then(|count| count.parse().ok()).unwrap_or(0);
     if count == 0 || created.plus_ms(RESET_AFTER_MS) <= now {

@@ -52,7 +52,7 @@ impl<'a> Plan<'a> {
         let mut by_node: BTreeMap<&Text, Vec<Replica>> = BTreeMap::new();
         for owned in pods {
             if let Some(node) = target_node(owned.pod) {
-                let replica = Replica::stored(owned, min_ready_s, self.now);
+                let replica = Replica::stored(self.world, owned, min_ready_s, self.now);
                 by_node.entry(node).or_default().push(replica);
             }
         }
@@ -107,9 +107,9 @@ impl<'a> Plan<'a> {
 
     /// The deletion and the creation are one draft, so that the count of the back-off is never lost.
     fn replace_finished(&mut self, slot: &mut Slot<'a>, owned: OwnedPod<'a>, surges: bool) {
-        let revision = Replica::stored(owned, 0, self.now).revision;
+        let revision = Replica::stored(self.world, owned, 0, self.now).revision;
         let count = match self.history.is_latest(&revision) {
-            true => back_off::next_count(owned.cached, self.now),
+            true => back_off::next_count(self.world, owned.cached, self.now),
             false => Ok(0),
         };
         let count = match count {

@@ -170,7 +170,7 @@ pub fn judge_progress(rollout: &mut Rollout) {
             current.as_ref(),
             format!("{subject} is progressing."),
         );
-    } else if timed_out(current.as_ref(), deadline_s, rollout.now) {
+    } else if timed_out(rollout, current.as_ref(), deadline_s) {
         set(
             rollout,
             &Condition::new(
@@ -196,17 +196,18 @@ fn progress(rollout: &mut Rollout, current: Option<&Value>, message: String) {
     conditions::put(&mut rollout.object["status"], "Progressing", condition);
 }
 
-fn timed_out(current: Option<&Value>, deadline_s: i64, now: Time) -> bool {
+fn timed_out(rollout: &Rollout, current: Option<&Value>, deadline_s: i64) -> bool {
     let Some(current) = current else { return false };
     match current["reason"].as_str() {
         Some(COMPLETE) => false,
         Some(TIMED_OUT) => true,
-        _ => deadline(current, deadline_s).is_some_and(|deadline| deadline < now),
+        _ => deadline(rollout, current, deadline_s).is_some_and(|deadline| deadline < rollout.now),
     }
 }
 
-fn deadline(progressing: &Value, deadline_s: i64) -> Option<Time> {
+fn deadline(rollout: &Rollout, progressing: &Value, deadline_s: i64) -> Option<Time> {
     rfc3339(progressing.get("lastUpdateTime"))
+        .map(|from| rollout.world.rebase(from, rollout.cached, rollout.now))
         .map(|from| from.plus_ms(deadline_s.saturating_mul(1000)))
 }
 
@@ -246,11 +247,11 @@ pub fn look_again(rollout: &Rollout) -> Option<Time> {
         .progress_deadline_s()
         .filter(|_| runs && !rollout.paused());
     // Kubernetes, too, looks a second later, for times are written in whole seconds.
-    deadline.and_then(|seconds| deadline_after(condition, seconds))
+    deadline.and_then(|seconds| deadline_after(rollout, condition, seconds))
 }
 
-fn deadline_after(condition: &Value, seconds: i64) -> Option<Time> {
-    deadline(condition, seconds).map(|at| at.plus_ms(1000))
+fn deadline_after(rollout: &Rollout, condition: &Value, seconds: i64) -> Option<Time> {
+    deadline(rollout, condition, seconds).map(|at| at.plus_ms(1000))
 }
 
 /// Why it is not done, if it is not.

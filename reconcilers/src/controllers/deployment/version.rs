@@ -122,10 +122,10 @@ fn read(world: &World, cached: &Arc<CachedObject>, current: bool, now: Time) -> 
     let active: Vec<bool> = world
         .controlled(cached.object.uid(), resource::PODS)
         .filter_map(|pod| match &pod.view {
-            TypedView::Pod(view) if view.active(pod) => Some(view),
+            TypedView::Pod(view) if view.active(pod) => Some((pod, view)),
             _ => None,
         })
-        .map(|pod| pod.available(min_ready_s, now).is_ok())
+        .map(|(pod, view)| view.available(world, pod, min_ready_s, now).is_ok())
         .collect();
     let available = active.iter().filter(|available| **available).count() as i64;
     Some(Version {

@@ -74,7 +74,7 @@ impl Reconciler for DisruptionBudgets {
         let mut events = Vec::new();
         let mut decision = match count(world, cached, &budget["spec"], &mut events) {
             Ok((pods, expected)) => {
-                let health = Health::of(&pods, &before, now);
+                let health = Health::of(world, cached, &pods, &before, now);
                 status::write(&mut budget, &expected, &health, now);
                 report_health(world, key, &expected, &health, now)
             }

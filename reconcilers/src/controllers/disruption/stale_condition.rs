@@ -35,7 +35,7 @@ impl Reconciler for StaleDisruptions {
             return Decision::nothing();
         };
         let since = rfc3339(condition.get("lastTransitionTime")).unwrap_or_default();
-        let until = since.plus_ms(STALE_AFTER_MS);
+        let until = world.rebase(since, cached, now).plus_ms(STALE_AFTER_MS);
         if now < until {
             return Decision::wait(Waiting::DisruptionTarget { until }).requeue(until);
         }

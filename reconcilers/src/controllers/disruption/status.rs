@@ -1,7 +1,7 @@
 //! A budget's status: the healthy pods, the evictions that are still under way, and the condition DisruptionAllowed.
 
 use super::expected::Expected;
-use crate::world::{CachedObject, rfc3339};
+use crate::world::{CachedObject, World, rfc3339};
 use eventstore::Time;
 use serde_json::{Map, Value, json};
 use types::conditions::{self, Condition, status_of};
@@ -26,13 +26,20 @@ pub fn is_healthy(cached: &CachedObject) -> bool {
 }
 
 impl<'a> Health<'a> {
-    pub fn of(pods: &[&'a CachedObject], status: &Value, now: Time) -> Self {
+    pub fn of(
+        world: &World,
+        budget: &CachedObject,
+        pods: &[&'a CachedObject],
+        status: &Value,
+        now: Time,
+    ) -> Self {
         let mut health = Self::default();
         for pod in pods.iter().filter(|pod| !pod.object.is_terminating()) {
             let name = pod.object.key.name.as_str();
             let entry = status["disruptedPods"].get(name);
             // An entry is in whole seconds. A pod that is younger has replaced the evicted one under the same name.
-            let evicted = rfc3339(entry).filter(|at| pod.object.stamps.created < at.plus_ms(1000));
+            let evicted = rfc3339(entry).map(|at| world.rebase(at, budget, now));
+            let evicted = evicted.filter(|at| world.created(pod, now) < at.plus_ms(1000));
             match evicted.map(|at| at.plus_ms(DELETION_TIMEOUT_MS)) {
                 Some(expiry) if now < expiry => {
                     health.disrupted.insert(name.to_owned(), json!(entry));

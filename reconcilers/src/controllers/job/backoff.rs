@@ -28,14 +28,18 @@ pub fn of_job(run: &Run) -> Option<Time> {
             .take_while(|pod| !pod.has_succeeded())
             .take(MAX_FAILURES),
     );
-    let last = failed.iter().map(|pod| pod.finish_time()).max()?;
+    let last = failed.iter().map(|pod| finish_time(run, pod)).max()?;
     Some(last.plus_ms(delay_ms(failed.len() as i64)))
 }
 
 /// When the delay of one index ends, given its last failed pod.
-pub fn of_index(failed: &JobPod) -> Time {
+pub fn of_index(run: &Run, failed: &JobPod) -> Time {
     let failures = failed.earlier(FAILURES) + failed.earlier(IGNORED_FAILURES) + 1;
-    failed.finish_time().plus_ms(delay_ms(failures))
+    finish_time(run, failed).plus_ms(delay_ms(failures))
+}
+
+fn finish_time(run: &Run, pod: &JobPod) -> Time {
+    run.world.rebase(pod.finish_time(), pod.cached, run.now)
 }
 
 fn delay_ms(failures: i64) -> i64 {

@@ -94,6 +94,11 @@ impl<'a> Run<'a> {
     pub fn deadline(&self, start: Option<Time>) -> Option<Time> {
         let seconds = self.spec.active_deadline_seconds?;
         let start = start.filter(|_| !self.is_suspended())?;
+        // A start that this decision sets is not stored yet.
+        let start = match start.s() == self.now.s() {
+            true => start,
+            false => self.world.rebase(start, self.job, self.now),
+        };
         Some(start.plus_ms(seconds.saturating_mul(1000)))
     }
 }

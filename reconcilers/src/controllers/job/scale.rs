@@ -90,7 +90,7 @@ impl<'a> Scaling<'a> {
         let mut drafts = Vec::new();
         for (number, index) in indexes.into_iter().enumerate() {
             let failed = index.and_then(|index| progress.retries.get(&index).copied());
-            if self.is_delayed(run, failed.map(backoff::of_index)) {
+            if self.is_delayed(run, failed.map(|pod| backoff::of_index(run, pod))) {
                 continue;
             }
             let mut draft = template::create(run, &job["spec"]["template"], number, index, failed);

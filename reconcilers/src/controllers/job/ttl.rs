@@ -34,7 +34,9 @@ impl Reconciler for TtlAfterFinished {
         let Some((finished, ttl_s)) = finished.zip(spec.ttl_seconds_after_finished) else {
             return Decision::nothing();
         };
-        let until = finished.plus_ms(i64::from(ttl_s) * 1000);
+        let until = world
+            .rebase(finished, job, now)
+            .plus_ms(i64::from(ttl_s) * 1000);
         if until > now {
             return Decision::wait(Waiting::TimeToLive { until }).requeue(until);
         }

@@ -16,7 +16,7 @@ use types::events::{EventSpec, Severity};
 use types::json::{ensure_list, text};
 use types::local_volume::{
     self, DEFAULT_KEEP_MS, DISK_PRESSURE_ANNOTATION, FINALIZER, KEEP_ANNOTATION,
-    KEPT_UNTIL_ANNOTATION, LocalVolume, NAME_PREFIX, PROVISIONER, State,
+    KEPT_OFFSET_ANNOTATION, KEPT_UNTIL_ANNOTATION, LocalVolume, NAME_PREFIX, PROVISIONER, State,
 };
 
 const BY_NODE: Index = Index {
@@ -110,7 +110,7 @@ fn reclaim(
     if let Some(until) = until
         && cached.meta.annotation(DISK_PRESSURE_ANNOTATION).is_none()
     {
-        return keep(cached, volume, until);
+        return keep(world, cached, volume, until);
     }
     let has_node = world.node(node).is_some();
     match local.state {
@@ -154,7 +154,7 @@ fn kept_until(
     if world.level < VERSION_RECOVERY || cached.object.is_terminating() {
         return None;
     }
-    let until = match (local.state, recorded_deadline(cached)) {
+    let until = match (local.state, recorded_deadline(world, cached)) {
         // A directory that went missing during the period may return with its disk.
         (State::Present | State::Missing, Some(until)) => until,
         (State::Present, None) => {
@@ -167,16 +167,32 @@ fn kept_until(
     (until > now).then_some(until)
 }
 
-fn recorded_deadline(cached: &CachedObject) -> Option<Time> {
-    Time::parse(cached.meta.annotation(KEPT_UNTIL_ANNOTATION)?)
+/// The deadline, moved by the steps of the clock since it was written.
+fn recorded_deadline(world: &World, cached: &CachedObject) -> Option<Time> {
+    let until = Time::parse(cached.meta.annotation(KEPT_UNTIL_ANNOTATION)?)?;
+    let stepped_ms = world
+        .calendar
+        .offset_ms()
+        .saturating_sub(recorded_offset_ms(cached));
+    Some(until.plus_ms(stepped_ms))
 }
 
-fn keep(cached: &CachedObject, mut volume: Value, until: Time) -> Decision {
+fn recorded_offset_ms(cached: &CachedObject) -> i64 {
+    let offset = cached.meta.annotation(KEPT_OFFSET_ANNOTATION);
+    offset.and_then(|offset| offset.parse().ok()).unwrap_or(0)
+}
+
+fn keep(world: &World, cached: &CachedObject, mut volume: Value, until: Time) -> Decision {
     let why = format!(
         "its data is kept until {until}, so that a restore can bind it again; delete the PersistentVolume to free the space now"
     );
     let mut decision = wait(why).requeue(until);
-    if recorded_deadline(cached).is_none() {
+    let offset_ms = world.calendar.offset_ms();
+    let is_stepped = recorded_offset_ms(cached) != offset_ms;
+    if is_stepped {
+        volume["metadata"]["annotations"][KEPT_OFFSET_ANNOTATION] = json!(offset_ms.to_string());
+    }
+    if is_stepped || recorded_deadline(world, cached).is_none() {
         volume["metadata"]["annotations"][KEPT_UNTIL_ANNOTATION] = json!(until.to_string());
         let why = format!("keep the released volume until {until}");
         decision.drafts = propose(cached, &why, vec![update(cached, volume)]).drafts;

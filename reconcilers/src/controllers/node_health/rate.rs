@@ -58,10 +58,12 @@ impl Queue {
             };
             match health_taint(node, NO_EXECUTE) {
                 Some(taint) => {
-                    last_eviction = last_eviction.max(taint.time_added.filter(|at| *at <= now));
+                    let added = taint.time_added.map(|at| world.rebase(at, cached, now));
+                    last_eviction = last_eviction.max(added.filter(|at| *at <= now));
                 }
                 None => {
-                    waiting.push((failed_at(cached, node).unwrap_or(this_second), name));
+                    let failed = failed_at(cached, node).map(|at| world.rebase(at, cached, now));
+                    waiting.push((failed.unwrap_or(this_second), name));
                 }
             }
         }

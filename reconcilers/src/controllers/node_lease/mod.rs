@@ -37,8 +37,10 @@ pub struct NodeLeases {
 }
 
 /// When the number of ready monitored nodes last grew.
-pub(super) fn last_return(world: &World) -> Time {
-    Time::from_ms(Record::read(world).last_return)
+pub(super) fn last_return(world: &World, now: Time) -> Time {
+    let time = Time::from_ms(Record::read(world).last_return);
+    let stored = world.get(&record::key());
+    stored.map_or(time, |stored| world.rebase(time, stored, now))
 }
 
 /// Whether the monitor has checks on record, which a new leader must invalidate by storing its configuration again.

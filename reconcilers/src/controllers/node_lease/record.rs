@@ -1,7 +1,7 @@
 //! What the heartbeat monitor remembers, in an annotation of a Lease of its own.
 //!
 //! An object does not say when it was last written, but it has a revision. The monitor records which revision the log had at each check,
-//! and so knows that an object with no later revision has not been written since then, by the log's clock.
+//! and so knows that an object with no later revision has not been written since then, of calendar time.
 
 use crate::runtime::Draft;
 use crate::runtime::change::{absent, create, delete, unchanged, update};
@@ -17,7 +17,7 @@ pub(super) fn key() -> Key {
     Key::new(resource::LEASES, "kube-system", super::NAME)
 }
 
-/// Times are Unix milliseconds by the log's clock.
+/// Times are Unix milliseconds of calendar time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Record {
@@ -41,11 +41,12 @@ impl Record {
     }
 
     /// Forgets the checks if nodes may have been unable to renew since the last one: a new leader has stored its configuration, or
-    /// no check was made for `max_gap_ms`.
+    /// no check was made for `max_gap_ms`. A step of the clock invalidates their times too.
     pub fn forget_if_interrupted(&mut self, world: &World, max_gap_ms: i64, now: Time) {
         let term_start = world.config().map_or(0, |config| config.revision());
+        let since = term_start.max(world.calendar.last_step());
         let continuous = self.checks.last().is_some_and(|(at, revision)| {
-            (term_start..=world.revision).contains(revision)
+            (since..=world.revision).contains(revision)
                 && (now.ms() - max_gap_ms..=now.ms()).contains(at)
         });
         if !continuous {

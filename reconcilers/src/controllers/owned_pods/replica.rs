@@ -3,6 +3,7 @@
 //! The status is counted from these, so that it is written once. If a draft is rejected, the next decision corrects it.
 
 use super::OwnedPod;
+use crate::world::World;
 use eventstore::{Text, Time};
 
 /// The label with a pod's ControllerRevision: its name for a StatefulSet, and its hash for a DaemonSet.
@@ -23,10 +24,10 @@ pub struct Replica<'a> {
 }
 
 impl<'a> Replica<'a> {
-    pub fn stored(owned: OwnedPod<'a>, min_ready_s: i64, now: Time) -> Self {
+    pub fn stored(world: &World, owned: OwnedPod<'a>, min_ready_s: i64, now: Time) -> Self {
         let label = owned.cached.meta.labels.get(REVISION_LABEL);
         let ready = owned.pod.ready && !owned.pod.finished();
-        let available = owned.pod.available(min_ready_s, now);
+        let available = owned.pod.available(world, owned.cached, min_ready_s, now);
         Self {
             stored: Some(owned),
             revision: label.cloned().unwrap_or_default(),

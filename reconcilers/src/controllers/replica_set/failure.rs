@@ -20,7 +20,7 @@ pub fn report(
         let held = controller.pods.claim(world, set, &selector).held;
         let (active, others): (Vec<_>, Vec<_>) = OwnedPod::all(&held).partition(OwnedPod::active);
         let failure = Condition::new(status::FAILURE, "True", refusal.verb.failure_reason(), why);
-        let counted = status::count(&spec, &active, &others, now);
+        let counted = status::count(world, &spec, &active, &others, now);
         status::write(set, &counted, Some(&failure), now)
     });
     let event = failure::warning(controller.name, world, &set.object.key, refusal, now);

@@ -105,7 +105,7 @@ fn decide_set(
     let (mut active, others): (Vec<_>, Vec<_>) =
         OwnedPod::all(&claim.held).partition(OwnedPod::active);
     let replicas = i64::from(spec.replicas.unwrap_or(1));
-    let mut counted = status::count(spec, &active, &others, now);
+    let mut counted = status::count(world, spec, &active, &others, now);
     let mut decision = Decision::nothing();
     if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
@@ -125,7 +125,7 @@ fn decide_set(
             let intent = format!("delete a pod of {}", cached.object.key.name);
             let delete = |held: &OwnedPod| owned_pods::delete(cached, held.cached, intent.clone());
             decision.drafts = leaving.iter().map(delete).collect();
-            counted.left(spec, leaving, now);
+            counted.left(world, spec, leaving, now);
         }
         owned_pods::record_events(controller.name, world, cached, &mut decision.drafts, now);
     }

@@ -3,7 +3,7 @@
 use crate::controllers::owned_pods::OwnedPod;
 use crate::runtime::Draft;
 use crate::runtime::change::{unchanged, update_status};
-use crate::world::{CachedObject, resource};
+use crate::world::{CachedObject, World, resource};
 use eventstore::{Intent, Time};
 use serde_json::{Map, Value, json};
 use types::conditions::{self, Condition};
@@ -24,6 +24,7 @@ pub struct Counted {
 }
 
 pub(super) fn count(
+    world: &World,
     spec: &ReplicaSetSpec,
     active: &[OwnedPod],
     others: &[OwnedPod],
@@ -31,8 +32,11 @@ pub(super) fn count(
 ) -> Counted {
     let mut counted = Counted::default();
     for held in active {
-        counted.add(spec, held, 1, now);
-        if let Err(Some(at)) = held.pod.available(min_ready_s(spec), now) {
+        counted.add(world, spec, held, 1, now);
+        if let Err(Some(at)) = held
+            .pod
+            .available(world, held.cached, min_ready_s(spec), now)
+        {
             counted.available_at = Some(counted.available_at.map_or(at, |before| before.min(at)));
         }
     }
@@ -55,11 +59,23 @@ fn fully_labeled(spec: &ReplicaSetSpec, pod: &CachedObject) -> bool {
 }
 
 impl Counted {
-    fn add(&mut self, spec: &ReplicaSetSpec, held: &OwnedPod, times: i64, now: Time) {
+    fn add(
+        &mut self,
+        world: &World,
+        spec: &ReplicaSetSpec,
+        held: &OwnedPod,
+        times: i64,
+        now: Time,
+    ) {
         self.replicas += times;
         self.fully_labeled += times * i64::from(fully_labeled(spec, held.cached));
         self.ready += times * i64::from(held.pod.ready);
-        self.available += times * i64::from(held.pod.available(min_ready_s(spec), now).is_ok());
+        self.available += times
+            * i64::from(
+                held.pod
+                    .available(world, held.cached, min_ready_s(spec), now)
+                    .is_ok(),
+            );
     }
 
     /// So many pods are made of the template.
@@ -69,9 +85,15 @@ impl Counted {
     }
 
     /// These pods are deleted: those with a node, or with finalizers, are still there for a while.
-    pub(super) fn left(&mut self, spec: &ReplicaSetSpec, leaving: &[OwnedPod], now: Time) {
+    pub(super) fn left(
+        &mut self,
+        world: &World,
+        spec: &ReplicaSetSpec,
+        leaving: &[OwnedPod],
+        now: Time,
+    ) {
         for held in leaving {
-            self.add(spec, held, -1, now);
+            self.add(world, spec, held, -1, now);
             self.terminating += i64::from(held.outlasts_deletion());
         }
     }

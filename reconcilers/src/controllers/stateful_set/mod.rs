@@ -151,7 +151,7 @@ impl<'a> Plan<'a> {
     ) -> Self {
         let min_ready_s = spec.min_ready_seconds.unwrap_or(0).into();
         let pods = OwnedPod::all(pods).filter_map(|owned| {
-            let replica = Replica::stored(owned, min_ready_s, now);
+            let replica = Replica::stored(world, owned, min_ready_s, now);
             Some((identity::ordinal(set, owned.cached)?, replica))
         });
         let pods: BTreeMap<i64, Replica> = pods.collect();

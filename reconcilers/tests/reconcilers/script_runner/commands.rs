@@ -19,6 +19,7 @@
 //! | `storage …` | claims, volumes and classes: see `storage.rs` |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
+//! | `step-clock SECONDS` | calendar time is stepped; a negative number steps it back |
 //! | `only NAME …` | from here on, prints only what these reconcilers did |
 //! | `quietly settle` | the same without printing |
 //! | `show`, `cat KEY [field …]`, `column RESOURCE field …`, `events`, `waiting` | look |
@@ -36,6 +37,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
     match words[..] {
         ["namespace", name] => bed.namespace(name),
         ["level", level] => *bed = Bed::at_level(level.parse().unwrap()),
+        ["step-clock", seconds] => bed.step_clock(seconds.parse::<i64>().unwrap() * 1_000),
         ["raise-level", level] => bed.raise_level(level.parse().unwrap()),
         ["cidrs", cluster, service] => bed.configure(|config| config.set_ranges(cluster, service)),
         ["node", name, cpu, ref taints @ ..] => {

@@ -248,6 +248,22 @@ impl Bed {
             .unwrap();
     }
 
+    /// The continuous clock.
+    fn clock(&self) -> Time {
+        self.now.plus_ms(-self.world.calendar.offset_ms())
+    }
+
+    pub fn step_clock(&mut self, by_ms: i64) {
+        let offset_ms = self.world.calendar.offset_ms() + by_ms;
+        self.propose(
+            Command::StepClock { offset_ms },
+            Intent::StepClock,
+            Vec::new(),
+        )
+        .unwrap();
+        self.now = self.now.plus_ms(by_ms);
+    }
+
     pub fn open_session(&mut self, node: &str) {
         self.propose(
             Command::OpenSession {
@@ -315,7 +331,7 @@ impl Bed {
             command,
         };
         let entry = Entry {
-            clock: self.now,
+            clock: self.clock(),
             proposals: vec![proposal],
         };
         let applied = self.state.apply(
@@ -465,7 +481,7 @@ impl Bed {
                 let applied = state.apply(
                     Position { term: TERM, index },
                     &Entry {
-                        clock: self.now,
+                        clock: self.clock(),
                         proposals: vec![proposal],
                     },
                 );

@@ -50,6 +50,7 @@ impl Dialer for Server {
         Ok(Some(proto::Token {
             token: format!("for {}", asked.audience),
             key_id: String::new(),
+            clock_step: 0,
             expiration_seconds: asked.expiration_seconds,
         }))
     }

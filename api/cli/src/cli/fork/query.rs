@@ -201,6 +201,22 @@ async fn searched(
 ) -> Result<(u64, u64)> {
     let since = moment(search.since.as_mut()).await?;
     let last = revision_at(archive, cluster, moment(search.until.as_mut()).await?).await?;
+    // A time that steps of the clock affect becomes a revision, because the server gets only a part of the history.
+    let since = match (since, since.resolve(archive, cluster).await) {
+        (Moment::Time(time), Ok(Moment::Revision(at))) => {
+            let before = Moment::Time(time.plus_ms(-1))
+                .resolve(archive, cluster)
+                .await;
+            let first = match before {
+                Ok(Moment::Revision(before)) if before <= at => before + 1,
+                _ => at,
+            };
+            search.since = Some(first.to_string());
+            Moment::Revision(first.min(last.max(at)))
+        }
+        (_, Ok(_) | Err(ArchiveError::Refused(_))) => since,
+        (_, Err(error)) => return Err(error.into()),
+    };
     let first = match since {
         Moment::End => 0,
         Moment::Revision(revision) => revision,

@@ -6,7 +6,8 @@ use super::request::Search;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Time, View};
-use eventstore_disk::{ReadError, Store};
+use eventstore_disk::{ReadError, TimeBound};
+use replica::Replica;
 use types::error::StatusError;
 
 /// An inclusive range; it is empty if `from > to`.
@@ -24,7 +25,7 @@ enum Bound {
 
 impl Revisions {
     pub fn of(call: &RequestContext, search: &Search, view: &View) -> Result<Self, StatusError> {
-        let store = call.replica().store();
+        let replica = call.replica();
         let (since, until) = (bound(call, "since")?, bound(call, "until")?);
         let before = bound(call, "before")?;
         if search.follow && (until.is_some() || before.is_some()) {
@@ -41,7 +42,9 @@ impl Revisions {
         }
         let is_reversed = match (&since, &until) {
             (Some(Bound::Revision(since)), Some(Bound::Revision(until))) => since > until,
-            (Some(Bound::Time(since)), Some(Bound::Time(until))) => since > until,
+            (Some(Bound::Time(since)), Some(Bound::Time(until))) => {
+                since > until && !view.settings.calendar.has_stepped_back()
+            }
             _ => false,
         };
         if is_reversed {
@@ -52,16 +55,16 @@ impl Revisions {
             other => past_error(other),
         };
         let from = match since {
-            Some(since) => start(store, &since).map_err(|error| pruned("since", error))?,
+            Some(since) => start(replica, &since).map_err(|error| pruned("since", error))?,
             None if search.follow => view.revision + 1,
             None => 0,
         };
         let mut to = view.revision;
         if let Some(until) = until {
-            to = to.min(end(store, &until).map_err(|error| pruned("until", error))?);
+            to = to.min(end(replica, &until).map_err(|error| pruned("until", error))?);
         }
         if let Some(before) = before {
-            let start = start(store, &before).map_err(|error| pruned("before", error))?;
+            let start = start(replica, &before).map_err(|error| pruned("before", error))?;
             to = to.min(start - 1);
         }
         Ok(Self { from, to })
@@ -111,9 +114,10 @@ fn bound(call: &RequestContext, name: &str) -> Result<Option<Bound>, StatusError
 }
 
 /// The first revision of the first event at or after a bound; at least 1.
-fn start(store: &Store, bound: &Bound) -> Result<u64, ReadError> {
+fn start(replica: &Replica, bound: &Bound) -> Result<u64, ReadError> {
+    let store = replica.store();
     match *bound {
-        Bound::Time(time) => Ok(store.revision_at(time.plus_ms(-1))?.unwrap_or(0) + 1),
+        Bound::Time(time) => Ok(replica.find_time(TimeBound::Before, time)?.unwrap_or(0) + 1),
         Bound::Revision(revision) => {
             let first = store.recorded_at(revision)?;
             let first = first.map_or(revision, |event| event.envelope.first.min(revision));
@@ -123,9 +127,10 @@ fn start(store: &Store, bound: &Bound) -> Result<u64, ReadError> {
 }
 
 /// The last revision of the last event at or before a bound; 0 if there is none.
-fn end(store: &Store, bound: &Bound) -> Result<u64, ReadError> {
+fn end(replica: &Replica, bound: &Bound) -> Result<u64, ReadError> {
+    let store = replica.store();
     match *bound {
-        Bound::Time(time) => Ok(store.revision_at(time)?.unwrap_or(0)),
+        Bound::Time(time) => Ok(replica.find_time(TimeBound::AtOrBefore, time)?.unwrap_or(0)),
         Bound::Revision(revision) => {
             let event = store.recorded_at(revision)?;
             let event = event.filter(|event| event.envelope.first <= revision);

@@ -73,6 +73,7 @@ pub async fn of_backup(
     on_progress: impl Fn(Progress),
 ) -> Result<Forked, ArchiveError> {
     let cluster = select_cluster(archive, cluster).await?;
+    let moment = moment.resolve(archive, cluster).await?;
     let chains = Chains::from_latest_base(archive, cluster, moment).await?;
     of_chains(archive, chains, moment, data_dir, user, keys, on_progress).await
 }
@@ -148,7 +149,7 @@ fn detach(
         at: source.revision,
         id: new_id(outside.entropy),
         before: 0,
-        not_before: source.clock,
+        not_before: source.time(),
     };
     let (cluster, _) = start_new_cluster(&mut writer, 1)?;
     let config = source.get(&World::config_key());
@@ -158,7 +159,7 @@ fn detach(
         cluster,
         source_cluster: source.cluster,
         at: source.revision,
-        at_time: source.clock.milli(),
+        at_time: source.time().milli(),
         cluster_cidr: joined(&config.cluster_cidrs()),
         service_cidr: joined(&config.service_cidrs()),
         load_balancer: config.load_balancer,

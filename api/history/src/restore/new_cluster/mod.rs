@@ -101,9 +101,9 @@ pub async fn restore(
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
-    let chains = scan(archive, asked).await?;
+    let (chains, moment) = scan(archive, asked).await?;
     // Before anything is made.
-    let chain = chains.holding(Moment::parse(asked.at.as_deref())?)?;
+    let chain = chains.holding(moment)?;
     revision_gap(chain, &chains, asked)?;
     let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(data_dir).map_err(failed)?);
     must_be_unused(&*directory, data_dir)?;
@@ -112,7 +112,7 @@ pub async fn restore(
         clock: &SystemClock,
         entropy: &SystemEntropy,
     };
-    restore_from_chains(archive, chains, &outside, asked, on_progress).await
+    restore_from_chains(archive, chains, moment, &outside, asked, on_progress).await
 }
 
 /// The same in an empty directory that need not be of the file system.
@@ -121,26 +121,29 @@ pub async fn restore_in(
     archive: &Archive,
     asked: &RestoreOptions,
 ) -> Result<Restored, ArchiveError> {
-    let chains = scan(archive, asked).await?;
-    restore_from_chains(archive, chains, outside, asked, |_, _| {}).await
+    let (chains, moment) = scan(archive, asked).await?;
+    restore_from_chains(archive, chains, moment, outside, asked, |_, _| {}).await
 }
 
-async fn scan(archive: &Archive, asked: &RestoreOptions) -> Result<Chains, ArchiveError> {
+async fn scan(archive: &Archive, asked: &RestoreOptions) -> Result<(Chains, Moment), ArchiveError> {
     let cluster = select_cluster(archive, asked.cluster).await?;
-    if asked.full_history {
-        return Chains::of(archive, cluster).await;
-    }
-    Chains::from_latest_base(archive, cluster, Moment::parse(asked.at.as_deref())?).await
+    let moment = Moment::parse(asked.at.as_deref())?;
+    let moment = moment.resolve(archive, cluster).await?;
+    let chains = match asked.full_history {
+        true => Chains::of(archive, cluster).await?,
+        false => Chains::from_latest_base(archive, cluster, moment).await?,
+    };
+    Ok((chains, moment))
 }
 
 async fn restore_from_chains(
     archive: &Archive,
     chains: Chains,
+    moment: Moment,
     outside: &RestoreSeams<'_>,
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
-    let moment = Moment::parse(asked.at.as_deref())?;
     let gap = revision_gap(chains.holding(moment)?, &chains, asked)?;
     let directory = &outside.directory;
     directory.write_file(MARKER, UNFINISHED).map_err(failed)?;
@@ -178,10 +181,10 @@ async fn restore_from_chains(
     let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
     writer.steps(steps)?;
     sessions::reopen(&mut writer, &before)?;
-    let mut records = vec![lineage::record(&before, store.view().clock)];
+    let mut records = vec![lineage::record(&before, store.view().time())];
     records.extend(asked.secrets.state_change(&before));
     if !asked.keep_workloads && !nodes.is_empty() {
-        records.push(former_nodes::record(nodes, store.view().clock));
+        records.push(former_nodes::record(nodes, store.view().time()));
     }
     writer.objects(records)?;
     store.flush().map_err(failed)?;
@@ -229,7 +232,7 @@ fn known_nodes(then: &PastObjects, end: &View) -> BTreeSet<Text> {
         .filter(|object| object.key.resource == "nodes");
     let nodes = past.chain(end.list("nodes", None));
     let names = nodes.map(|node| node.key.name.clone());
-    names.chain(former_nodes::names(end, end.clock)).collect()
+    names.chain(former_nodes::names(end, end.time())).collect()
 }
 
 /// Writes the `restored` event, and returns the new cluster's id and the skipped revisions.
@@ -244,6 +247,7 @@ fn start_new_cluster(writer: &mut Writer, gap: u64) -> Result<(Uuid, Revisions),
         // It is not part of the restore.
         writer.before = 0;
     }
+    writer.step_clock()?;
     let restored = Command::Restored { cluster, gap, at };
     let skipped = writer.take(Intent::Restore { at }, restored)?;
     renew_holds(writer)?;

@@ -5,8 +5,8 @@ use super::{RestoreSeams, failed, refused};
 use crate::archive::ArchiveError;
 use crate::local_proposal::{operator_actor, random};
 use eventstore::{
-    Archived, Cause, Change, ChangeRecord, Command, Digest, Entry, Envelope, EventKind, Intent,
-    Outcome, Position, Proposal, ProposalId, Salt, Time, encode,
+    Archived, Calendar, Cause, Change, ChangeRecord, Command, Digest, Entry, Envelope, EventKind,
+    Intent, Outcome, Position, Proposal, ProposalId, Salt, Time, encode,
 };
 use eventstore_disk::Store;
 use std::mem::discriminant;
@@ -83,7 +83,8 @@ impl Writer<'_> {
             });
             bodies.extend(body.map(Some));
         }
-        let (position, time) = self.next_entry();
+        let (position, clock) = self.next_entry();
+        let time = clock.plus_ms(view.settings.calendar.offset_ms());
         let last = view.revision + records.len() as u64;
         let envelope = Envelope {
             first: view.revision + 1,
@@ -109,14 +110,33 @@ impl Writer<'_> {
         Ok(())
     }
 
+    /// Steps calendar time over the period since the backup's end, which the continuous clock does not count.
+    pub fn step_clock(&mut self) -> Result<(), ArchiveError> {
+        let (view, now) = (self.store.view(), self.now());
+        let offset_ms = now.since_ms(replica::clock::after_stop(&view, now));
+        if offset_ms - view.settings.calendar.offset_ms() >= Calendar::MIN_STEP_MS {
+            self.take(
+                Intent::Restore { at: self.at },
+                Command::StepClock { offset_ms },
+            )?;
+            // The `restored` event has no cause.
+            self.before = 0;
+        }
+        Ok(())
+    }
+
+    fn now(&self) -> Time {
+        Time::from_ms(self.outside.clock.wall_ms() as i64).max(self.not_before)
+    }
+
+    /// With the continuous clock.
     fn next_entry(&self) -> (Position, Time) {
         let view = self.store.view();
         let position = Position {
             term: view.position.term,
             index: view.position.index + 1,
         };
-        let now = Time::from_ms(self.outside.clock.wall_ms() as i64);
-        (position, now.max(view.clock).max(self.not_before))
+        (position, replica::clock::after_stop(&view, self.now()))
     }
 
     pub fn take(&mut self, intent: Intent, command: Command) -> Result<Revisions, ArchiveError> {

@@ -110,7 +110,7 @@ impl Undo {
                 .map(|object| Object::clone(object))
             {
                 object.stamps.deletion = target.is_none().then_some(Deletion {
-                    at: view.clock,
+                    at: view.time(),
                     grace_s: 0,
                 });
                 state.insert_base_object(object);

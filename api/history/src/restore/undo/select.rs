@@ -139,10 +139,10 @@ fn first_revision(call: &RequestContext, since: &str) -> Result<u64, StatusError
             "since must be a revision or an RFC 3339 time, not {since:?}"
         ))
     };
-    let before = call
-        .replica()
-        .store()
-        .revision_at(Time::parse(since).ok_or_else(invalid)?.plus_ms(-1));
+    let before = call.replica().find_time(
+        eventstore_disk::TimeBound::Before,
+        Time::parse(since).ok_or_else(invalid)?,
+    );
     Ok(before.map_err(past_error)?.unwrap_or(0) + 1)
 }
 

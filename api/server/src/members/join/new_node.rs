@@ -108,7 +108,10 @@ fn ensure_free(
             "the node {name} already exists: choose another --name, or run 'kubectl delete node {name}' if this machine replaces it"
         )));
     }
-    let reserved = claim.filter(|(claim, _)| claim.reserved_until_ms > replica.now().ms());
+    let reserved = claim.filter(|(claim, revision)| {
+        let stepped_ms = replica.view().settings.calendar.stepped_since_ms(*revision);
+        claim.reserved_until_ms + stepped_ms > replica.now().ms()
+    });
     let Some((claim, claimed_at)) = reserved else {
         return Ok(());
     };

@@ -57,7 +57,7 @@ pub(super) fn keep(plan: &mut Plan, store: &Store, at: u64) -> Result<(), Archiv
         if key.hidden() || [PODS, "events"].contains(&key.resource.as_str()) || !has_namespace {
             continue;
         }
-        let Some(identities) = holders(writers, lock, end.clock).map_err(unreadable)? else {
+        let Some(identities) = holders(writers, lock, end.time()).map_err(unreadable)? else {
             continue;
         };
         let holders = Holders {
