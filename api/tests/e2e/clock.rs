@@ -101,8 +101,9 @@ fn check_true_time(cluster: &Cluster) -> String {
 fn start_400_days_ahead_is_corrected_and_prunes_nothing() {
     let (mut cluster, clock) = start(0, &["--history-retention=90d"]);
     let (early, _) = create(&cluster, "early");
-    cluster.kubectl(&["delete", "configmap", "early"]);
     let backup = format!("file://{}", cluster.path("backup").display());
+    cluster.reckon_json(&["backup", "create", "--to", &backup]);
+    cluster.kubectl(&["delete", "configmap", "early"]);
     cluster.reckon_json(&["backup", "create", "--to", &backup, "--new-base"]);
 
     restart(&mut cluster, &clock, 400 * DAY_S);
@@ -110,6 +111,9 @@ fn start_400_days_ahead_is_corrected_and_prunes_nothing() {
     assert!((ahead_s - 400 * DAY_S).abs() < 10, "{ahead_s} s ahead");
     cluster.reckon_json(&["backup", "create", "--to", &backup]);
     let expire = format!("backup expire --from {backup} --retention 90d");
+    check_output(&cluster, &expire, true, "Nothing to expire");
+    create(&cluster, "before-a-base");
+    cluster.reckon_json(&["backup", "create", "--to", &backup, "--new-base"]);
     check_output(&cluster, &expire, true, "Nothing to expire");
     // The leader applies the retention every 10 s.
     sleep(Duration::from_secs(11));
@@ -150,6 +154,13 @@ fn start_400_days_ahead_is_corrected_and_prunes_nothing() {
     check_output(&cluster, &expire, true, "Nothing to expire");
     let diff = format!("diff configmap/settings --from {good} --backup {backup}");
     check_output(&cluster, &diff, true, "");
+    let history = format!("history configmap/settings --since {good} --backup {backup} -o json");
+    let history: Value =
+        serde_json::from_slice(&cluster.reckon(&Vec::from_iter(history.split(' '))).stdout)
+            .unwrap();
+    assert_eq!(history["items"].as_array().unwrap().len(), 2, "{history}");
+    let (expired, said) = reckon(&cluster, &expire.replace("90d", "1s"));
+    assert!(expired && !said.contains("Nothing"), "{said}");
 }
 
 #[test]

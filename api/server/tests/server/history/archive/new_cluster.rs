@@ -192,6 +192,23 @@ async fn no_revision_that_may_have_been_given_out_is_taken_for_known() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn time_since_an_old_backup_is_stepped_over_and_lost() {
+    let folder = tempfile::tempdir().unwrap();
+    let archive = archived(folder.path(), MAX_SUPPORTED_VERSION).await;
+    let chains = Chains::of(&archive, Uuid::from_u128(7)).await.unwrap();
+    let made = restored(&archive, &folder.path().join("new"), None, 1_000).await;
+    let (made, store) = made.unwrap();
+    let (view, ended) = (store.view(), chains.latest);
+    assert_eq!(view.clock.since_ms(ended) / 60_000, 0);
+    let now = seams::Clock::wall_ms(&seams::SystemClock) as i64;
+    assert!((now - view.time().ms()).abs() < 60_000, "{}", view.time());
+    let between = ended.plus_ms(3_600_000);
+    let revision = store.revision_at(between).unwrap().unwrap();
+    assert_eq!(revision, made.before_revision);
+    assert_eq!(store.lost_since(revision, between).unwrap(), Some(ended));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn lineage_grows_with_each_restore_even_to_an_earlier_moment() {
     let folder = tempfile::tempdir().unwrap();
     let mut store = founded(folder.path(), MAX_SUPPORTED_VERSION);
