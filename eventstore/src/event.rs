@@ -5,7 +5,7 @@
 
 use crate::{
     Actor, Cause, Deletion, Digest, Horizons, Intent, Key, LEASES, Object, Position, ProposalId,
-    RetentionPolicy, Round, RoundDigest, Text, Time,
+    RenewedBy, RetentionPolicy, Round, RoundDigest, Text, Time,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -107,13 +107,37 @@ pub enum EventKind {
 }
 
 impl Envelope {
-    /// Whether the event is a plain renewal of a Lease, which may expire.
+    /// Whether the event is a plain renewal of a Lease, which may expire, or stands for one that has.
     pub fn is_renewal(&self) -> bool {
+        let replaces_lease = |change: &ChangeRecord| {
+            change.key.resource == LEASES && change.before > 0 && change.hash.is_some()
+        };
         matches!(self.intent, Intent::Renew(_))
-            && matches!(self.happened.changes(), [change] if change.key.resource == LEASES
-                && change.before > 0
-                && change.hash.is_some())
             && self.first == self.last
+            && matches!(&self.happened, EventKind::Objects(changes)
+                if changes.len() <= 1 && changes.iter().all(replaces_lease))
+    }
+
+    /// What stands for an expired renewal at a revision after this event: it changes nothing, and has this event's time.
+    #[must_use]
+    pub fn expired_renewal_at(&self, revision: u64) -> Self {
+        Self {
+            first: revision,
+            last: revision,
+            position: self.position,
+            slot: self.slot,
+            time: self.time,
+            id: ProposalId {
+                uuid: Uuid::nil(),
+                attempt: 0,
+            },
+            actor: Actor::Server {
+                name: "retention".into(),
+            },
+            cause: Cause::default(),
+            intent: Intent::Renew(RenewedBy::Update),
+            happened: EventKind::Objects(Vec::new()),
+        }
     }
 
     /// The chain's digest after this event, from the digest before it and the event's encoding. A renewal leaves it unchanged.

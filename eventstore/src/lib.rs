@@ -39,7 +39,7 @@ pub use object::{Deletion, Object, Stamps};
 pub use outcome::{Outcome, OutcomePosition, OutcomeRecord, Outcomes, Rejection};
 pub use policy::{Retain, RetentionPolicy};
 pub use proposal::{Actor, Cause, Expectation, Expected, Intent, Proposal, ProposalId};
-pub use renewal::{LEASES, RenewedBy, is_plain_renewal};
+pub use renewal::{LEASES, RenewedBy};
 pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
 pub use settings::Settings;

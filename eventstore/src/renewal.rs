@@ -4,7 +4,9 @@
 //! event is in the chain, so removing one, or relabelling it as a renewal, changes all later digests. A renewal that remains is checked
 //! against the version before it, from which it may differ only in its times.
 
-use crate::{Body, Change, Expected, Intent, Mutation, Object, Proposal, Rejection, Text, View};
+use crate::{
+    Body, Change, Expected, Intent, Mutation, Object, Proposal, Rejection, Stamps, Text, View,
+};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
@@ -89,8 +91,21 @@ fn replaced_lease<'a>(view: &'a View, proposal: &'a Proposal) -> Option<(&'a Obj
         .then_some((current, body))
 }
 
+impl Object {
+    /// Whether plain renewals can lead from `earlier` to this version.
+    pub fn renews(&self, earlier: &Self) -> bool {
+        let stamps = Stamps {
+            revision: self.revision(),
+            ..earlier.stamps
+        };
+        self.key.resource == LEASES
+            && self.stamps == stamps
+            && is_plain_renewal(&earlier.body(), &self.body())
+    }
+}
+
 /// Whether two bodies of a Lease differ in nothing but `spec.renewTime` and the times of `metadata.managedFields`.
-pub fn is_plain_renewal(before: &Body, after: &Body) -> bool {
+fn is_plain_renewal(before: &Body, after: &Body) -> bool {
     before.head == after.head
         && without_times(before).is_some_and(|before| without_times(after) == Some(before))
 }

@@ -5,8 +5,8 @@
 
 use crate::codec::decode;
 use crate::{
-    Body, CodecError, Digest, Envelope, Event, EventKind, Folded, Key, Object, Retention, Salt,
-    Session, Settings, Stamps, State, VERSION_RETENTION,
+    Body, CodecError, Digest, Envelope, Event, EventKind, Folded, Key, LEASES, Object, Retention,
+    Salt, Session, Settings, Stamps, State, VERSION_RETENTION,
 };
 use bytes::Bytes;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub enum ReplayError {
     Gap { after: u64, first: u64 },
     #[error("{key} at revision {revision} does not match the hash in its event")]
     Hash { key: Key, revision: u64 },
+    #[error("{key} at revision {revision} is marked as a renewal, but changes more than its times")]
+    NotARenewal { key: Key, revision: u64 },
     #[error("{key} at revision {revision} is missing")]
     Missing { key: Key, revision: u64 },
 }
@@ -51,6 +53,9 @@ impl State {
             });
         }
         let objects = self.replay_changes(&envelope.happened, bodies, excluded)?;
+        if envelope.is_renewal() {
+            objects.iter().try_for_each(check_renewal)?;
+        }
         if skips_renewals {
             self.skip_renewals(envelope.first - 1);
         }
@@ -158,6 +163,11 @@ impl State {
                     (before, Some(object))
                 }
             };
+            // A base that was taken after renewals had expired has an earlier version than the change names.
+            let replaced = before.as_ref().map(|before| before.revision());
+            if key.resource == LEASES && replaced.is_some_and(|at| at < record.before) {
+                Arc::make_mut(&mut view.retention).replay_gap(record.before + 1);
+            }
             objects.push(Folded {
                 key,
                 revision,
@@ -194,6 +204,17 @@ impl State {
         let object = Arc::new(object);
         self.view_mut().put(object.clone());
         object
+    }
+}
+
+/// No digest covers a renewal, so it is checked against the version that it replaces.
+fn check_renewal(change: &Folded) -> Result<(), ReplayError> {
+    match (&change.before, &change.after) {
+        (Some(before), Some(after)) if after.renews(before) => Ok(()),
+        _ => Err(ReplayError::NotARenewal {
+            key: change.key.clone(),
+            revision: change.revision,
+        }),
     }
 }
 

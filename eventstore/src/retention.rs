@@ -47,7 +47,7 @@ impl Retention {
     }
 
     /// Revisions before this one may belong to renewals that have expired; 0 if none has. Only renewals can be missing, so a Lease read
-    /// at such a revision has the right holder and an earlier `renewTime`.
+    /// at such a revision has the right holder and may have an earlier `renewTime`.
     pub fn renewals_horizon(&self) -> u64 {
         self.renewals
     }

@@ -18,6 +18,8 @@ mod watch;
 pub use config::StoreConfig;
 pub use error::{ReadError, StoreError};
 pub use history::database::Recorded;
+pub use history::index::{Group, IndexEntry, IndexNode, Origin, Verb};
+pub use history::pack::Packing;
 pub use history::past::Version;
 pub use history::prune::Pruned;
 pub use history::times::TimeBound;

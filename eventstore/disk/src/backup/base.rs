@@ -1,14 +1,14 @@
 //! A base: the objects that existed at one revision, in pages. A restore can start from it.
 
 use super::FileError;
-use super::file::{self, Builder};
+use super::file::{self, Builder, Format, Head, Kind};
 use crate::{ReadError, Store, StoreError};
 use bytes::Bytes;
-use eventstore::{Beginning, Key, Object, Salt, Stamps, Text};
+use eventstore::{Beginning, Key, Object, Salt, Settings, Stamps, Text, decode};
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
 
-const KIND: &str = "reckon base 1\n";
+const KIND: &Kind = &Kind("reckon base 1\n", "reckon base 2\n");
 /// A page ends at this many objects, or this many uncompressed bytes.
 const PAGE_OBJECTS: usize = 2_000;
 const PAGE_BYTES: usize = 8 << 20;
@@ -26,6 +26,19 @@ pub struct BaseHead {
     pub objects: u64,
     /// Resources that are omitted because they were pruned past the base's revision.
     pub without: Vec<Text>,
+    /// As of the base's revision. Format 2 stores them after the other fields.
+    #[serde(skip)]
+    pub settings: Settings,
+}
+
+impl BaseHead {
+    fn decode(head: &Head) -> Result<Self, FileError> {
+        if head.format == Format::One {
+            return Ok(decode(head.encoded)?);
+        }
+        let (head, settings): (Self, Settings) = decode(head.encoded)?;
+        Ok(Self { settings, ..head })
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -45,7 +58,8 @@ struct StoredObject {
 
 impl Base {
     pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
-        let (head, objects): (BaseHead, Vec<StoredObject>) = file::read(KIND, bytes)?;
+        let (head, objects) = file::read::<StoredObject>(KIND, bytes)?;
+        let head = BaseHead::decode(&head)?;
         if head.objects != objects.len() as u64 {
             return Err(FileError::HeaderMismatch(format!(
                 "{} objects",
@@ -63,7 +77,7 @@ impl Base {
 
     /// Reads the header from the first few kilobytes of a file, without verifying the checksum.
     pub fn read_head(beginning: &[u8]) -> Result<BaseHead, FileError> {
-        Ok(file::head(KIND, beginning)?.0)
+        BaseHead::decode(&file::head(KIND, beginning)?.0)
     }
 }
 
@@ -97,6 +111,15 @@ impl Store {
         &self,
         from: Option<Continue>,
     ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
+        self.base_page_for(Format::NEWEST, from)
+    }
+
+    /// Like [`Self::base_page`], for a reader that knows the formats up to `format`.
+    pub fn base_page_for(
+        &self,
+        format: Format,
+        from: Option<Continue>,
+    ) -> Result<Option<(BaseHead, Vec<u8>)>, ReadError> {
         let horizon = self.horizon();
         let mut at = match from {
             Some(from) if from.revision > 0 => {
@@ -113,7 +136,7 @@ impl Store {
             published.history.corrupt(what, "record is missing")
         };
         let event = self.recorded_at(at.revision)?.ok_or_else(missing)?;
-        let mut builder = Builder::new();
+        let mut builder = Builder::default();
         let (mut objects, mut bytes) = (0, 0);
         let (mut next, mut without) = (None, Vec::new());
         let resources: Vec<Text> = published.view.resources().cloned().collect();
@@ -142,9 +165,7 @@ impl Store {
                         salt: object.salt,
                         body: object.body(),
                     };
-                    bytes += builder
-                        .add(&written)
-                        .map_err(|error| encoding_failed(&error))?;
+                    bytes += builder.add(&written);
                     objects += 1;
                     let key = &object.key;
                     after = Some((key.namespace.to_string(), key.name.to_string()));
@@ -163,7 +184,7 @@ impl Store {
                 }
             }
         }
-        let head = BaseHead {
+        let mut head = BaseHead {
             beginning: Beginning {
                 cluster: published.view.cluster,
                 level: published.view.level,
@@ -177,10 +198,16 @@ impl Store {
             next,
             objects: objects as u64,
             without,
+            settings: Settings::default(),
         };
-        let file = builder
-            .finish(KIND, &head)
-            .map_err(|error| encoding_failed(&error))?;
+        let file = match format.min(Format::of_level(published.view.level)) {
+            Format::One => builder.finish(KIND, Format::One, &head),
+            Format::Two => {
+                head.settings = published.view.settings.as_of(at.revision);
+                builder.finish(KIND, Format::Two, &(&head, &head.settings))
+            }
+        };
+        let file = file.map_err(|error| encoding_failed(&error))?;
         Ok(Some((head, file)))
     }
 }

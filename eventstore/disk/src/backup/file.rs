@@ -1,6 +1,8 @@
 //! The framing of a backup file: type ‖ header ‖ compressed items ‖ SHA-256 of all these.
+//!
+//! The type is a line such as `reckon events 2`, whose number is the [`Format`].
 
-use eventstore::{CodecError, decode, encode};
+use eventstore::{CodecError, VERSION_RETENTION, decode, encode};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
@@ -14,10 +16,45 @@ const LEN_BYTES: usize = 4;
 /// The size limit of an item: enough for an event of the largest entry, with its bodies.
 const MAX_ITEM_BYTES: usize = eventstore::DECODE_LIMIT;
 
+const ZSTD_LEVEL: i32 = 3;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Format {
+    /// gzip, and whole bodies. Every release reads it.
+    One,
+    /// zstd, bodies as deltas, and the cluster's settings in a base's header.
+    Two,
+}
+
+impl Format {
+    pub const NEWEST: Self = Self::Two;
+
+    /// The newest format that a cluster at this level may write.
+    pub(super) fn of_level(level: u32) -> Self {
+        if level >= VERSION_RETENTION {
+            Self::Two
+        } else {
+            Self::One
+        }
+    }
+}
+
+/// A type of file: its first line in each format.
+pub(super) struct Kind(pub &'static str, pub &'static str);
+
+impl Kind {
+    /// The format of a file, and what follows its first line.
+    fn strip<'a>(&self, file: &'a [u8]) -> Result<(Format, &'a [u8]), FileError> {
+        let strip = |format, line: &str| Some((format, file.strip_prefix(line.as_bytes())?));
+        let stripped = strip(Format::One, self.0).or_else(|| strip(Format::Two, self.1));
+        stripped.ok_or(FileError::Kind(self.0.trim_end()))
+    }
+}
+
 /// Why a backup file is invalid.
 #[derive(Debug, thiserror::Error)]
 pub enum FileError {
-    #[error("wrong file type: expected `{0}`")]
+    #[error("wrong file type: expected `{0}` or a later format that this release reads")]
     Kind(&'static str),
     #[error("file is truncated")]
     Truncated,
@@ -32,27 +69,35 @@ pub enum FileError {
 }
 
 /// Builds a file item by item. The header is supplied last, because it describes the items.
+#[derive(Default)]
 pub(super) struct Builder {
-    items: GzEncoder<Vec<u8>>,
+    items: Vec<u8>,
 }
 
 impl Builder {
-    pub fn new() -> Self {
-        Self {
-            items: GzEncoder::new(Vec::new(), Compression::fast()),
-        }
-    }
-
     /// Appends an item and returns its uncompressed size.
-    pub fn add<T: Serialize>(&mut self, item: &T) -> Result<usize, FileError> {
+    pub fn add<T: Serialize>(&mut self, item: &T) -> usize {
         let bytes = encode(item);
-        self.items.write_all(&(bytes.len() as u32).to_be_bytes())?;
-        self.items.write_all(&bytes)?;
-        Ok(bytes.len())
+        self.items
+            .extend_from_slice(&(bytes.len() as u32).to_be_bytes());
+        self.items.extend_from_slice(&bytes);
+        bytes.len()
     }
 
-    pub fn finish<H: Serialize>(self, kind: &str, head: &H) -> Result<Vec<u8>, FileError> {
-        let items = self.items.finish()?;
+    pub fn finish<H: Serialize>(
+        self,
+        kind: &Kind,
+        format: Format,
+        head: &H,
+    ) -> Result<Vec<u8>, FileError> {
+        let (kind, items) = match format {
+            Format::One => {
+                let mut items = GzEncoder::new(Vec::new(), Compression::fast());
+                items.write_all(&self.items)?;
+                (kind.0, items.finish()?)
+            }
+            Format::Two => (kind.1, zstd::bulk::compress(&self.items, ZSTD_LEVEL)?),
+        };
         let head = encode(head);
         let mut file =
             Vec::with_capacity(kind.len() + LEN_BYTES + head.len() + items.len() + CHECKSUM_BYTES);
@@ -66,22 +111,23 @@ impl Builder {
     }
 }
 
-/// Verifies the checksum, then decodes the header and the items.
-pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
-    kind: &'static str,
-    file: &[u8],
-) -> Result<(H, Vec<T>), FileError> {
+/// Verifies the checksum, and returns the encoded header and the decoded items.
+pub(super) fn read<'a, T: DeserializeOwned>(
+    kind: &Kind,
+    file: &'a [u8],
+) -> Result<(Head<'a>, Vec<T>), FileError> {
     let (content, sum) = file
         .split_last_chunk::<CHECKSUM_BYTES>()
         .ok_or(FileError::Truncated)?;
-    if !content.starts_with(kind.as_bytes()) {
-        return Err(FileError::Kind(kind.trim_end()));
-    }
+    kind.strip(content)?;
     if Sha256::digest(content).as_slice() != sum {
         return Err(FileError::Checksum);
     }
     let (head, packed) = head(kind, content)?;
-    let mut unpacked = GzDecoder::new(packed);
+    let mut unpacked: Box<dyn Read> = match head.format {
+        Format::One => Box::new(GzDecoder::new(packed)),
+        Format::Two => Box::new(zstd::Decoder::with_buffer(packed)?),
+    };
     let mut items = Vec::new();
     loop {
         let mut len = [0; LEN_BYTES];
@@ -99,19 +145,19 @@ pub(super) fn read<H: DeserializeOwned, T: DeserializeOwned>(
     }
 }
 
-/// Decodes the header from the start of a file and returns the remaining bytes. Does not verify the checksum.
-pub(super) fn head<'a, H: DeserializeOwned>(
-    kind: &'static str,
-    file: &'a [u8],
-) -> Result<(H, &'a [u8]), FileError> {
-    let rest = file
-        .strip_prefix(kind.as_bytes())
-        .ok_or(FileError::Kind(kind.trim_end()))?;
+pub(super) struct Head<'a> {
+    pub format: Format,
+    pub encoded: &'a [u8],
+}
+
+/// Splits the header from the start of a file, and returns the remaining bytes too. Does not verify the checksum.
+pub(super) fn head<'a>(kind: &Kind, file: &'a [u8]) -> Result<(Head<'a>, &'a [u8]), FileError> {
+    let (format, rest) = kind.strip(file)?;
     let (len, rest) = rest
         .split_first_chunk::<LEN_BYTES>()
         .ok_or(FileError::Truncated)?;
-    let (head, rest) = rest
+    let (encoded, rest) = rest
         .split_at_checked(u32::from_be_bytes(*len) as usize)
         .ok_or(FileError::Truncated)?;
-    Ok((decode(head)?, rest))
+    Ok((Head { format, encoded }, rest))
 }

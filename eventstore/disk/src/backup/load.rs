@@ -1,15 +1,18 @@
 //! Rebuilds a database from an archive: the base, if there is one, then every event.
 //! The database is usable only after `finish`; an interrupted load must be removed and repeated.
 
-use super::{Base, Segment};
+use super::{Base, Segment, deltas};
 use crate::history::key_sets;
 use crate::history::layout;
 use crate::history::record::{ResourceStats, seal_coded, seal_event, seal_number, seal_object};
 use crate::store::open;
-use crate::store::write::Writer;
+use crate::store::write::{Writer, put_settings};
 use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
-use eventstore::{Applied, Horizons, MAX_SUPPORTED_VERSION, ReplayError, State, Text, View};
+use eventstore::{
+    Applied, Beginning, Envelope, Horizons, MAX_SUPPORTED_VERSION, ReplayError, State, Text,
+    VERSION_RETENTION, View, decode,
+};
 use seams::{Batch, Directory, Synced};
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -74,7 +77,14 @@ impl Loader {
         let beginning = page.head.beginning;
         check_level(beginning.level)?;
         if page.head.page == 0 && self.view().revision == 0 {
-            self.state = State::begin(beginning.clone());
+            let settings = page.head.settings;
+            self.state = State::begin(Beginning {
+                clock: settings
+                    .calendar
+                    .clock_at(beginning.revision, beginning.clock),
+                ..beginning.clone()
+            });
+            self.state.set_settings(settings);
         } else if page.head.page == 0 || self.view().digest != beginning.digest {
             return Err(LoadError::Invalid(
                 "the pages of the base belong to different revisions".to_owned(),
@@ -135,24 +145,39 @@ impl Loader {
         if head.last <= self.view().revision {
             return Ok(0);
         }
-        let mut overlapping = head.first <= self.view().revision;
+        let overlapping = head.first <= self.view().revision;
         if !overlapping && head.before != self.view().digest {
             return Err(LoadError::Invalid(format!(
                 "digest mismatch: the events from revision {} on do not continue the earlier events",
                 head.first
             )));
         }
-        let (mut digest, mut added) = (head.before, 0);
+        if head.first > self.view().revision + 1 {
+            let (after, first) = (self.view().revision, head.first);
+            return Err(ReplayError::Gap { after, first }.into());
+        }
+        let Some(known) = segment.events_to(self.view().revision, self.view().digest) else {
+            return Err(LoadError::Invalid(format!(
+                "the segment that ends at revision {} belongs to a different history than the data already loaded",
+                head.last
+            )));
+        };
+        let mut added = 0;
         let mut group = Vec::with_capacity(GROUP_EVENTS);
-        for archived in segment.events {
-            if overlapping {
-                digest = digest.chain(&archived.envelope);
-                // Skip events up to the one with the loaded state's digest.
-                overlapping = digest != self.view().digest;
-                continue;
-            }
+        for mut archived in segment.events.into_iter().skip(known) {
             if self.view().revision >= self.last {
                 break;
+            }
+            // The replay reports an envelope that cannot be decoded.
+            if head.level >= VERSION_RETENTION
+                && let Ok(event) = decode::<Envelope>(&archived.envelope)
+            {
+                if event.first > self.last {
+                    self.state.skip_renewals(self.last);
+                    break;
+                }
+                let excluded = |resource: &str| self.excluded.contains(resource);
+                deltas::decode(&event, &mut archived.bodies, self.view(), excluded)?;
             }
             added += 1;
             let event = self
@@ -166,12 +191,6 @@ impl Loader {
             }
         }
         self.write(group)?;
-        if overlapping {
-            return Err(LoadError::Invalid(format!(
-                "the segment that ends at revision {} belongs to a different history than the data already loaded",
-                head.last
-            )));
-        }
         Ok(added)
     }
 
@@ -198,6 +217,9 @@ impl Loader {
         self.writer.pending_index.write_due(&mut batch, all);
         // If only a base was loaded, the metadata has not been written yet.
         self.writer.put_meta(&mut batch, self.state.view(), &[]);
+        if self.view().level >= VERSION_RETENTION {
+            put_settings(&mut batch, self.state.view());
+        }
         if !self.excluded.is_empty() {
             let view = self.state.view();
             let horizons = Horizons {

@@ -6,11 +6,15 @@
 
 mod append;
 mod base;
+mod deltas;
 mod file;
 mod load;
+mod merge;
 mod segment;
+mod write_segment;
 
 pub use base::{Base, BaseHead, Continue};
-pub use file::FileError;
+pub use file::{FileError, Format};
 pub use load::{LoadError, Loader};
-pub use segment::{Merge, Segment, SegmentHead};
+pub use merge::Merge;
+pub use segment::{Segment, SegmentHead};

@@ -5,7 +5,11 @@
 
 use crate::StoreError;
 use crate::history::layout::{self, KeyChange};
-use crate::history::record::{Damage, Versioned, unseal_event, unseal_key_change, unseal_version};
+use crate::history::record::{
+    Damage, Versioned, object_from, unseal_event, unseal_key_change, unseal_number, unseal_packed,
+    unseal_version,
+};
+use crate::history::unpack::LastUnpacked;
 use bytes::Bytes;
 use eventstore::{Digest, Envelope, Event, Folded, Key, Object, Retention, decode};
 use seams::{
@@ -14,6 +18,7 @@ use seams::{
 use std::fmt::Display;
 use std::panic::resume_unwind;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use tokio::runtime::{Handle, RuntimeFlavor};
 
 /// Versions fetched at once.
@@ -45,6 +50,9 @@ pub(crate) struct History {
     pub name: Arc<str>,
     /// The corruption found since the database was opened.
     pub damages: Arc<DamageTracker>,
+    pub last_unpacked: Arc<LastUnpacked>,
+    /// That of the newest view, which a reader's own view may lag behind.
+    pub renewals_horizon: Arc<AtomicU64>,
 }
 
 impl History {
@@ -58,7 +66,17 @@ impl History {
             disk: track_damage(directory.open(name, options)?, Arc::clone(&damages)),
             name: name.into(),
             damages,
+            last_unpacked: Arc::default(),
+            renewals_horizon: Arc::default(),
         })
+    }
+
+    /// A record that holds one number; 0 if it is absent.
+    pub fn number(&self, key: &[u8], what: &str) -> Result<u64, StoreError> {
+        let number = self.disk.get(key)?.map(|value| unseal_number(key, &value));
+        number
+            .unwrap_or(Ok(0))
+            .map_err(|damage| self.corrupt(what, damage))
     }
 
     pub fn corrupt(&self, what: impl Display, damage: impl Display) -> StoreError {
@@ -83,7 +101,7 @@ impl History {
     }
 
     /// Adds the affected record to a corruption error from the disk, which names only the file.
-    fn read_error(&self, what: impl Display, error: DiskError) -> StoreError {
+    pub fn read_error(&self, what: impl Display, error: DiskError) -> StoreError {
         if !error.is_corrupt() {
             return error.into();
         }
@@ -106,14 +124,16 @@ impl History {
         key: &Key,
         revision: u64,
     ) -> Result<Option<(u64, Versioned)>, StoreError> {
-        Ok(self.versions(key, revision, 1)?.pop())
+        Ok(self.versions(key, revision, 0, 1)?.pop())
     }
 
-    /// An object's versions from a revision down, newest first.
+    /// An object's versions from a revision down, newest first. They end with the first one before `horizon`, because older ones
+    /// may have lost their bases.
     pub fn versions(
         &self,
         key: &Key,
         from: u64,
+        horizon: u64,
         limit: usize,
     ) -> Result<Vec<(u64, Versioned)>, StoreError> {
         let pairs = self
@@ -122,10 +142,15 @@ impl History {
             .map_err(|error| {
                 self.read_error(format_args!("object {key} as of revision {from}"), error)
             })?;
-        pairs
-            .iter()
-            .map(|(disk_key, value)| self.read_version(key, disk_key, value))
-            .collect()
+        let is_retained =
+            |(disk_key, _): &(Bytes, Bytes)| layout::last_number(disk_key) >= Some(horizon);
+        let retained = pairs.partition_point(is_retained);
+        // Oldest first, so that each delta finds its base unpacked.
+        let versions = pairs.iter().take(retained + 1).rev();
+        let versions = versions.map(|(disk_key, value)| self.read_version(key, disk_key, value));
+        let mut versions = versions.collect::<Result<Vec<_>, _>>()?;
+        versions.reverse();
+        Ok(versions)
     }
 
     /// The objects at a revision, in the order of `keys`. It is an error if one did not exist then.
@@ -180,6 +205,7 @@ impl History {
     }
 
     /// The objects of exactly these versions, in order. One that is missing, or records a deletion, is corruption.
+    /// In place of an expired renewal it returns the last version before it that remains.
     pub fn objects(&self, wanted: &[(Key, u64)]) -> Result<Vec<Arc<Object>>, StoreError> {
         let mut objects = Vec::with_capacity(wanted.len());
         for chunk in wanted.chunks(FETCH_KEYS) {
@@ -192,8 +218,13 @@ impl History {
                 .multi_get(&keys.iter().map(Vec::as_slice).collect::<Vec<_>>())
                 .map_err(|error| self.batch_read_error(chunk, &keys, error))?;
             for (((key, revision), disk_key), value) in chunk.iter().zip(&keys).zip(values) {
-                let missing = || self.missing(VersionLabel(key, *revision));
-                let (_, version) = self.read_version(key, disk_key, &value.ok_or_else(missing)?)?;
+                let version = match value {
+                    Some(value) => self.read_version(key, disk_key, &value)?.1,
+                    None if self.may_be_expired_version(key, *revision) => {
+                        Versioned::Object(self.object_at(key, *revision)?)
+                    }
+                    None => return Err(self.missing(VersionLabel(key, *revision))),
+                };
                 match version {
                     Versioned::Object(object) => objects.push(object),
                     Versioned::Tombstone => {
@@ -232,7 +263,14 @@ impl History {
     ) -> Result<(u64, Versioned), StoreError> {
         let revision = layout::last_number(disk_key).unwrap_or_default();
         let damaged = |damage| self.corrupt(VersionLabel(key, revision), damage);
-        let version = unseal_version(disk_key, key, value).map_err(damaged)?;
+        let version = match unseal_packed(disk_key, value).map_err(damaged)? {
+            Some(packed) => {
+                let salt = packed.salt;
+                let content = self.unpack(key, revision, packed)?;
+                Versioned::Object(Arc::new(object_from(key, &content, salt).map_err(damaged)?))
+            }
+            None => unseal_version(disk_key, key, value).map_err(damaged)?,
+        };
         match &version {
             Versioned::Object(object) if object.revision() != revision => Err(damaged(
                 Damage::Invalid("the object's revision does not match the key"),
@@ -241,7 +279,7 @@ impl History {
         }
     }
 
-    /// The event whose range holds a revision.
+    /// The event whose range holds a revision, or the next one if that has expired.
     pub fn event_containing(
         &self,
         revision: u64,
@@ -343,6 +381,13 @@ impl History {
                 None
             };
             let after = record.hash.and_then(|_| found.next());
+            // The renewal has expired since its event was read.
+            if after
+                .as_ref()
+                .is_some_and(|after| after.revision() != record.revision)
+            {
+                continue;
+            }
             objects.push(Folded {
                 key: record.key.clone(),
                 revision: record.revision,

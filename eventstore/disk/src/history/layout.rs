@@ -5,7 +5,7 @@
 //! | `m` | the applied position, clock and digest, and Raft's metadata |
 //! | `c` key | the revision of the current version, unless a later event changed the key |
 //! | `u` | the revision up to which all `c` records are written |
-//! | `v` key NUL revision | a version of an object, or a tombstone |
+//! | `v` key NUL revision | a version of an object, whole or packed, or a tombstone |
 //! | `e` last revision | an event's digest and envelope |
 //! | `b` resource NUL revision | the key that was created or deleted |
 //! | `k` resource NUL revision first | one chunk of the set of keys at that revision, starting at `first` |
@@ -16,6 +16,8 @@
 //! | `h` | retention: the horizons and the holds |
 //! | `g` | the cluster's settings and the horizon of renewals; from level 7 |
 //! | `p` | the progress of pruning |
+//! | `i` level number | a node of the search index; from level 7 |
+//! | `x`, `y`, `z` | the progress of the expiry of renewals, of indexing and of packing; from level 7 |
 //!
 //! A key is resource NUL namespace NUL name; none of the three contains a NUL.
 
@@ -32,6 +34,10 @@ pub(crate) const RETENTION: &[u8] = b"h";
 pub(crate) const SETTINGS: &[u8] = b"g";
 pub(crate) const CURRENT_UP_TO: &[u8] = b"u";
 pub(crate) const PRUNED: &[u8] = b"p";
+pub(crate) const EXPIRED_UP_TO: &[u8] = b"x";
+pub(crate) const INDEXED: &[u8] = b"y";
+pub(crate) const PACKED_UP_TO: &[u8] = b"z";
+const INDEX: u8 = b'i';
 const CURRENT: u8 = b'c';
 const VERSION: u8 = b'v';
 const EVENT: u8 = b'e';
@@ -85,6 +91,15 @@ pub(crate) fn event(last: u64) -> Vec<u8> {
 /// Events whose last revision is in `from..=to`.
 pub(crate) fn events(from: u64, to: u64) -> Range {
     Range::new(event(from), event(to.saturating_add(1)))
+}
+
+pub(crate) fn index_node(level: u8, number: u64) -> Vec<u8> {
+    [&[INDEX, level][..], &number.to_be_bytes()].concat()
+}
+
+/// The nodes of one level of the search index with the numbers `from..end`.
+pub(crate) fn index_nodes(level: u8, from: u64, end: u64) -> Range {
+    Range::new(index_node(level, from), index_node(level, end))
 }
 
 pub(crate) fn key_change(resource: &str, revision: u64) -> Vec<u8> {

@@ -35,11 +35,21 @@ impl Published {
         Ok(Arc::new(event))
     }
 
+    /// For an expired renewal, an event that changes nothing.
     pub fn event_containing(&self, revision: u64) -> Result<Option<Recorded>, StoreError> {
         if revision == 0 {
             return Ok(None);
         }
-        self.history.event_containing(revision, self.view.revision)
+        let found = self
+            .history
+            .event_containing(revision, self.view.revision)?;
+        if found
+            .as_ref()
+            .is_some_and(|event| event.envelope.first <= revision)
+        {
+            return Ok(found);
+        }
+        Ok(self.expired_renewal(revision)?.or(found))
     }
 
     pub fn past_list(
@@ -74,10 +84,11 @@ impl Published {
         newest: u64,
         limit: usize,
     ) -> Result<Vec<Version>, StoreError> {
+        let horizon = self.view.retention.horizon_of(&key.resource);
         // One more than asked for: each change shows the version before it.
         let versions = self
             .history
-            .versions(key, newest, limit.saturating_add(1))?;
+            .versions(key, newest, horizon, limit.saturating_add(1))?;
         let versions: Vec<_> = versions
             .into_iter()
             .map(|(revision, version)| (revision, object_of(version)))
@@ -87,7 +98,6 @@ impl Published {
             .skip(1)
             .map(|(_, object)| object.clone())
             .chain([None]);
-        let horizon = self.view.retention.horizon_of(&key.resource);
         let mut history = Vec::new();
         for ((revision, after), before) in versions.iter().zip(before).take(limit) {
             // A version before the horizon is kept only as the object's state at the horizon. Its event may be pruned.
@@ -99,6 +109,10 @@ impl Published {
                     .corrupt(format_args!("event {revision}"), "record is missing")
             };
             let event = self.event_containing(*revision)?.ok_or_else(missing)?;
+            // The renewal has expired since its version was read.
+            if event.envelope.happened.changes().is_empty() {
+                continue;
+            }
             history.push(Version {
                 revision: *revision,
                 event,

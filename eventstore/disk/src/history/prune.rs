@@ -2,17 +2,19 @@
 //!
 //! Each event names the versions that it replaced, and no read can ask for a version replaced before the horizon, so the cost follows
 //! what is removed. A resource with its own horizon loses its bodies at that horizon; envelopes stay until the global horizon passes them.
-//! The last event before the horizon stays, because the digest chain continues from it.
+//! The last event before the horizon stays, because the digest chain continues from it. The base of a retained delta stays too: a chain of
+//! deltas is removed as a whole, once the horizon passes the next version that stands alone.
 //!
 //! Progress is written in the same batch as the deletions, so a crash only repeats some work. Envelopes are stored in order and are
 //! dropped by whole files.
 
 use crate::StoreError;
 use crate::history::database::Recorded;
-use crate::history::layout;
+use crate::history::pack::unless_corrupt;
 use crate::history::published::Published;
-use crate::history::record::{seal_coded, unseal_coded};
-use eventstore::Text;
+use crate::history::record::{seal_coded, unseal_coded, unseal_packed};
+use crate::history::{index, layout, renewals};
+use eventstore::{ChangeRecord, Key, Text, VERSION_RETENTION};
 use seams::{Batch, Order};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -47,12 +49,13 @@ pub(crate) fn step(published: &Published, limit: usize) -> Result<(Batch, Pruned
     step.resources(limit)?;
     step.all(limit)?;
     let Step {
-        batch,
-        pruned,
+        mut batch,
+        mut pruned,
         progress,
         ..
     } = step;
-    if progress != Progress::default() {
+    renewals::expire(published, limit, &mut batch, &mut pruned)?;
+    if progress != Progress::default() || pruned.records > 0 {
         published.history.disk.reclaim()?;
     }
     Ok((batch, pruned))
@@ -92,7 +95,7 @@ impl<'a> Step<'a> {
             let from = done.unwrap_or_default().max(self.progress.all);
             let (events, more) = self.replaced_before(horizon, from, limit)?;
             for event in &events {
-                self.remove_replaced(event, Some(resource));
+                self.remove_replaced(event, Some(resource))?;
             }
             let Some(last) = events.last() else { continue };
             self.progress
@@ -119,7 +122,10 @@ impl<'a> Step<'a> {
             self.pruned.records += events.len() as u64;
         }
         for event in &events {
-            self.remove_replaced(event, None);
+            self.remove_replaced(event, None)?;
+        }
+        if self.published.view.level >= VERSION_RETENTION {
+            index::prune(&self.published.history, horizon, &mut self.batch)?;
         }
         let resources: Vec<Text> = self.published.view.resources().cloned().collect();
         for resource in resources {
@@ -156,18 +162,52 @@ impl<'a> Step<'a> {
         Ok((events, false))
     }
 
-    fn remove_replaced(&mut self, event: &Recorded, resource: Option<&Text>) {
+    fn remove_replaced(
+        &mut self,
+        event: &Recorded,
+        resource: Option<&Text>,
+    ) -> Result<(), StoreError> {
         for record in event.envelope.happened.changes() {
             if resource.is_some_and(|resource| record.key.resource != *resource) {
                 continue;
             }
-            if record.before > 0 {
+            if record.before > 0 && self.published.view.level < VERSION_RETENTION {
                 self.remove(layout::version(&record.key, record.before));
+            } else if record.before > 0 {
+                self.remove_chain(record)?;
             }
             if record.hash.is_none() {
                 self.remove(layout::version(&record.key, record.revision));
             }
         }
+        Ok(())
+    }
+
+    /// Removes the version that a change replaced, with its bases, unless the change's own version is a delta against it.
+    fn remove_chain(&mut self, record: &ChangeRecord) -> Result<(), StoreError> {
+        let key = &record.key;
+        if record.hash.is_some() && self.base_of(key, record.revision)?.is_some() {
+            return Ok(());
+        }
+        let history = &self.published.history;
+        let mut next = Some(record.before);
+        // If the replaced version has expired, no other event names the one before it.
+        if history.may_be_expired_version(key, record.before) {
+            let earlier = layout::versions_to(key, record.before);
+            let last = history.disk.scan(&earlier, Order::Descending, 1)?.pop();
+            next = last.and_then(|(disk_key, _)| layout::last_number(&disk_key));
+        }
+        while let Some(revision) = next {
+            next = self.base_of(key, revision)?.filter(|base| *base < revision);
+            self.remove(layout::version(key, revision));
+        }
+        Ok(())
+    }
+
+    /// The base of a delta. A version that is missing or damaged needs none.
+    fn base_of(&self, key: &Key, revision: u64) -> Result<Option<u64>, StoreError> {
+        let record = unless_corrupt(self.published.history.version_record(key, revision))?;
+        Ok(record.and_then(|(disk_key, value)| unseal_packed(&disk_key, &value?).ok()??.base))
     }
 
     /// Removes the key sets and key changes that precede the newest key set at or before the horizon. Reads need only that set

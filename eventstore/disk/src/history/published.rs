@@ -3,7 +3,7 @@
 use crate::ReadError;
 use crate::history::database::History;
 use bytes::Bytes;
-use eventstore::View;
+use eventstore::{LEASES, View};
 use std::sync::{Arc, PoisonError, RwLock};
 
 /// What readers see: a view, and the database that has its history.
@@ -73,6 +73,10 @@ impl Published {
         let horizon = resource.map_or(retention.complete_from(), |resource| {
             retention.horizon_of(resource)
         });
+        let horizon = match resource {
+            None | Some(LEASES) => horizon.max(retention.renewals_horizon().saturating_sub(1)),
+            Some(_) => horizon,
+        };
         if after < horizon {
             return Err(ReadError::Compacted {
                 asked: after,

@@ -6,7 +6,7 @@
 use crate::history::layout::KeyChange;
 use bytes::Bytes;
 use eventstore::{
-    CodecError, Deletion, Digest, Key, Object, Position, Salt, Stamps, Time, decode, encode,
+    Body, CodecError, Deletion, Digest, Key, Object, Position, Salt, Stamps, Time, decode, encode,
 };
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::sync::Arc;
@@ -15,6 +15,7 @@ use uuid::Uuid;
 const CHECKSUM_BYTES: usize = 4;
 const OBJECT_1: u8 = 1;
 const TOMBSTONE_1: u8 = 2;
+const PACKED_1: u8 = 3;
 const EVENT_1: u8 = 1;
 
 /// How a value is corrupt. The caller adds which record it is.
@@ -160,41 +161,35 @@ pub(crate) fn seal_tombstone(key: &[u8]) -> Bytes {
 /// Encodes an object's served bytes after a fixed-size header, so that loading it needs no JSON parsing.
 pub(crate) fn seal_object(key: &[u8], object: &Object) -> Bytes {
     seal(key, OBJECT_HEAD_BYTES + object.bytes.len(), |out| {
-        let stamps = &object.stamps;
-        let deletion = stamps.deletion.unwrap_or(Deletion {
-            at: Time::default(),
-            grace_s: 0,
-        });
         out.push(OBJECT_1);
-        out.extend_from_slice(stamps.uid.as_bytes());
-        out.extend_from_slice(&stamps.revision.to_be_bytes());
-        out.extend_from_slice(&stamps.created.ms().to_be_bytes());
-        out.push(u8::from(stamps.deletion.is_some()));
-        out.extend_from_slice(&deletion.at.ms().to_be_bytes());
-        out.extend_from_slice(&deletion.grace_s.to_be_bytes());
-        out.extend_from_slice(&object.cut.0.to_be_bytes());
-        out.extend_from_slice(&object.cut.1.to_be_bytes());
+        write_stamps(out, object);
         out.extend_from_slice(&object.salt.0);
         out.extend_from_slice(&object.hash.0);
         out.extend_from_slice(&object.bytes);
     })
 }
 
-const OBJECT_HEAD_BYTES: usize = 1 + 16 + 8 + 8 + 1 + 8 + 8 + 4 + 4 + 16 + 32;
+const STAMPS_BYTES: usize = 16 + 8 + 8 + 1 + 8 + 8 + 4 + 4;
+const OBJECT_HEAD_BYTES: usize = 1 + STAMPS_BYTES + 16 + 32;
 
-/// The bytes are shared with the value that was read.
-pub(crate) fn unseal_version(
-    disk_key: &[u8],
-    key: &Key,
-    value: &Bytes,
-) -> Result<Versioned, Damage> {
-    let rest = unseal(disk_key, value)?;
-    let mut fields = Fields(&rest);
-    match fields.byte()? {
-        TOMBSTONE_1 => return Ok(Versioned::Tombstone),
-        OBJECT_1 => {}
-        other => return Err(Damage::Format(other)),
-    }
+fn write_stamps(out: &mut Vec<u8>, object: &Object) {
+    let stamps = &object.stamps;
+    let deletion = stamps.deletion.unwrap_or(Deletion {
+        at: Time::default(),
+        grace_s: 0,
+    });
+    out.extend_from_slice(stamps.uid.as_bytes());
+    out.extend_from_slice(&stamps.revision.to_be_bytes());
+    out.extend_from_slice(&stamps.created.ms().to_be_bytes());
+    out.push(u8::from(stamps.deletion.is_some()));
+    out.extend_from_slice(&deletion.at.ms().to_be_bytes());
+    out.extend_from_slice(&deletion.grace_s.to_be_bytes());
+    out.extend_from_slice(&object.cut.0.to_be_bytes());
+    out.extend_from_slice(&object.cut.1.to_be_bytes());
+}
+
+/// The stamps, and where they lie in the object's bytes.
+fn read_stamps(fields: &mut Fields) -> Result<(Stamps, (u32, u32)), Damage> {
     let uid = Uuid::from_bytes(fields.take()?);
     let revision = u64::from_be_bytes(fields.take()?);
     let created = Time::from_ms(i64::from_be_bytes(fields.take()?));
@@ -207,20 +202,42 @@ pub(crate) fn unseal_version(
         u32::from_be_bytes(fields.take()?),
         u32::from_be_bytes(fields.take()?),
     );
-    let salt = Salt(fields.take()?);
-    let hash = Digest(fields.take()?);
-    let bytes = rest.slice(OBJECT_HEAD_BYTES..);
-    if cut.0 > cut.1 || cut.1 as usize > bytes.len() {
-        return Err(Damage::Invalid(
-            "the metadata offsets are outside the object",
-        ));
-    }
     let stamps = Stamps {
         uid,
         revision,
         created,
         deletion: deleting.then_some(deletion),
     };
+    Ok((stamps, cut))
+}
+
+fn check_cut(cut: (u32, u32), bytes: &[u8]) -> Result<(), Damage> {
+    if cut.0 > cut.1 || cut.1 as usize > bytes.len() {
+        return Err(Damage::Invalid(
+            "the metadata offsets are outside the object",
+        ));
+    }
+    Ok(())
+}
+
+/// Decodes a version that is not packed. The bytes are shared with the value that was read.
+pub(crate) fn unseal_version(
+    disk_key: &[u8],
+    key: &Key,
+    value: &Bytes,
+) -> Result<Versioned, Damage> {
+    let rest = unseal(disk_key, value)?;
+    let mut fields = Fields(&rest);
+    match fields.byte()? {
+        TOMBSTONE_1 => return Ok(Versioned::Tombstone),
+        OBJECT_1 => {}
+        other => return Err(Damage::Format(other)),
+    }
+    let (stamps, cut) = read_stamps(&mut fields)?;
+    let salt = Salt(fields.take()?);
+    let hash = Digest(fields.take()?);
+    let bytes = rest.slice(OBJECT_HEAD_BYTES..);
+    check_cut(cut, &bytes)?;
     Ok(Versioned::Object(Arc::new(Object {
         key: key.clone(),
         stamps,
@@ -229,6 +246,72 @@ pub(crate) fn unseal_version(
         salt,
         hash,
     })))
+}
+
+/// A superseded version whose content ([`content_of`]) is compressed. Its hash is not stored, because it follows from the body.
+pub(crate) struct Packed {
+    pub salt: Salt,
+    /// The number of deltas from the last version that stands alone up to this one.
+    pub depth: u8,
+    /// The revision of the previous version, if this one is a delta against it.
+    pub base: Option<u64>,
+    pub compressed: Bytes,
+}
+
+const PACKED_HEAD_BYTES: usize = 1 + 16 + 1 + 8;
+
+pub(crate) fn seal_packed(key: &[u8], packed: &Packed) -> Bytes {
+    seal(key, PACKED_HEAD_BYTES + packed.compressed.len(), |out| {
+        out.push(PACKED_1);
+        out.extend_from_slice(&packed.salt.0);
+        out.push(packed.depth);
+        out.extend_from_slice(&packed.base.unwrap_or(0).to_be_bytes());
+        out.extend_from_slice(&packed.compressed);
+    })
+}
+
+/// `None` for a version of another format.
+pub(crate) fn unseal_packed(disk_key: &[u8], value: &Bytes) -> Result<Option<Packed>, Damage> {
+    if value.get(CHECKSUM_BYTES) != Some(&PACKED_1) {
+        return Ok(None);
+    }
+    let rest = unseal(disk_key, value)?;
+    let mut fields = Fields(&rest[1..]);
+    Ok(Some(Packed {
+        salt: Salt(fields.take()?),
+        depth: fields.byte()?,
+        base: Some(u64::from_be_bytes(fields.take()?)).filter(|base| *base > 0),
+        compressed: rest.slice(PACKED_HEAD_BYTES..),
+    }))
+}
+
+/// What packing compresses: all of a version but its salt and hash. The format byte keeps zstd from taking it for a trained dictionary.
+pub(crate) fn content_of(object: &Object) -> Bytes {
+    let mut content = Vec::with_capacity(1 + STAMPS_BYTES + object.bytes.len());
+    content.push(OBJECT_1);
+    write_stamps(&mut content, object);
+    content.extend_from_slice(&object.bytes);
+    content.into()
+}
+
+pub(crate) fn object_from(key: &Key, content: &Bytes, salt: Salt) -> Result<Object, Damage> {
+    let mut fields = Fields(content);
+    fields.byte()?;
+    let (stamps, cut) = read_stamps(&mut fields)?;
+    let bytes = content.slice(1 + STAMPS_BYTES..);
+    check_cut(cut, &bytes)?;
+    let body = Body {
+        head: bytes.slice(..cut.0 as usize),
+        tail: bytes.slice(cut.1 as usize..),
+    };
+    Ok(Object {
+        key: key.clone(),
+        stamps,
+        bytes,
+        cut,
+        salt,
+        hash: Digest::of_body(salt, &body),
+    })
 }
 
 /// Reads fields of fixed size off the front.

@@ -23,7 +23,9 @@ impl Store {
                 let mut objects = Vec::new();
                 for key in keys.take(limit) {
                     // The tombstone, and the version before it.
-                    let mut versions = history.versions(&key, view.revision, 2)?.into_iter();
+                    let mut versions = history
+                        .versions(&key, view.revision, horizon, 2)?
+                        .into_iter();
                     objects.extend(versions.find_map(|(_, version)| object_of(version)));
                 }
                 Ok(objects)

@@ -51,6 +51,8 @@ pub(crate) struct Inner {
     pub indexes: ThresholdWaiters,
     pub moved: Arc<Notify>,
     pub counters: Counters,
+    /// Held during a step of pruning or packing.
+    pub background: Mutex<()>,
 }
 
 /// A database that was replaced by a snapshot. It can be removed once no reader holds it.
@@ -89,6 +91,7 @@ impl Store {
             indexes: ThresholdWaiters::default(),
             moved: Arc::default(),
             counters: Counters::default(),
+            background: Mutex::default(),
         })))
     }
 

@@ -1,20 +1,54 @@
-//! Runs a pruning step beside apply.
+//! Runs the steps of pruning, packing and indexing beside apply, one at a time.
 
+use crate::history::index;
+use crate::history::pack::{self, Packing};
 use crate::history::prune::{self, Pruned};
 use crate::history::published::Published;
 use crate::{Store, StoreError};
+use eventstore::VERSION_RETENTION;
 use seams::{Batch, Synced};
-use std::sync::Arc;
+use std::sync::{Arc, MutexGuard, PoisonError};
 
 impl Store {
-    /// Runs one pruning step over at most `limit` events for each horizon, or fewer if they have many changes.
+    /// Runs one pruning step over at most `limit` events for each horizon, or fewer if they have many changes. It also expires
+    /// renewals.
     pub fn prune(&self, limit: usize) -> Result<Pruned, StoreError> {
+        let _turn = self.background_turn();
         let published = self.published();
         let (batch, pruned) = prune::step(&published, limit)?;
         if !batch.is_empty() {
             self.write_outside_apply(&published, batch)?;
         }
         Ok(pruned)
+    }
+
+    /// Packs the versions that about `limit` changes replaced, and adds a node to the search index if one is due. It does nothing below
+    /// level 7. It needs disk space until the database has freed what was packed.
+    pub fn pack(&self, limit: usize) -> Result<Packing, StoreError> {
+        let _turn = self.background_turn();
+        let published = self.published();
+        if published.view.level < VERSION_RETENTION {
+            return Ok(Packing::default());
+        }
+        published.history.disk.use_zstd()?;
+        let mut batch = Batch::new();
+        let mut packing = pack::step(&published, limit, &mut batch)?;
+        packing.more |= index::step(&published, &mut batch)?;
+        if !batch.is_empty() {
+            self.write_outside_apply(&published, batch)?;
+        }
+        if packing.versions > 0 {
+            published.history.disk.reclaim()?;
+        }
+        Ok(packing)
+    }
+
+    /// Pruning could otherwise remove a base while packing writes a delta against it.
+    fn background_turn(&self) -> MutexGuard<'_, ()> {
+        self.0
+            .background
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Writes a batch outside apply, unless a snapshot has replaced the database meanwhile.

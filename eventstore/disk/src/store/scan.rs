@@ -3,6 +3,7 @@
 //! These methods block on the disk.
 
 use crate::history::database::Recorded;
+use crate::history::index::{self, IndexNode};
 use crate::history::layout;
 use crate::history::published::Published;
 use crate::{ReadError, Store, StoreError};
@@ -43,7 +44,7 @@ impl Store {
 
     /// The versions before and after one change.
     pub fn change_objects(&self, record: &ChangeRecord) -> Result<Folded, ReadError> {
-        self.read_at(Some(&record.key.resource), record.revision, |published| {
+        let change = self.read_at(Some(&record.key.resource), record.revision, |published| {
             let before = Some(record.before).filter(|revision| *revision > 0);
             let after = record.hash.map(|_| record.revision);
             let wanted = before.into_iter().chain(after);
@@ -55,7 +56,23 @@ impl Store {
                 before: before.and_then(|_| found.next()),
                 after: found.next(),
             })
-        })
+        })?;
+        match &change.after {
+            // The renewal has expired since its event was read.
+            Some(after) if after.revision() != record.revision => Err(ReadError::Compacted {
+                asked: record.revision,
+                horizon: self.view().retention.renewals_horizon(),
+            }),
+            _ => Ok(change),
+        }
+    }
+
+    /// The node of the search index that covers a revision, at a level below [`IndexNode::LEVELS`]. `None` if there is none yet.
+    pub fn index_node(&self, level: u8, revision: u64) -> Result<Option<IndexNode>, ReadError> {
+        let published = self.published();
+        Ok(blocking(|| {
+            index::node(&published.history, level, revision)
+        })?)
     }
 }
 

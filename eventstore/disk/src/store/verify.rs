@@ -1,7 +1,8 @@
 //! `reckon verify`: checks that history is complete and unchanged, and names the first revision that is not.
 //!
 //! It recomputes the digest chain, checks each version against its event and each body against its salted hash, and then checks the
-//! current revisions, the key sets and the retained outcomes.
+//! current revisions, the key sets and the retained outcomes. Only a renewal can be missing without breaking the chain; one that remains
+//! is compared with the version before it.
 
 use crate::history::current;
 use crate::history::database::{FETCH_KEYS, History, Recorded, VersionLabel};
@@ -17,6 +18,7 @@ use eventstore::{ChangeRecord, Digest, EventKind, Key, Object};
 use seams::{Reader, blocking};
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
+use std::sync::Arc;
 use std::vec::IntoIter;
 
 /// The target size of one batch of reads.
@@ -96,7 +98,19 @@ impl Store {
         let (mut from, to) = range.into_inner();
         let mut verified = Verified::default();
         loop {
-            let published = self.published();
+            let shared = self.published();
+            // A cache of its own, so that every version is unpacked from what the disk has now.
+            let history = History {
+                last_unpacked: Arc::default(),
+                ..shared.history.clone()
+            };
+            let published = Published {
+                view: shared.view.clone(),
+                history,
+                events: shared.events,
+                raft: shared.raft.clone(),
+            };
+            drop(shared);
             match blocking(|| published.verify(from, to, &mut verified, &mut should_continue)) {
                 // Pruning may have removed the record meanwhile, so resume within retained history.
                 Err(VerifyError::Mismatch { revision, .. })
@@ -131,6 +145,14 @@ impl Published {
                 .next_events(next, to, batch_size.versions)
                 .map_err(at(next))?;
             if chunk.is_empty() {
+                if self.history.may_have_expired(to)
+                    && self
+                        .event_containing(to)?
+                        .is_some_and(|event| event.envelope.is_renewal())
+                {
+                    verified.revision = to;
+                    break;
+                }
                 // The next event may end after the range. If the range reaches the newest revision, it must be missing instead.
                 if to == newest {
                     return Err(mismatch(next, "the event is missing"));
@@ -162,19 +184,12 @@ impl Published {
 
     /// The revision and digest of the event that precedes the first one to verify.
     fn before(&self, first: u64, newest: u64) -> Result<(u64, Digest), VerifyError> {
-        let holding = self
-            .history
-            .event_containing(first, newest)
-            .map_err(at(first))?;
+        let holding = self.event_containing(first).map_err(at(first))?;
         let end = holding.map_or(first, |event| event.envelope.first) - 1;
         if end == 0 || newest == 0 {
             return Ok((0, Digest::default()));
         }
-        match self
-            .history
-            .event_containing(end, newest)
-            .map_err(at(end))?
-        {
+        match self.event_containing(end).map_err(at(end))? {
             Some(event) if event.revision() == end => Ok((end, event.digest)),
             Some(_) | None => Err(mismatch(end, "the event is missing")),
         }
@@ -182,10 +197,14 @@ impl Published {
 
     fn check_chain(&self, recorded: &Recorded, before: &Verified) -> Result<(), VerifyError> {
         let envelope = &recorded.envelope;
-        if envelope.first != before.revision + 1 {
+        let is_chained = envelope.chain(before.digest, &recorded.encoded) == recorded.digest;
+        let skips_renewals = envelope.first > before.revision
+            && self.history.may_have_expired(envelope.first - 1)
+            && is_chained;
+        if envelope.first != before.revision + 1 && !skips_renewals {
             return Err(mismatch(before.revision + 1, "the event is missing"));
         }
-        if before.digest.chain(&recorded.encoded) != recorded.digest {
+        if !is_chained {
             return Err(mismatch(
                 envelope.last,
                 "the event's digest does not match the digest chain",
@@ -252,7 +271,10 @@ impl Published {
                     value.map_err(|error| at(revision)(error.into()))?
                 }
             };
-            if value.is_none() && revision < self.view.retention.horizon_of(&record.key.resource) {
+            let is_renewal = recorded.envelope.is_renewal();
+            let is_pruned = revision < self.view.retention.horizon_of(&record.key.resource);
+            // Expiry removes a version together with its event, perhaps since that was read.
+            if value.is_none() && (is_pruned || is_renewal && self.has_expired(revision)?) {
                 continue;
             }
             let value = value.ok_or_else(|| {
@@ -261,45 +283,39 @@ impl Published {
                     format!("{} is missing", VersionLabel(&record.key, revision)),
                 )
             })?;
-            self.version(record, &key, &value)?;
+            let version = match self.history.read_version(&record.key, &key, &value) {
+                Err(StoreError::Missing { .. }) if is_pruned => continue,
+                read => read.map_err(at(revision))?.1,
+            };
+            check_version(record, &version)?;
+            if is_renewal && !is_pruned {
+                self.check_renewal(record, &version)?;
+            }
         }
         Ok(records.len() as u64)
     }
 
-    fn version(
-        &self,
-        record: &ChangeRecord,
-        disk_key: &[u8],
-        value: &Bytes,
-    ) -> Result<(), VerifyError> {
+    fn has_expired(&self, revision: u64) -> Result<bool, StoreError> {
+        Ok(self.history.may_have_expired(revision)
+            && self.history.recorded(revision, revision, 1)?.is_empty())
+    }
+
+    fn check_renewal(&self, record: &ChangeRecord, version: &Versioned) -> Result<(), VerifyError> {
         let revision = record.revision;
-        let (_, version) = self
-            .history
-            .read_version(&record.key, disk_key, value)
-            .map_err(at(revision))?;
-        let fail = |what: &str| {
-            Err(mismatch(
-                revision,
-                format!("{}: {what}", VersionLabel(&record.key, revision)),
-            ))
-        };
-        match (&version, record.hash) {
-            (Versioned::Tombstone, None) => Ok(()),
-            (Versioned::Tombstone, Some(_)) => fail("expected an object, found a tombstone"),
-            (Versioned::Object(_), None) => fail("expected a tombstone, found an object"),
-            (Versioned::Object(object), Some(hash)) => {
-                if Digest::of_body(object.salt, &object.body()) != hash || object.hash != hash {
-                    return fail("the body does not match the hash in the event");
-                }
-                let stamps = &object.stamps;
-                let stamped = (stamps.uid, stamps.created, stamps.deletion)
-                    == (record.uid, record.created, record.deletion);
-                let written = &object.bytes[object.cut.0 as usize..object.cut.1 as usize];
-                if !stamped || written != stamps.to_json().as_bytes() {
-                    return fail("the uid, revision or timestamps do not match the event");
-                }
+        let earlier = self.history.version_at(&record.key, revision - 1);
+        match (version, earlier.map_err(at(revision))?) {
+            (Versioned::Object(object), Some((_, Versioned::Object(earlier))))
+                if object.renews(&earlier) =>
+            {
                 Ok(())
             }
+            _ => Err(mismatch(
+                revision,
+                format!(
+                    "{} is marked as a renewal, but changes more than its times",
+                    VersionLabel(&record.key, revision)
+                ),
+            )),
         }
     }
 
@@ -431,4 +447,32 @@ fn newest_version(
                 .map(|(revision, _)| revision)
         })
         .transpose()
+}
+
+fn check_version(record: &ChangeRecord, version: &Versioned) -> Result<(), VerifyError> {
+    let revision = record.revision;
+    let fail = |what: &str| {
+        Err(mismatch(
+            revision,
+            format!("{}: {what}", VersionLabel(&record.key, revision)),
+        ))
+    };
+    match (version, record.hash) {
+        (Versioned::Tombstone, None) => Ok(()),
+        (Versioned::Tombstone, Some(_)) => fail("expected an object, found a tombstone"),
+        (Versioned::Object(_), None) => fail("expected a tombstone, found an object"),
+        (Versioned::Object(object), Some(hash)) => {
+            if Digest::of_body(object.salt, &object.body()) != hash || object.hash != hash {
+                return fail("the body does not match the hash in the event");
+            }
+            let stamps = &object.stamps;
+            let stamped = (stamps.uid, stamps.created, stamps.deletion)
+                == (record.uid, record.created, record.deletion);
+            let written = &object.bytes[object.cut.0 as usize..object.cut.1 as usize];
+            if !stamped || written != stamps.to_json().as_bytes() {
+                return fail("the uid, revision or timestamps do not match the event");
+            }
+            Ok(())
+        }
+    }
 }

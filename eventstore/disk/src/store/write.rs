@@ -14,6 +14,7 @@ use bytes::Bytes;
 use eventstore::{Applied, Event, EventKind, Position, Text, View};
 use seams::{Batch, Range, Synced};
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::atomic::Ordering;
 
 /// The state that only the writer uses.
 pub(crate) struct Writer {
@@ -78,6 +79,10 @@ impl Writer {
     }
 
     pub fn published(&self, view: View) -> Published {
+        let renewals_horizon = view.retention.renewals_horizon();
+        self.history
+            .renewals_horizon
+            .store(renewals_horizon, Ordering::SeqCst);
         Published {
             view,
             history: self.history.clone(),

@@ -56,7 +56,8 @@ impl Source {
             .get()
             .check_changes_retained(resource, after)?;
         for recorded in read? {
-            if recorded.envelope.first > last + 1 {
+            let first = recorded.envelope.first;
+            if first > last + 1 && !history.may_have_expired(first - 1) {
                 break;
             }
             let wanted =

@@ -152,12 +152,12 @@ fn consecutive_segments_merge() {
         .collect();
     let digests = |segment: &Segment| (segment.head.before, segment.head.digest);
     let (whole, _) = fixture.store.segment_after(0, usize::MAX).unwrap().unwrap();
-    let mut merge = Merge::begin(segments[0].clone()).unwrap();
+    let mut merge = Merge::begin(segments[0].clone(), None);
     // A segment that leaves a gap, or is already merged, is refused.
-    assert!(!merge.add(segments[2].clone()).unwrap());
-    assert!(!merge.add(segments[0].clone()).unwrap());
+    assert!(!merge.add(segments[2].clone()));
+    assert!(!merge.add(segments[0].clone()));
     for segment in &segments[1..] {
-        assert!(merge.add(segment.clone()).unwrap());
+        assert!(merge.add(segment.clone()));
     }
     let (head, file) = merge.finish().unwrap();
     assert_eq!(head, whole);
@@ -170,15 +170,21 @@ fn consecutive_segments_merge() {
         let to_end = segment.head.last as usize;
         let to_begin = segment.head.first as usize - 1;
         assert_eq!(
-            merged.events_to(before),
+            merged.events_to(segment.head.first - 1, before),
             Some(to_begin),
             "one event per revision"
         );
-        assert_eq!(merged.events_to(end), Some(to_end));
-        assert_eq!(segment.events_to(before), Some(0));
-        assert_eq!(segment.events_to(end), Some(segment.events.len()));
+        assert_eq!(merged.events_to(segment.head.last, end), Some(to_end));
+        assert_eq!(segment.events_to(segment.head.first - 1, before), Some(0));
+        assert_eq!(
+            segment.events_to(segment.head.last, end),
+            Some(segment.events.len())
+        );
     }
-    assert_eq!(segments[0].events_to(segments[1].head.digest), None);
+    assert_eq!(
+        segments[0].events_to(segments[1].head.last, segments[1].head.digest),
+        None
+    );
     let one = Files {
         segments: vec![file.clone()],
         ..Files::default()
@@ -192,8 +198,8 @@ fn consecutive_segments_merge() {
         .segment_after(inside, usize::MAX)
         .unwrap()
         .unwrap();
-    let mut merge = Merge::begin(segments[0].clone()).unwrap();
-    assert!(merge.add(Segment::read(&more).unwrap()).unwrap());
+    let mut merge = Merge::begin(segments[0].clone(), None);
+    assert!(merge.add(Segment::read(&more).unwrap()));
     assert_eq!(merge.finish().unwrap(), (head, file.clone()));
 
     // Loading may stop inside a segment.
@@ -390,7 +396,7 @@ fn invalid_backup_errors_name_the_cause() {
     let written = |name: &str, change: &dyn Fn(&mut Segment), expected: &str| {
         let mut segment = Segment::read(&files.segments[1]).unwrap();
         change(&mut segment);
-        let merge = Merge::begin(segment).unwrap();
+        let merge = Merge::begin(segment, None);
         let (_, file) = merge.finish().unwrap();
         check(name, &|files| files.segments[1] = file.clone(), expected);
     };

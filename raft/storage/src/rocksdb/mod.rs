@@ -17,10 +17,12 @@ mod tests;
 pub(crate) mod verify;
 mod write;
 pub(crate) mod write_stall;
+mod zstd;
 
 use std::ffi::CStr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::statistics::Ticker;
@@ -49,6 +51,7 @@ pub(crate) struct RocksDb {
     name: String,
     parent: PathBuf,
     wal: bool,
+    uses_zstd: AtomicBool,
     write_buffer_bytes: u64,
     reclaim: Reclaim,
     deletable: DeletableRanges,
@@ -84,6 +87,7 @@ impl RocksDb {
             name: name.to_owned(),
             parent: parent.to_owned(),
             wal: options.wal,
+            uses_zstd: AtomicBool::new(false),
             write_buffer_bytes: options.write_buffer_bytes as u64,
             reclaim: Reclaim::default(),
             deletable: DeletableRanges::default(),
@@ -177,6 +181,10 @@ impl Disk for RocksDb {
     fn prefetch(&self, newest_bytes: u64) {
         prefetch::tables(&self.db, &self.path());
         prefetch::blobs(&self.path(), newest_bytes);
+    }
+
+    fn use_zstd(&self) -> Result<(), DiskError> {
+        self.switch_to_zstd()
     }
 
     fn statistics(&self) -> Statistics {
