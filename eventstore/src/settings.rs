@@ -15,16 +15,9 @@ impl Settings {
     /// The settings for a base at a past revision. The policy is today's, because earlier ones are known only from their events.
     #[must_use]
     pub fn as_of(&self, revision: u64) -> Self {
-        let mut calendar = Calendar::default();
-        for step in self.calendar.steps() {
-            if step.revision <= revision {
-                // The steps were accepted in this order before.
-                let _ = calendar.step(*step);
-            }
-        }
         Self {
             policy: self.policy.clone(),
-            calendar,
+            calendar: self.calendar.until(revision),
         }
     }
 }

@@ -5,7 +5,7 @@
 use crate::queue::SendError;
 use crate::{Draft, ProposeError, Replica, Request};
 use eventstore::{
-    Actor, Cause, Event, Expectation, Expected, Intent, Key, Outcome, Proposal, ProposalId,
+    Actor, Cause, Event, Expectation, Expected, Intent, Key, LEASES, Outcome, Proposal, ProposalId,
     Rejection, encode_large,
 };
 use eventstore_disk::{ProposalResult, ReadError, StoreError};
@@ -50,6 +50,10 @@ impl Replica {
             expectations: draft.expectations,
             command: draft.command,
         };
+        let mut changes = proposal.command.changes().iter();
+        if changes.any(|change| change.key.resource == LEASES) {
+            proposal.mark_if_renewal(&self.view());
+        }
         let (is_new, mut lost) = (request.is_new, false);
         let mut result = self.attempt(request, &proposal, &mut lost, deadline).await;
         let too_old = matches!(

@@ -59,6 +59,7 @@ mod no_majority;
 mod node_benchmark;
 mod node_lease;
 mod node_lost;
+mod packed;
 mod past;
 mod pod_lifecycle;
 mod pod_network;

@@ -65,7 +65,14 @@ pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> 
     };
     let written = write(archive, &source, None, |_| {}).await;
     let cluster = written.map_err(violated)?.cluster;
-    let merged = merge(archive, cluster, &mut 0, || true).await;
+    let merged = merge(
+        archive,
+        cluster,
+        store.view().retention.floor(),
+        &mut 0,
+        || true,
+    )
+    .await;
     merged.map_err(violated)
 }
 

@@ -1,7 +1,7 @@
 //! A chain: a contiguous range of one cluster's archived history, which can be restored by itself.
 
 use super::{Archive, ArchiveError, StoredFile, file_error};
-use eventstore::{Digest, Text, Time};
+use eventstore::{Digest, Envelope, Text, Time, decode};
 use eventstore_disk::backup::{Base, BaseHead, Segment, SegmentHead};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -96,8 +96,9 @@ impl Chain {
     /// Whether its base stands at the event right behind another's end: nothing happened between.
     pub(super) fn adjoins(&self, before: &Self) -> bool {
         self.base.as_ref().is_some_and(|base| {
-            before.last() + 1 == base.first
-                && before.digest().chain(&base.head.event) == base.head.beginning.digest
+            let (encoded, digest) = (&base.head.event, base.head.beginning.digest);
+            let follows = |event: Envelope| event.chain(before.digest(), encoded) == digest;
+            before.last() + 1 == base.first && decode(encoded).is_ok_and(follows)
         })
     }
 
@@ -125,7 +126,9 @@ impl Chain {
         for (file, head) in &self.segments {
             if head.first <= after {
                 match read_segment(archive, file).await {
-                    Ok(segment) => self.twice += segment.events_to(digest).unwrap_or(0) as u64,
+                    Ok(segment) => {
+                        self.twice += segment.events_to(after, digest).unwrap_or(0) as u64
+                    }
                     // It is named where it is loaded.
                     Err(ArchiveError::File { .. }) => {}
                     Err(other) => return Err(other),

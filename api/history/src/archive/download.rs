@@ -6,7 +6,7 @@ use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error, unavailable};
-use eventstore_disk::backup::Continue;
+use eventstore_disk::backup::{Continue, Format};
 use protocol::{NoEvents, NoFile};
 use replica::pins;
 use std::time::Duration;
@@ -33,6 +33,12 @@ pub(crate) async fn serve(
         .linearizable(call.deadline)
         .await
         .map_err(|error| unavailable(&error))?;
+    // A client of an earlier release names no format.
+    let format = match call.query.integer("format")? {
+        Some(2..) => Format::Two,
+        Some(_) | None => Format::One,
+    };
+    let store = call.replica().store();
     match what {
         "base" => {
             let from: Option<Continue> = match call.query.text("continue") {
@@ -41,11 +47,9 @@ pub(crate) async fn serve(
                     StatusError::bad_request(format!("invalid continue token: {error}"))
                 })?),
             };
+            pins::pin_base(call.replica(), from.as_ref()).await;
             Ok(
-                match pins::base_page(call.replica(), from)
-                    .await
-                    .map_err(past_error)?
-                {
+                match seams::blocking(|| store.base_page_for(format, from)).map_err(past_error)? {
                     None => Reply::json(200, &NoFile { needed: false }),
                     Some((_, page)) => Reply::new(200, FILE, page),
                 },
@@ -53,8 +57,9 @@ pub(crate) async fn serve(
         }
         "events" => {
             let after = after(call)?;
-            let segment = pins::segment_after(call.replica(), after, SEGMENT_BYTES);
-            Ok(match segment.await.map_err(past_error)? {
+            pins::pin(call.replica(), after).await;
+            let segment = store.segment_for(format, after, SEGMENT_BYTES);
+            Ok(match segment.map_err(past_error)? {
                 None => Reply::json(200, &NoEvents { after, events: 0 }),
                 Some((_, file)) => Reply::new(200, FILE, file),
             })

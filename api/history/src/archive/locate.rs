@@ -2,7 +2,7 @@
 
 use super::chain::read_segment;
 use super::{Archive, ArchiveError, Chain, Chains, Moment, StoredFile};
-use eventstore::{Digest, Envelope, EventKind, Time, decode};
+use eventstore::{Digest, Envelope, EventKind, Time};
 use uuid::Uuid;
 
 /// The last revision of the event that `moment` names. A time after the archive's end names that end.
@@ -49,6 +49,8 @@ impl Chain {
         };
         let mut events = envelopes(archive, file).await?.into_iter();
         match events.find(|(event, _)| event.last >= revision) {
+            // An expired renewal.
+            Some((event, _)) if event.first > revision => Ok(revision),
             Some((event, _)) if is_restore(&event) && revision < event.last => {
                 Err(lost(&format!("revision {revision}"), &event))
             }
@@ -88,13 +90,10 @@ pub(super) async fn envelopes(
     file: &StoredFile,
 ) -> Result<Vec<(Envelope, Digest)>, ArchiveError> {
     let segment = read_segment(archive, file).await?;
-    let mut digest = segment.head.before;
-    let events = segment.events.iter().map(|event| {
-        digest = digest.chain(&event.envelope);
-        let envelope = decode(&event.envelope).map_err(|error| {
-            ArchiveError::Refused(format!("{}: failed to read an event: {error}", file.name))
-        })?;
-        Ok((envelope, digest))
+    let events = segment.links().map(|(envelope, digest)| {
+        let unreadable =
+            || ArchiveError::Refused(format!("{}: failed to read an event", file.name));
+        Ok((envelope.ok_or_else(unreadable)?, digest))
     });
     events.collect()
 }

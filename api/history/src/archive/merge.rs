@@ -1,4 +1,5 @@
 //! Merges small segments into larger ones, so that an archive can be read in few requests. Each event is rewritten only a few times.
+//! Of a Lease's consecutive renewals, a merged file keeps only the last, unless a hold covers them.
 //!
 //! Merging reads files, not the server's history, which may have been pruned. A file is deleted only after a merged file with all its events
 //! has been read back, so merging is safe to interrupt and to run concurrently. The newest segment is never merged: writers append after it,
@@ -43,7 +44,17 @@ pub async fn run_every(interval: Duration, replica: &Replica, mut opener: Opener
             continue;
         }
         let merged = match opener.archive().await {
-            Ok(archive) => merge(&archive, replica.view().cluster, &mut from, leads).await,
+            Ok(archive) => {
+                let view = replica.view();
+                merge(
+                    &archive,
+                    view.cluster,
+                    view.retention.floor(),
+                    &mut from,
+                    leads,
+                )
+                .await
+            }
             Err(error) => Err(error),
         };
         if let Err(error) = merged {
@@ -53,9 +64,11 @@ pub async fn run_every(interval: Duration, replica: &Replica, mut opener: Opener
 }
 
 /// Merges all that is to be, from a revision on, which moves to where the next call need begin. `may_continue` is asked before each new file.
+/// `hold` is the earliest revision that a hold keeps.
 pub async fn merge(
     archive: &Archive,
     cluster: Uuid,
+    hold: Option<u64>,
     from: &mut u64,
     may_continue: impl Fn() -> bool + Send + Sync,
 ) -> Result<(), ArchiveError> {
@@ -81,7 +94,7 @@ pub async fn merge(
                 return Ok(());
             }
             let begins = due.start;
-            match longer(archive, cluster, &row[due]).await? {
+            match longer(archive, cluster, hold, &row[due]).await? {
                 Some((parts, piece)) => drop(row.splice(begins..begins + parts, [piece])),
                 // What is behind it does not follow, or can't be read.
                 None => row[begins].done = true,
@@ -143,6 +156,7 @@ fn due(row: &[Candidate]) -> Option<Range<usize>> {
 async fn longer(
     archive: &Archive,
     cluster: Uuid,
+    hold: Option<u64>,
     row: &[Candidate],
 ) -> Result<Option<(usize, Candidate)>, ArchiveError> {
     let files: Vec<StoredFile> = row.iter().map(|piece| piece.stored.clone()).collect();
@@ -159,11 +173,11 @@ async fn longer(
         let added = blocking(|| match &mut merge {
             Some(merge) => merge.add(segment),
             None => {
-                merge = Some(Merge::begin(segment)?);
-                Ok(true)
+                merge = Some(Merge::begin(segment, hold));
+                true
             }
         });
-        if !added.map_err(merge_error)? {
+        if !added {
             break;
         }
         parts += 1;
@@ -337,7 +351,9 @@ mod tests {
             let empty = PutPayload::new();
             assert!(archive.put_new(&name, empty).await.unwrap());
         }
-        merge(&archive, cluster, &mut from, || true).await.unwrap();
+        merge(&archive, cluster, None, &mut from, || true)
+            .await
+            .unwrap();
         assert_eq!(from, files - 10);
     }
 

@@ -3,7 +3,7 @@
 //! The events before the base stay until they expire, so earlier moments can still be restored. Every release reads such an archive.
 
 use super::archiver::{ReplicaSource, is_archiver};
-use super::locate::envelopes;
+use super::chain::read_segment;
 use super::opener::Opener;
 use super::write::{Source, Writer, Written, find_end, invalid_source_file};
 use super::{Archive, ArchiveError, Contents};
@@ -100,9 +100,17 @@ async fn end_of_event(
     let Some((_, file)) = segments.rfind(|(name, _)| name.first <= revision) else {
         return Ok(None);
     };
-    let mut events = envelopes(archive, file).await?.into_iter();
-    let event = events.find(|(event, _)| event.last >= revision);
-    Ok(event.map(|(event, digest)| (event.last, digest)))
+    let segment = read_segment(archive, file).await?;
+    let mut previous = segment.head.before;
+    for (event, digest) in segment.links() {
+        match event {
+            // An expired renewal.
+            Some(event) if event.first > revision => return Ok(Some((revision, previous))),
+            Some(event) if event.last >= revision => return Ok(Some((event.last, digest))),
+            Some(_) | None => previous = digest,
+        }
+    }
+    Ok(None)
 }
 
 /// Runs as long as the server; works while it leads.

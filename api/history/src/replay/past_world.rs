@@ -81,6 +81,11 @@ impl PastWorld {
             let events = source.store.events(next..=revision, PAGE_EVENTS)?;
             if events.is_empty() {
                 let (asked, ends) = (revision, source.store.event_end(revision)?);
+                // Only expired renewals are left.
+                if ends == revision {
+                    self.world.revision = revision;
+                    break;
+                }
                 return Err(ReadError::Inside { asked, ends }.into());
             }
             for event in events {

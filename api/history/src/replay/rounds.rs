@@ -3,7 +3,7 @@
 use super::past_world::PastWorld;
 use super::sessions::Method;
 use super::{PAGE_EVENTS, ReplayError, Source};
-use eventstore::{Envelope, Round, RoundDigest};
+use eventstore::{Envelope, LEASES, Round, RoundDigest};
 use eventstore_disk::ReadError;
 use reconcilers::{Comparison, Config, LOGIC, Reconcilers, Replayed, World};
 use std::collections::{BTreeSet, VecDeque};
@@ -87,6 +87,10 @@ impl Rounds {
                 }
                 Ok(verdict) if verdict != Verdict::Equal && !is_own_logic => {
                     Verdict::NotComparable(Reason::OtherLogic)
+                }
+                // The heartbeat monitor reads the revisions of renewals.
+                Ok(Verdict::Different) if reads_expired_renewals(source, round) => {
+                    Verdict::NotComparable(Reason::Pruned)
                 }
                 verdict => verdict?,
             };
@@ -204,4 +208,9 @@ fn events_of(source: Source, round: u64) -> Result<Vec<Envelope>, ReplayError> {
         }
     }
     Ok(events)
+}
+
+fn reads_expired_renewals(source: Source, round: &Round) -> bool {
+    round.world < source.store.view().retention.renewals_horizon()
+        && round.decided.iter().any(|(_, key)| key.resource == LEASES)
 }

@@ -1,7 +1,7 @@
 //! Finds who wrote an object's versions, and tells people and deployment tools from running programs and from the cluster itself.
 
 use apiserver::response::past_error;
-use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Object, Text};
+use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Object, RenewedBy, Text};
 use eventstore_disk::{ReadError, Store};
 use seams::Order;
 use std::cell::RefCell;
@@ -75,7 +75,9 @@ impl Version {
         let account = user.strip_prefix("system:serviceaccount:");
         let name = user.rsplit(':').next().unwrap_or_default();
         let manager = match &self.event.intent {
-            Intent::Apply { manager, .. } => manager.as_str(),
+            Intent::Apply { manager, .. } | Intent::Renew(RenewedBy::Apply { manager, .. }) => {
+                manager.as_str()
+            }
             _ => "",
         };
         if self.is_restore()

@@ -2,6 +2,8 @@
 //!
 //! If history was pruned, the chain starts from a digest that the server claims. That is safe: no other start and no other events lead
 //! to the signed digest. It only leaves the events before the start unproven.
+//!
+//! Revisions may have no event, because renewals of Leases expire. They are not in the chain, so any other missing event changes the digest.
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::{Digest, Envelope, decode};
@@ -22,6 +24,8 @@ pub struct Recomputed {
     pub revision: u64,
     digest: Digest,
     events: u64,
+    /// The first revision without an event.
+    gap: Option<u64>,
 }
 
 impl Recomputed {
@@ -35,6 +39,10 @@ impl Recomputed {
         for event in &page.events {
             let encoded = bytes(event)?;
             let event: Envelope = decode(&encoded).map_err(|error| error.to_string())?;
+            if self.events > 0 && self.revision < to && event.first > self.revision + 1 {
+                self.gap.get_or_insert(self.revision + 1);
+                self.revision = to.min(event.first - 1);
+            }
             if event.last > to {
                 return Ok(false);
             }
@@ -43,7 +51,7 @@ impl Recomputed {
             } else if event.first != self.revision + 1 || event.last < event.first {
                 return Err(format!("revision {} is missing", self.revision + 1));
             }
-            (self.revision, self.digest) = (event.last, self.digest.chain(&encoded));
+            (self.revision, self.digest) = (event.last, event.chain(self.digest, &encoded));
             self.events += 1;
         }
         Ok(!page.events.is_empty() && self.revision < to)
@@ -54,7 +62,13 @@ impl Recomputed {
             first: self.first,
             events: self.events,
         };
-        proof.check(checkpoint, self.revision, self.digest)
+        let checked = proof.check(checkpoint, self.revision, self.digest);
+        checked.map_err(|why| match self.gap {
+            Some(gap) => {
+                format!("{why}; revision {gap} is missing, which only an expired renewal may be")
+            }
+            None => why,
+        })
     }
 }
 

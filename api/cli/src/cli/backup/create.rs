@@ -83,10 +83,20 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         true => When::Now,
         false => When::Due(MIN_EVENT_BYTES),
     };
-    let base = maintain_bases(&archive, &source, &mut written, when).await;
+    let holds: Result<HoldList, _> = client.read("/reckon/v1/holds").await;
+    // If the holds are unknown, merging keeps every renewal.
+    let hold = holds.as_ref().map_or(Some(0), |holds| {
+        holds.items.iter().map(|hold| hold.revision).min()
+    });
+    let base = match holds {
+        Ok(holds) => {
+            maintain_bases(&archive, &source, &mut written, (holds.horizon, hold), when).await
+        }
+        Err(error) => Err(failed(error)),
+    };
     // Perhaps nobody else does, and each backup looks at every file.
     progress.doing("Merging small files");
-    let merged = merge(&archive, written.cluster, &mut 0, || true).await;
+    let merged = merge(&archive, written.cluster, hold, &mut 0, || true).await;
     drop(progress);
     let base = match base {
         Ok(base) => base,
@@ -163,16 +173,11 @@ async fn maintain_bases(
     archive: &Archive,
     source: &ApiSource<'_>,
     written: &mut Written,
+    (horizon, hold): (u64, Option<u64>),
     when: When,
 ) -> Result<Option<u64>, ArchiveError> {
     source.progress.doing("Checking the bases");
-    let holds: HoldList = source
-        .client
-        .read("/reckon/v1/holds")
-        .await
-        .map_err(failed)?;
-    let hold = holds.items.iter().map(|hold| hold.revision).min();
-    let filled = holes::fill(archive, source, holds.horizon).await?;
+    let filled = holes::fill(archive, source, horizon).await?;
     let base = new_base::write(archive, source, written, hold, when).await?;
     for more in base.iter().chain([&filled]) {
         written.files += more.files;

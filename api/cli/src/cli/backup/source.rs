@@ -34,7 +34,10 @@ impl Source for ApiSource<'_> {
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
         let from = from.map(|from| json!(from).to_string()).unwrap_or_default();
-        let path = format!("/reckon/v1/backup/base?continue={}", encoded(&from));
+        let path = format!(
+            "/reckon/v1/backup/base?format=2&continue={}",
+            encoded(&from)
+        );
         let page = file(self.client.bytes(&path).await.map_err(failed)?);
         if let Some(Ok(head)) = page.as_deref().map(Base::read_head) {
             self.progress.doing(&format!(
@@ -47,7 +50,7 @@ impl Source for ApiSource<'_> {
     }
 
     async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
-        let path = format!("/reckon/v1/backup/events?after={after}");
+        let path = format!("/reckon/v1/backup/events?format=2&after={after}");
         match self.client.bytes(&path).await {
             Ok(answer) => Ok(file(answer).map_or(Next::Nothing, Next::Segment)),
             Err(RequestError::Rejected { code, .. }) if code == StatusCode::GONE => {

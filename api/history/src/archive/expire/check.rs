@@ -6,7 +6,7 @@
 use crate::archive::chain::read_page;
 use crate::archive::locate::envelopes;
 use crate::archive::{Archive, ArchiveError, BaseFiles, Chain, Chains};
-use eventstore::{Digest, Key, Stamps};
+use eventstore::{Digest, Key, LEASES, Stamps, VERSION_RETENTION};
 use std::collections::BTreeMap;
 
 type Versions = BTreeMap<Key, (Stamps, Digest)>;
@@ -26,8 +26,17 @@ pub(super) async fn base(
     let chain = Chain::from(chains.cluster, earlier.pop().cloned(), &whole.segments);
     let (expected, digest) = fold(archive, &chain, revision).await?;
     let left_out = &chain.without() | &base.without;
-    let differs =
-        |key: &&Key| !left_out.contains(&key.resource) && found.get(*key) != expected.get(*key);
+    // Either side may lack renewals that the other has, and a hash does not tell what two versions differ in.
+    let renewals_expire = base.head.beginning.level >= VERSION_RETENTION;
+    let differs = |key: &&Key| match (found.get(*key), expected.get(*key)) {
+        _ if left_out.contains(&key.resource) => false,
+        (Some((found, _)), Some((expected, _)))
+            if renewals_expire && key.resource == LEASES && found.revision != expected.revision =>
+        {
+            found.uid != expected.uid
+        }
+        (found, expected) => found != expected,
+    };
     let what = match found.keys().chain(expected.keys()).find(differs) {
         Some(key) => key.to_string(),
         None if digest != base.head.beginning.digest => "their digests".to_owned(),
@@ -57,7 +66,8 @@ async fn fold(
         Some(base) => (versions(archive, base).await?, base.revision()),
         None => (Versions::new(), 0),
     };
-    let mut end = Digest::default();
+    let of_base = chain.base.as_ref().map(|base| base.head.beginning.digest);
+    let mut end = of_base.unwrap_or_default();
     for (file, head) in &chain.segments {
         if head.first > last {
             break;

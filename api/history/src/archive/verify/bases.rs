@@ -2,14 +2,15 @@
 
 use crate::archive::chain::read_page;
 use crate::archive::{Archive, ArchiveError, BaseFiles};
-use eventstore::{Digest, Key, Stamps};
+use eventstore::{Digest, Key, LEASES, Object, Stamps};
 use eventstore_disk::Store;
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 const PAGE_OBJECTS: usize = 2_000;
 
-type Versions = BTreeMap<Key, (Stamps, Digest)>;
+/// A Lease is kept whole, because either side may lack renewals that the other has.
+type Versions = BTreeMap<Key, (Stamps, Digest, Option<Object>)>;
 
 /// Fails with `Refused` if they differ. A base outside the store's history passes, and so does one with a damaged page, which the
 /// caller reports.
@@ -38,7 +39,10 @@ pub(super) async fn compare(
             Err(ArchiveError::File { .. }) => return Ok(()),
             Err(error) => return Err(error),
         };
-        versions.extend(objects.map(|object| (object.key, (object.stamps, object.hash))));
+        versions.extend(objects.map(|object| {
+            let lease = (object.key.resource == LEASES).then(|| object.clone());
+            (object.key, (object.stamps, object.hash, lease))
+        }));
     }
     match first_difference(versions, base, store)? {
         Some(key) => Err(wrong(&format!(
@@ -65,7 +69,15 @@ fn first_difference(
             let page = store.list_at(resource, None, revision, range, PAGE_OBJECTS);
             let page = page.map_err(|error| ArchiveError::Source(error.to_string()))?;
             for object in &page.objects {
-                if versions.remove(&object.key) != Some((object.stamps, object.hash)) {
+                let is_same = versions
+                    .remove(&object.key)
+                    .is_some_and(|(stamps, hash, lease)| {
+                        (stamps, hash) == (object.stamps, object.hash)
+                            || lease.is_some_and(|lease| {
+                                lease.revision() != object.revision() && lease.renews(object)
+                            })
+                    });
+                if !is_same {
                     return Ok(Some(object.key.clone()));
                 }
             }

@@ -3,8 +3,8 @@
 //!
 //! It reads the owner's history and not the event's cause, which is only the change that woke the controller and may be anyone's.
 
-use super::verb::Verb;
 use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Time};
+use eventstore_disk::Verb;
 use eventstore_disk::{ReadError, Store};
 use kinds::catalog::Catalog;
 use seams::Order;

@@ -3,8 +3,8 @@
 //! Only `labels` and `field` need the objects. Everything else is decided from the event's envelope.
 
 use super::field::FieldPath;
-use super::verb::Verb;
-use eventstore::{Actor, Envelope, Intent, Key, Text};
+use eventstore::{Actor, Envelope, Key, Text};
+use eventstore_disk::{Group, Origin, Verb};
 use kinds::kind::{Kind, Nature};
 use serde_json::Value;
 use types::selector::LabelSelector;
@@ -23,6 +23,7 @@ pub(super) struct Filter {
 }
 
 /// The count that a change of a controller, an agent or a server is folded into.
+#[derive(Clone, Copy)]
 pub(super) enum Fold {
     StatusUpdate,
     Other,
@@ -67,6 +68,18 @@ impl Filter {
                 || (is(&self.namespace, &key.name) && is_the_namespace()))
     }
 
+    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels or a field.
+    pub fn matches_group(&self, group: &Group) -> bool {
+        let is = |wanted: &Option<Text>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
+        let is_writer = is(&self.user, &group.writer) || self.user == group.impersonator;
+        let is_namespace = is(&self.namespace, &group.namespace)
+            || (group.resource == "namespaces" && is(&self.namespace, ""));
+        is_writer
+            && is_namespace
+            && is(&self.resource, &group.resource)
+            && self.matches_verb(group.verb)
+    }
+
     /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token.
     pub fn matches_without_object(&self, event: &Envelope) -> bool {
         let mut records = event.happened.changes().iter();
@@ -87,16 +100,16 @@ impl Filter {
     }
 
     /// None if the change is listed.
-    pub fn fold(&self, event: &Envelope, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
-        if self.unfold || matches!(event.actor, Actor::User { .. }) {
+    pub fn fold(&self, origin: Origin, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
+        if self.unfold || origin == Origin::User {
             return None;
         }
-        if event.intent == Intent::Status && verb != Verb::Delete {
+        if origin == Origin::Report && verb != Verb::Delete {
             return Some(Fold::StatusUpdate);
         }
         // Users look for what went with its namespace, its owner or its node.
         let is_loss = verb == Verb::Delete
-            && matches!(event.intent, Intent::Collect { .. } | Intent::Evict { .. })
+            && origin == Origin::Removal
             && kind.is_none_or(|kind| kind.nature == Nature::Desired);
         (self.resource.is_none() && !is_loss).then_some(Fold::Other)
     }

@@ -1,10 +1,10 @@
 //! Renders one change of a search, with the values of Secrets masked.
 
 use super::deleter::Deletion;
-use super::verb::Verb;
 use crate::audit::event_json::{self, Restores};
 use crate::audit::viewer::Viewer;
 use eventstore::{ChangeRecord, Envelope};
+use eventstore_disk::Verb;
 use kinds::kind::Kind;
 use kinds::mask;
 use protocol::{Change, ChangeType, FieldChange};

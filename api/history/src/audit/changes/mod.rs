@@ -1,16 +1,17 @@
 //! `GET /reckon/v1/changes`: searches history for the changes of an object, a kind, a namespace or the cluster. See docs/audit.md.
 //!
-//! `range` turns times into revisions, `scan` reads one bounded page of that range, `filter` chooses changes, and `item` renders them.
+//! `range` turns times into revisions, `scan` reads one bounded page of that range, `indexed` lets it skip by the search
+//! index, `filter` chooses changes, and `item` renders them.
 
 pub(crate) mod deleter;
 mod field;
 mod filter;
 mod follow;
+mod indexed;
 mod item;
 mod range;
 mod request;
 mod scan;
-mod verb;
 
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;

@@ -2,10 +2,10 @@
 
 use super::field::FieldPath;
 use super::filter::Filter;
-use super::verb::Verb;
 use crate::audit::query::{kind, number};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
+use eventstore_disk::Verb;
 use protocol::routes::SEARCH;
 use seams::Order;
 use types::error::StatusError;
@@ -87,7 +87,7 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         _ => given("namespace"),
     };
     let verbs = query.all("verb").flat_map(|verbs| verbs.split(','));
-    let verbs = verbs.filter(|verb| !verb.is_empty()).map(Verb::parse);
+    let verbs = verbs.filter(|verb| !verb.is_empty()).map(parse_verb);
     let labels = given("labelSelector").map(LabelSelector::parse).transpose();
     let labels = labels
         .map_err(|error| StatusError::bad_request(format!("invalid label selector: {error}")))?;
@@ -104,5 +104,16 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         labels,
         field,
         unfold: query.flag("unfold") || asks_for_folded,
+    })
+}
+
+fn parse_verb(text: &str) -> Result<Verb, StatusError> {
+    let verb = Verb::ALL
+        .into_iter()
+        .find(|verb| verb.name().eq_ignore_ascii_case(text));
+    verb.ok_or_else(|| {
+        StatusError::bad_request(format!(
+            "unknown verb {text:?}; history records create, update, patch and delete"
+        ))
     })
 }

@@ -1,12 +1,12 @@
-//! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short or empty and still have a
-//! continue token.
+//! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short and still have a continue
+//! token. Events in which the search index shows no match cost nothing, so only a search by name, labels or field can give an empty page.
 
 use super::deleter::Deleters;
 use super::filter::Fold;
+use super::indexed::Entered;
 use super::item::{self, Item};
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
-use super::verb::Verb;
 use crate::audit::diff::full_diff;
 use crate::audit::mutations;
 use crate::audit::viewer::Viewer;
@@ -14,7 +14,7 @@ use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{ChangeRecord, Envelope, Retention};
-use eventstore_disk::{ReadError, Store};
+use eventstore_disk::{Origin, ReadError, Store, Verb};
 use kinds::catalog::Catalog;
 use protocol::{Change, ChangePage, Folded};
 use seams::{Order, blocking};
@@ -25,7 +25,7 @@ use types::error::StatusError;
 /// The cost at which a page ends, in bytes of events read: about 20,000 events.
 const PAGE_BUDGET: usize = 4 << 20;
 /// The cost of one random read.
-const SEEK_COST: usize = 2 << 10;
+pub(super) const SEEK_COST: usize = 2 << 10;
 /// The cost of parsing and comparing one byte of an object.
 const PARSE_COST: usize = 2;
 const BATCH_BYTES: usize = 64 << 10;
@@ -87,6 +87,7 @@ pub(super) fn page(
             retention,
             search,
             deleters: Deleters::new(store, &catalog),
+            entered: Entered::default(),
             cost: 0,
             page: Page {
                 items: Vec::new(),
@@ -105,16 +106,17 @@ pub(super) fn page(
     }
 }
 
-struct Scan<'a> {
-    viewer: &'a Viewer,
-    store: &'a Store,
+pub(super) struct Scan<'a> {
+    pub viewer: &'a Viewer,
+    pub store: &'a Store,
     catalogs: &'a Catalogs,
     catalog: &'a Arc<Catalog>,
-    retention: Arc<Retention>,
-    search: &'a Search,
+    pub retention: Arc<Retention>,
+    pub search: &'a Search,
     deleters: Deleters<'a>,
-    cost: usize,
-    page: Page,
+    pub entered: Entered,
+    pub cost: usize,
+    pub page: Page,
 }
 
 impl Scan<'_> {
@@ -123,6 +125,9 @@ impl Scan<'_> {
         while !self.is_full() {
             let Revisions { from, to } = self.page.rest;
             let from = from.max(self.page.horizon).max(1);
+            if key.is_none() && from <= to && self.follow_index(from..=to)? {
+                continue;
+            }
             let batch = store.scan_events(key.as_ref(), from..=to, order, BATCH_BYTES)?;
             if batch.events.is_empty() {
                 self.page.rest.from = from.max(to + 1);
@@ -140,12 +145,12 @@ impl Scan<'_> {
         Ok(())
     }
 
-    fn is_full(&self) -> bool {
+    pub fn is_full(&self) -> bool {
         self.page.items.len() >= self.search.limit || self.cost >= PAGE_BUDGET
     }
 
     /// Moves the range past `first..=last`.
-    fn advance(&mut self, first: u64, last: u64) {
+    pub fn advance(&mut self, first: u64, last: u64) {
         match self.search.order {
             Order::Ascending => self.page.rest.from = last + 1,
             Order::Descending => self.page.rest.to = first - 1,
@@ -153,7 +158,7 @@ impl Scan<'_> {
     }
 
     /// Adds the event's matching changes to the page. False if the page was full before the event's end.
-    fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
+    pub fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
         let filter = &self.search.filter;
         if filter.matches_actor(&event.actor) {
             let records = event.happened.changes();
@@ -198,13 +203,9 @@ impl Scan<'_> {
         if !filter.matches_verb(verb) || record.revision < self.retention.horizon_of(resource) {
             return Ok(());
         }
-        let past_catalog;
-        let mut kind = self.catalog.by_resource(resource);
-        if kind.is_none() {
-            past_catalog = self.catalogs.with_deleted()?;
-            kind = past_catalog.by_resource(resource);
-        }
-        let fold = filter.fold(event, verb, kind);
+        let catalog = self.catalog_with(resource)?;
+        let kind = catalog.by_resource(resource);
+        let fold = filter.fold(Origin::of(event), verb, kind);
         let is_update = record.before > 0 && record.hash.is_some();
         let shows_objects = fold.is_none() && (is_update || search.objects);
         let (before, after) = match filter.needs_objects() || shows_objects {
@@ -218,8 +219,7 @@ impl Scan<'_> {
             return Ok(());
         }
         match fold {
-            Some(Fold::StatusUpdate) => self.page.folded.status_updates += 1,
-            Some(Fold::Other) => self.page.folded.other += 1,
+            Some(fold) => self.count(fold, 1),
             None => {
                 let diff = field_diff.or_else(|| is_update.then(|| full_diff(&before, &after)));
                 let deleted_by = match verb {
@@ -242,6 +242,21 @@ impl Scan<'_> {
             }
         }
         Ok(())
+    }
+
+    pub fn count(&mut self, fold: Fold, changes: u64) {
+        match fold {
+            Fold::StatusUpdate => self.page.folded.status_updates += changes,
+            Fold::Other => self.page.folded.other += changes,
+        }
+    }
+
+    /// The current catalog, or the one with the deleted definitions if it lacks the resource.
+    pub fn catalog_with(&self, resource: &str) -> Result<Arc<Catalog>, ReadError> {
+        match self.catalog.by_resource(resource) {
+            Some(_) => Ok(self.catalog.clone()),
+            None => self.catalogs.with_deleted(),
+        }
     }
 
     /// The versions before and after a change; an absent one is null.

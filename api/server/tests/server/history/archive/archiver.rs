@@ -217,7 +217,7 @@ async fn an_archive_that_is_ahead_of_history_is_told() {
     let (_, last) = contents.segments.last_key_value().unwrap();
     let mut segment = read_segment(&archive, last).await.unwrap();
     segment.head.last = 1 << 40;
-    let (_, file) = Merge::begin(segment).unwrap().finish().unwrap();
+    let (_, file) = Merge::begin(segment, None).finish().unwrap();
     archive.remove([last.clone()]).await.unwrap();
     assert!(archive.put_new(&last.name, file.into()).await.unwrap());
 

@@ -205,7 +205,7 @@ async fn other_writers_may_merge_append_and_expire_meanwhile() {
         scene.archive().await;
     }
     let cluster = scene.server.replica().view().cluster;
-    merge(&scene.archive, cluster, &mut 0, || true)
+    merge(&scene.archive, cluster, None, &mut 0, || true)
         .await
         .unwrap();
     planned.execute(&scene.archive).await.unwrap();

@@ -448,7 +448,7 @@ async fn a_segment_with_a_long_head() {
         without: pruned.collect(),
     };
     let events = Vec::new();
-    let merge = Merge::begin(Segment { head, events }).unwrap();
+    let merge = Merge::begin(Segment { head, events }, None);
     let (head, file) = merge.finish().unwrap();
     let archive = Archive::in_memory();
     let name = archive.segment_name(head.cluster, SegmentName::of_first(head.first));

@@ -286,13 +286,17 @@ async fn many_small_files_become_few() {
         .await;
 
     let mut from = 0;
-    merge(&archive, cluster, &mut from, || false).await.unwrap();
+    merge(&archive, cluster, None, &mut from, || false)
+        .await
+        .unwrap();
     assert_eq!(
         names(&archive, cluster).await,
         before,
         "it was told to stop"
     );
-    merge(&archive, cluster, &mut from, || true).await.unwrap();
+    merge(&archive, cluster, None, &mut from, || true)
+        .await
+        .unwrap();
     let after = names(&archive, cluster).await;
     assert!(files_since(&moments[0], &after) <= 8, "{after:?}");
     assert_eq!(after.last(), before.last(), "the newest is as it was");
@@ -306,7 +310,9 @@ async fn many_small_files_become_few() {
     // Who writes on finds the end, and so does the next merge.
     for _ in 0..3 {
         many(&mut scene, 10).await;
-        merge(&archive, cluster, &mut from, || true).await.unwrap();
+        merge(&archive, cluster, None, &mut from, || true)
+            .await
+            .unwrap();
         is_whole(&scene, &archive).await;
     }
     let after = names(&archive, cluster).await;
@@ -344,15 +350,19 @@ async fn wherever_it_is_stopped_nothing_is_lost() {
     (scene.archive, _) = stopping(&small, usize::MAX);
     many(&mut scene, 12).await;
     let (unbroken, _) = stopping(&Arc::new(small.fork()), usize::MAX);
-    merge(&unbroken, cluster, &mut 0, || true).await.unwrap();
+    merge(&unbroken, cluster, None, &mut 0, || true)
+        .await
+        .unwrap();
     let expected = names(&unbroken, cluster).await;
     for changes in 0.. {
         let store = Arc::new(small.fork());
         let (archive, _) = stopping(&store, changes);
-        let stopped = merge(&archive, cluster, &mut 0, || true).await;
+        let stopped = merge(&archive, cluster, None, &mut 0, || true).await;
         let (archive, _) = stopping(&store, usize::MAX);
         is_whole(&scene, &archive).await;
-        merge(&archive, cluster, &mut 0, || true).await.unwrap();
+        merge(&archive, cluster, None, &mut 0, || true)
+            .await
+            .unwrap();
         assert_eq!(names(&archive, cluster).await, expected, "{changes}");
         is_whole(&scene, &archive).await;
         if stopped.is_ok() {
@@ -372,7 +382,7 @@ async fn several_may_do_it_while_others_read() {
         let archive = scene.archive.clone();
         tokio::spawn(async move {
             loop {
-                match merge(&archive, cluster, &mut 0, || true).await {
+                match merge(&archive, cluster, None, &mut 0, || true).await {
                     Ok(()) => {}
                     Err(error) => assert!(error.is_not_found(), "{error}"),
                 }
@@ -405,7 +415,7 @@ async fn who_began_to_read_before_reads_on() {
     many(&mut scene, 10).await;
     let before = scene.chains().await.all.remove(0);
     many(&mut scene, 10).await;
-    merge(&scene.archive, cluster, &mut 0, || true)
+    merge(&scene.archive, cluster, None, &mut 0, || true)
         .await
         .unwrap();
     let there = names(&scene.archive, cluster).await;

@@ -148,7 +148,7 @@ async fn a_damaged_file_in_the_way() {
         let many = scene.files("events").len();
         while before != scene.files("events") {
             before = scene.files("events");
-            merge(&scene.archive, cluster, &mut 0, || true)
+            merge(&scene.archive, cluster, None, &mut 0, || true)
                 .await
                 .unwrap();
             merges += 1;

@@ -1,5 +1,6 @@
 //! `GET /reckon/v1/changes`: scopes, filters, folding and masking.
 
+mod indexed;
 mod paging;
 
 use crate::harness::{Server, caller, server};
