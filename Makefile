@@ -48,7 +48,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit exchanges \
-	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-console clean target sudo \
+	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-release
 
 help:
@@ -74,6 +74,7 @@ help:
 	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
+	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
 # The tour finds kubectl beside the program.
@@ -177,6 +178,9 @@ bench-node: release tools
 
 bench-recovery: release tools
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
+
+bench-growth: release packages-run sudo
+	@$(FETCH) kubectl && .ci/isolated simulations/benchmarks/peers/churn.py $(RELEASE) $(ARGS)
 
 bench-console: release tools
 	@api/tests/console benchmark $(RELEASE)
