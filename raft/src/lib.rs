@@ -14,7 +14,7 @@
 //!
 //! | module | job |
 //! |---|---|
-//! | `node` | the public API, start-up, background tasks, and the handler of incoming RPCs |
+//! | `node` | the public API, start-up, background tasks, the handler of incoming RPCs, and rebuilding a damaged state |
 //! | `read_index` | linearizable reads |
 //! | `transport` | RPC messages and their sending side |
 //! | `election` | when this server may campaign |
@@ -54,7 +54,7 @@ pub use durations::{DurationHistogram, HistogramSnapshot};
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Node, NodeConfig,
-    NodeMetrics, StartError, Timings, TransferError,
+    NodeMetrics, RebuildError, StartError, StateCopy, Timings, TransferError,
 };
 pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;

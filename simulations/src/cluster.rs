@@ -451,6 +451,7 @@ impl SimCluster {
             max_supported_version: server.max_supported_version,
             election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
+            scrub_rate: Config::SCRUB_RATE,
             recovery: None,
             security,
         }

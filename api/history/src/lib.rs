@@ -13,6 +13,7 @@ pub mod recovery_key;
 pub mod replay;
 pub mod restore;
 mod routes;
+mod scrub_status;
 pub mod secret_keys;
 mod status;
 #[cfg(test)]

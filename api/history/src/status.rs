@@ -64,6 +64,7 @@ pub(crate) fn serve(
         secrets: Some(State::of(&view).summary()),
         archive,
         recovery: recovery.map(Recoverability::status),
+        scrub: Some(crate::scrub_status::of(replica)),
         build: own_build(),
     };
     Ok(Reply::json(200, &status))

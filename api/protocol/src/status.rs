@@ -55,9 +55,30 @@ pub struct Status {
     /// Whether the cluster can be recovered from that archive. Absent before 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub recovery: Option<RecoveryStatus>,
+    /// The background check of its stored data. Absent before 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub scrub: Option<ScrubStatus>,
     /// The program that it runs.
     #[serde(flatten)]
     pub build: Build,
+}
+
+/// A server's background check of its stored data, and the damage that it knows of.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ScrubStatus {
+    /// Whether a pass has begun and is not complete.
+    pub running: bool,
+    /// The bytes that this pass has checked.
+    pub checked_bytes: u64,
+    /// When the last complete pass ended, in RFC 3339.
+    pub last_pass: Option<String>,
+    /// The bytes that it checked.
+    pub last_pass_bytes: u64,
+    /// The first damage found, by the check or by any read, until the state is rebuilt.
+    pub damage: Option<String>,
+    /// Whether the server is copying or verifying another server's state.
+    pub rebuilding: bool,
 }
 
 /// The program that a server runs.

@@ -1,6 +1,6 @@
 //! One member of the control plane: Raft and the event store, without sockets and with no knowledge of kinds.
 //!
-//! [`Replica`] proposes and reads. Background loops watch disk space, compact history, compare digests, raise the log version and
+//! [`Replica`] proposes and reads. Background loops watch disk space, compact history, compare digests, check and rebuild stored data, raise the log version and
 //! change the membership.
 
 mod audit_id;
@@ -23,8 +23,10 @@ pub mod membership;
 pub mod pins;
 mod propose;
 mod queue;
+pub mod rebuild;
 mod replica;
 mod request;
+pub mod scrub;
 mod stats;
 mod status;
 

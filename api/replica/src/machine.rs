@@ -9,7 +9,7 @@ use seams::{Directory, DiskError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// The pointer file that names the database in use. It changes when a received snapshot is installed.
+/// The pointer file that names the database in use. It changes when a received snapshot or a rebuild's copy is installed.
 const POINTER: &str = "state.current";
 /// The database of a server that never received a snapshot.
 const INITIAL_DATABASE: &str = "state";
@@ -39,6 +39,15 @@ pub fn current_database(directory: &dyn Directory) -> Result<String, StoreError>
         return Err(DiskError::corrupt(what(), detail).into());
     }
     Ok(name)
+}
+
+/// Removes the initial database if it was replaced, and a crash or a reader prevented its removal then. Raft removes the received ones.
+pub(crate) fn remove_replaced(directory: &dyn Directory, current: &str) {
+    if current != INITIAL_DATABASE
+        && let Err(error) = directory.remove(INITIAL_DATABASE)
+    {
+        tracing::warn!(%error, "failed to remove a replaced database; the next start will retry");
+    }
 }
 
 impl StoreMachine {
@@ -182,16 +191,20 @@ impl Machine for StoreMachine {
     }
 
     fn install(&mut self, from: &str) -> Result<(), MachineError> {
+        let before = self.store.position();
         // Load the database before updating the pointer, so that an unreadable snapshot changes nothing.
         let retired = self.store.switch(from).map_err(failed)?;
         self.directory.write_file(POINTER, from.as_bytes())?;
         from.clone_into(&mut self.database);
         self.retired.push(retired);
-        self.installed.fetch_add(1, Ordering::Relaxed);
-        tracing::info!(
-            revision = self.store.view().revision,
-            "installed the leader's snapshot, because the missing log entries were purged"
-        );
+        // A rebuild leaves the position unchanged, and reports itself.
+        if self.store.position() != before {
+            self.installed.fetch_add(1, Ordering::Relaxed);
+            tracing::info!(
+                revision = self.store.view().revision,
+                "installed the leader's snapshot, because the missing log entries were purged"
+            );
+        }
         self.remove_retired()
     }
 }

@@ -6,6 +6,8 @@ use crate::fence::Fence;
 use crate::forward::Forward;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
+use crate::rebuild::Rebuild;
+use crate::scrub::Scrub;
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
 
@@ -43,6 +45,8 @@ pub(crate) struct Inner {
     pruning: CompactionStats,
     disk_monitor: DiskMonitor,
     pins: Pins,
+    pub(crate) scrub: Scrub,
+    pub(crate) rebuild: Rebuild,
     /// Unix time. `i64::MAX` without a certificate, as in the simulation.
     pub(crate) certificate_expiry_s: AtomicI64,
 }
@@ -68,7 +72,9 @@ impl Replica {
         config.raft.stepped_down = fence.why().is_some();
         let database = machine::current_database(&*seams.directory)?;
         let max_supported_version = config.store.max_supported_version;
+        let rebuild = Rebuild::new(config.store.clone());
         let store = Store::open(seams.directory.clone(), &database, config.store)?;
+        machine::remove_replaced(&*seams.directory, &database);
         let directory = seams.directory.clone();
         let machine = machine::StoreMachine::new(store.clone(), directory, database, config.tamper);
         let snapshots_installed = machine.installed();
@@ -82,6 +88,8 @@ impl Replica {
             Some(damage) => StartError::Damaged { damage, error },
             None => error.into(),
         })?;
+        let scrub = Scrub::load(&*seams.directory, &store);
+        node.avoid_leadership(store.damages().count() > 0);
         let queue = Queue::start(
             node.clone(),
             config.queue,
@@ -107,6 +115,8 @@ impl Replica {
             pruning: CompactionStats::default(),
             disk_monitor,
             pins: Pins::default(),
+            scrub,
+            rebuild,
             certificate_expiry_s: AtomicI64::new(i64::MAX),
         })))
     }
@@ -259,6 +269,7 @@ impl Replica {
 
     /// Stops gracefully: transfers leadership, flushes the state and writes the shutdown snapshot.
     pub async fn stop(&self) -> std::io::Result<()> {
+        self.mark_damage();
         self.0.node.stop().await?;
         if let Err(error) = seams::blocking(|| self.0.store.write_shutdown_snapshot()) {
             tracing::warn!(%error, "failed to write the shutdown snapshot; the next start will be slower");

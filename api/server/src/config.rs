@@ -56,6 +56,8 @@ pub struct Config {
     pub queue: QueueLimits,
     /// Below it users' writes are refused.
     pub disk_reserve: DiskReserve,
+    /// The bytes a second that the background check of stored data reads. Zero turns it off.
+    pub scrub_rate: u64,
     /// The highest level of the log that this server reads: this program's own, but in tests of upgrades.
     pub max_supported_version: u32,
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
@@ -115,6 +117,7 @@ impl Config {
     pub const ELECTION_TIMEOUT_MS: u64 = *Self::ELECTION_TIMEOUTS_MS.start();
     pub const MAX_SUPPORTED_VERSION: u32 = eventstore::MAX_SUPPORTED_VERSION;
     pub const MAX_OUTCOMES: usize = eventstore_disk::StoreConfig::MAX_OUTCOMES;
+    pub const SCRUB_RATE: u64 = replica::scrub::DEFAULT_RATE;
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
     /// Room for 1,024 nodes of a /24 each.
     pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
@@ -150,6 +153,7 @@ impl Config {
                 usual.keep_entries,
             ),
             ("snapshot-keep-bytes", own.keep_bytes, usual.keep_bytes),
+            ("scrub-rate", self.scrub_rate, Self::SCRUB_RATE),
         ];
         let numbers = numbers.into_iter().filter(|(_, own, usual)| own != usual);
         let numbers = numbers.map(|(flag, own, _)| (flag, own.to_string()));
@@ -280,6 +284,7 @@ mod tests {
             max_supported_version: Config::MAX_SUPPORTED_VERSION,
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
+            scrub_rate: Config::SCRUB_RATE,
             security: SecurityConfig::default(),
             recovery: None,
         }

@@ -55,6 +55,7 @@ impl Collector for ServerCollector {
         history(&mut page, replica)?;
         objects(&mut page, replica, &self.catalogs)?;
         comparison(&mut page, replica)?;
+        scrub(&mut page, replica)?;
         disk(&mut page, replica)?;
         archive(&mut page, replica, &self.archiving)?;
         if let Some(recoverability) = &self.recovery {
@@ -294,6 +295,41 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
         "reckon_fenced",
         "1 if this server is fenced because its history diverged from the majority's, else 0",
         u64::from(replica.fenced().is_some()),
+    )
+}
+
+fn scrub(page: &mut Page, replica: &Replica) -> fmt::Result {
+    let (progress, rebuild) = (replica.scrub_progress(), replica.rebuild_status());
+    page.gauge(
+        "reckon_scrub_checked_bytes",
+        "Bytes that the current pass of the background check has read; 0 between passes",
+        progress.checked_bytes,
+    )?;
+    page.gauge(
+        "reckon_scrub_last_pass_bytes",
+        "Bytes that the last complete pass of the background check read",
+        progress.last_pass_bytes,
+    )?;
+    page.gauge(
+        "reckon_scrub_last_pass_timestamp_seconds",
+        "Unix time at which the last complete pass of the background check ended; 0 before the first",
+        progress.last_pass_ms.unwrap_or_default() / 1_000,
+    )?;
+    page.gauge(
+        "reckon_damaged",
+        "1 if this server's state or snapshot is damaged and not rebuilt yet, else 0",
+        u64::from(replica.damage().is_some()),
+    )?;
+    page.gauge(
+        "reckon_rebuilding",
+        "1 while this server copies or verifies another server's state to replace its own, else 0",
+        u64::from(rebuild.phase.is_rebuilding()),
+    )?;
+    page.counters(
+        "reckon_rebuilds",
+        "Attempts to rebuild this server's damaged state, by result",
+        "result",
+        &[("succeeded", rebuild.succeeded), ("failed", rebuild.failed)],
     )
 }
 

@@ -1,5 +1,5 @@
 //! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
-//! log and program versions, digests, disk usage, backup pins and the archive's position.
+//! log and program versions, digests, health, disk usage, backup pins and the archive's position.
 
 use crate::members::builds::{self, METHOD_BUILD};
 use async_trait::async_trait;
@@ -11,6 +11,7 @@ use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
 use replica::log_version::{self, METHOD_LOG_VERSION};
 use replica::pins::{self, METHOD_PIN};
+use replica::rebuild::health::{self, METHOD_HEALTH};
 use replica::{
     METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,
     METHOD_TRANSFER_LEADERSHIP, Replica,
@@ -43,6 +44,7 @@ impl Peers {
             METHOD_REPLICATION_STATUS,
             METHOD_TRANSFER_LEADERSHIP,
             METHOD_DIGEST,
+            METHOD_HEALTH,
             METHOD_DISK_USAGE,
             METHOD_PIN,
             METHOD_ARCHIVED,
@@ -74,6 +76,7 @@ impl Handler for Peers {
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
             METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
+            METHOD_HEALTH => Ok(health::answer(hub.replica())),
             METHOD_DIGEST => {
                 // It may be read from the disk, for which the log must not wait.
                 let replica = hub.replica().clone();

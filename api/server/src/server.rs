@@ -21,6 +21,7 @@ use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
 use replica::damage::recovery_advice;
 use replica::membership::reconcile;
+use replica::rebuild::{self, handover};
 use replica::{
     METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_check,
     hash_check, log_version,
@@ -389,6 +390,12 @@ impl Parts {
             ),
             tasks::spawn("pruning", compaction::prune(replica.clone())),
             tasks::spawn("digest-check", hash_check::run(replica.clone())),
+            tasks::spawn(
+                "scrub",
+                replica::scrub::run(replica.clone(), config.scrub_rate),
+            ),
+            tasks::spawn("damage-handover", handover::run(replica.clone())),
+            tasks::spawn("rebuild", rebuild::run(replica.clone())),
             tasks::spawn("disk-check", disk_check::run(replica.clone())),
             tasks::spawn("watch-dispatch", dispatch_watches(replica.clone())),
             tasks::spawn("catalog", registry.catalogs().clone().follow()),

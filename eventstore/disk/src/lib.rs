@@ -26,6 +26,7 @@ pub use history::times::TimeBound;
 pub use store::outcomes::{OutcomeWaiter, ProposalResult};
 pub use store::past::Page;
 pub use store::scan::EventBatch;
+pub use store::scrub::Scrubbed;
 pub use store::status::Status;
 pub use store::verify::{Verified, VerifyError};
 pub use store::wait::Progress;

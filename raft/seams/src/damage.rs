@@ -18,8 +18,8 @@ pub struct DamageTracker {
 impl DamageTracker {
     /// Records an error. Only the first is logged, because later ones usually repeat it.
     pub fn record(&self, what: impl Display) {
-        self.count.fetch_add(1, Ordering::Relaxed);
         let mut first = self.lock();
+        self.count.fetch_add(1, Ordering::Relaxed);
         if first.is_none() {
             tracing::error!(damage = %what, "data corruption detected on disk");
             *first = Some(what.to_string());
@@ -33,6 +33,13 @@ impl DamageTracker {
         if first.as_ref().is_some_and(|first| what.contains(first)) {
             *first = Some(what);
         }
+    }
+
+    /// Forgets all errors, because the damaged data is gone.
+    pub fn reset(&self) {
+        let mut first = self.lock();
+        self.count.store(0, Ordering::Relaxed);
+        *first = None;
     }
 
     /// The description of the first error.
@@ -115,7 +122,11 @@ impl Disk for Tracked<Arc<dyn Disk>> {
         self.damages.observe(self.inner.checkpoint(into))
     }
 
+    /// Does nothing in a damaged database, because a compaction that meets the damage fails all later writes.
     fn reclaim(&self) -> Result<(), DiskError> {
+        if self.damages.count() > 0 {
+            return Ok(());
+        }
         self.damages.observe(self.inner.reclaim())
     }
 
@@ -125,6 +136,10 @@ impl Disk for Tracked<Arc<dyn Disk>> {
 
     fn prefetch(&self, newest_bytes: u64) {
         self.inner.prefetch(newest_bytes);
+    }
+
+    fn drop_cache(&self) {
+        self.inner.drop_cache();
     }
 
     fn statistics(&self) -> Statistics {

@@ -219,6 +219,9 @@ pub trait Disk: Reader + Send + Sync + 'static {
     /// left for the reads to report.
     fn prefetch(&self, _newest_bytes: u64) {}
 
+    /// Empties the block cache, so that every block is next read from its file and verified.
+    fn drop_cache(&self) {}
+
     fn statistics(&self) -> Statistics;
 
     /// Roughly how many bytes it takes on disk.

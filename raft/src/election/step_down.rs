@@ -1,4 +1,4 @@
-//! Keeps a stopping or fenced server out of leadership. It still votes and stores the log.
+//! Keeps a stopping, fenced or damaged server out of leadership. It still votes and stores the log.
 //!
 //! After the leader dies, such a server may be the only one with all committed entries, and then no other can win its vote. If that
 //! lasts, it campaigns after all and replicates its log, and the layer above transfers leadership away again.
@@ -15,6 +15,8 @@ const CAMPAIGN_AFTER: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(crate) struct StepDown {
     is_active: AtomicBool,
+    /// The same for a while: the server is damaged, and another can lead.
+    is_avoiding: AtomicBool,
     /// When this server first refused its vote to a candidate with a shorter log. Cleared when it hears from a leader.
     first_refusal: Mutex<Option<Instant>>,
 }
@@ -23,16 +25,26 @@ impl StepDown {
     pub(crate) fn new(is_active: bool) -> Self {
         Self {
             is_active: is_active.into(),
+            is_avoiding: AtomicBool::default(),
             first_refusal: Mutex::default(),
         }
     }
 
     pub(crate) fn activate(&self) {
-        self.is_active.store(true, Ordering::Release);
+        self.is_active.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns whether that is a change.
+    pub(crate) fn set_avoiding(&self, avoid: bool) -> bool {
+        let changed = self.is_avoiding.swap(avoid, Ordering::SeqCst) != avoid;
+        if changed {
+            self.record_leader_contact();
+        }
+        changed
     }
 
     pub(crate) fn is_active(&self) -> bool {
-        self.is_active.load(Ordering::Acquire)
+        self.is_active.load(Ordering::SeqCst) || self.is_avoiding.load(Ordering::SeqCst)
     }
 
     pub(crate) fn record_leader_contact(&self) {

@@ -20,6 +20,8 @@ pub(crate) struct LogRetention {
     /// The most bytes of log retained for a follower that lags or is down.
     lagging_bytes: u64,
     holds: Mutex<BTreeMap<NodeId, Hold>>,
+    /// The index after which the copy for this server's own rebuild needs all entries.
+    rebuild: Mutex<Option<u64>>,
 }
 
 /// The part of the log that one follower still needs.
@@ -35,6 +37,7 @@ impl LogRetention {
         Self {
             lagging_bytes,
             holds: Mutex::default(),
+            rebuild: Mutex::default(),
         }
     }
 
@@ -57,6 +60,11 @@ impl LogRetention {
             hold.bytes_max = (snapshot_bytes / SNAPSHOT_SIZE_DIVISOR)
                 .clamp(SNAPSHOT_RETENTION_MIN, SNAPSHOT_RETENTION_MAX);
         }
+    }
+
+    /// Retains the entries after `index` for this server's own rebuild, or ends that.
+    pub(crate) fn retain_for_rebuild(&self, index: Option<u64>) {
+        *self.rebuild.lock().unwrap_or_else(PoisonError::into_inner) = index;
     }
 
     /// The index up to which the log can be purged now, or `None` if a follower still needs it.
@@ -91,7 +99,17 @@ impl LogRetention {
             let bytes = after(hold.index).bytes;
             wanted.contains(&hold.index) && bytes <= hold.bytes_max && bytes <= free()
         };
-        let needed = holds.values().filter(is_kept).map(|hold| hold.index).min();
+        let rebuild = *self.rebuild.lock().unwrap_or_else(PoisonError::into_inner);
+        let rebuild = rebuild.map(|index| Hold {
+            index,
+            bytes_max: SNAPSHOT_RETENTION_MAX,
+        });
+        let needed = holds
+            .values()
+            .chain(&rebuild)
+            .filter(is_kept)
+            .map(|hold| hold.index)
+            .min();
         let upto = needed.unwrap_or(wanted.end);
         // A follower that always lags must not pin the whole log. Purge behind it in batches, not after each entry that it receives.
         let freed = after(wanted.start).bytes.saturating_sub(after(upto).bytes);
@@ -202,6 +220,19 @@ mod tests {
         log.retention.start_snapshot(FOLLOWER, 0);
         log.check(None, 490, 500, None);
         log.check(None, 490, 501, Some(490));
+    }
+
+    #[test]
+    fn log_is_retained_for_a_rebuild_within_bounds() {
+        let mut log = Log::new(0);
+        log.retention.retain_for_rebuild(Some(50));
+        log.check(Some(510), 500, 510, None);
+        log.check(Some(4_146), 4_100, 4_146, None);
+        log.check(Some(4_147), 4_100, 4_147, Some(4_100));
+        log.retention.retain_for_rebuild(Some(4_150));
+        log.check(Some(4_510), 4_500, 4_510, None);
+        log.retention.retain_for_rebuild(None);
+        log.check(Some(4_510), 4_500, 4_510, Some(4_500));
     }
 
     #[test]

@@ -3,7 +3,10 @@
 mod append;
 mod check_quorum;
 mod config;
+mod donor;
+mod fetch_copy;
 mod handler_slot;
+mod install_copy;
 mod members;
 mod publisher;
 mod removal;
@@ -38,6 +41,7 @@ use rpc_handler::Handlers;
 
 pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
 pub use config::{NodeConfig, Timings};
+pub use fetch_copy::{RebuildError, StateCopy};
 pub use members::ChangeError;
 pub use start::StartError;
 pub use transfer::TransferError;
@@ -346,6 +350,20 @@ impl Node {
         self.inner.raft.runtime_config().elect(false);
     }
 
+    /// Like [`Self::step_down`], until it is called with `false`.
+    pub fn avoid_leadership(&self, avoid: bool) {
+        let step_down = &self.inner.transport.step_down;
+        if !step_down.set_avoiding(avoid) {
+            return;
+        }
+        let config = self.inner.raft.runtime_config();
+        config.elect(!step_down.is_active());
+        // A concurrent `step_down` must not be undone.
+        if step_down.is_active() {
+            config.elect(false);
+        }
+    }
+
     /// The reason, if this server is refusing replication for lack of disk space ([`NodeConfig::keep_free`]).
     pub fn low_disk_reason(&self) -> Option<String> {
         self.inner.transport.min_free_space.refusal()
@@ -360,7 +378,7 @@ impl Node {
             .set_needed_for_quorum(needed);
     }
 
-    /// The corruption detected since the start: in the log, and in outgoing snapshots.
+    /// The corruption detected in the log since the start, and in outgoing snapshots since the state was last replaced.
     pub fn damages(&self) -> (&DamageTracker, &DamageTracker) {
         let snapshots = self.inner.machine.snapshots();
         (self.inner.log.damages(), snapshots.damages())

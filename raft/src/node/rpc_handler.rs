@@ -16,6 +16,7 @@ use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode, Worker};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::donor::Donor;
 use crate::codec::{self, WireVote};
 use crate::membership::{CallerAuthorizer, Rejection, RejectionKind, removed};
 use crate::read_index::ReadIndex;
@@ -23,9 +24,9 @@ use crate::snapshot::{Chunk, Snapshot};
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
 use crate::transport::messages::{
-    APPEND, Append, AppendOutcome, AppendReply, MAY_LEAD, Message, PRE_VOTE, READ, READ_WITH_VOTE,
-    RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd,
-    TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
+    APPEND, Append, AppendOutcome, AppendReply, COPY_BEGIN, COPY_END, COPY_READ, MAY_LEAD, Message,
+    PRE_VOTE, READ, READ_WITH_VOTE, RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END,
+    SnapshotBegin, SnapshotEnd, TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
 };
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 
@@ -40,6 +41,7 @@ pub(crate) struct RpcHandler {
     pub(crate) callers: Arc<CallerAuthorizer>,
     /// The thread that writes incoming snapshot files.
     pub(crate) files: Box<dyn Worker>,
+    pub(crate) donor: Donor,
 }
 
 #[async_trait]
@@ -96,6 +98,15 @@ impl Handler for RpcHandler {
                 let end = self.decode(from, &body)?;
                 self.snapshot_end(end).await
             }
+            COPY_BEGIN => {
+                self.callers.check(from, method)?;
+                let (receiver, begin) = self.decode_with_sender(from, &body)?;
+                Ok(self.reply(self.donor.begin(receiver, begin)?))
+            }
+            COPY_END => {
+                self.donor.end(self.decode(from, &body)?);
+                Ok(self.reply(()))
+            }
             _ => {
                 self.registered_handler(from, method)?
                     .call(from, method, body)
@@ -110,6 +121,11 @@ impl Handler for RpcHandler {
         method: &str,
         body: Bytes,
     ) -> Result<ByteStream, Refusal> {
+        if method == COPY_READ {
+            self.callers.check(from, method)?;
+            let chunk = self.donor.read(self.decode(from, &body)?).await?;
+            return Ok(Box::pin(futures::stream::iter([Ok(codec::encode(&chunk))])));
+        }
         self.registered_handler(from, method)?
             .stream(from, method, body)
             .await
@@ -323,7 +339,7 @@ impl RpcHandler {
         self.transport.id_mismatch.record_leader_contact();
         if self.transport.step_down.is_active() {
             return Err(unavailable(
-                "this server is fenced or stopping and cannot become the leader",
+                "this server is fenced, damaged or stopping and cannot become the leader",
             ));
         }
         let request = TransferLeaderRequest::new(

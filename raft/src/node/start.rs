@@ -16,6 +16,7 @@ use tokio::task::JoinHandle;
 
 use super::append::Limits;
 use super::config::{NodeConfig, Timings};
+use super::donor::Donor;
 use super::handler_slot::HandlerSlot;
 use super::publisher::Publisher;
 use super::rpc_handler::{Handlers, RpcHandler};
@@ -121,6 +122,7 @@ impl Node {
             reads: reads.clone(),
             handlers: handlers.clone(),
             files: thread(&seams, "snapshot-receive")?,
+            donor: Donor::new(machine.clone(), transport.clone()),
         });
         seams.network.serve(handler_slot.clone());
         let (publish, status) = watch::channel(Status::new(config.id));

@@ -37,7 +37,7 @@ pub enum TransferError {
     #[error("there is no other voting member to transfer leadership to")]
     NoOtherVoter,
     /// The transfer was not started.
-    #[error("the transfer target is fenced or stopping")]
+    #[error("the transfer target is fenced, damaged or stopping")]
     NotElectable,
     /// The transfer was not started.
     #[error("the transfer target does not answer")]

@@ -8,6 +8,7 @@ mod handle;
 mod incoming;
 mod meta;
 mod read;
+mod rebuild;
 mod receive;
 #[cfg(test)]
 mod tests;
@@ -157,7 +158,7 @@ impl Snapshots {
         kept.map_err(io::Error::other)
     }
 
-    /// The corruption detected in outgoing snapshots.
+    /// The corruption detected in outgoing snapshots, since the state was last replaced.
     pub(crate) fn damages(&self) -> &Arc<DamageTracker> {
         &self.damages
     }

@@ -15,7 +15,7 @@ use openraft::storage::{EntryResponder, RaftStateMachine};
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftSnapshotBuilder};
 use seams::{Directory, Runtime, Worker};
-use tokio::sync::watch;
+use tokio::sync::{Mutex as AsyncMutex, MutexGuard as AsyncMutexGuard, watch};
 use tokio::time::Instant;
 
 use super::machine::{Applied, Committed, Machine, MachineError};
@@ -61,6 +61,8 @@ pub(crate) struct MachineHandle {
     /// The latency of applying a batch.
     applies: Arc<DurationHistogram>,
     snapshots_taken: AtomicU64,
+    /// Held while the applied position changes.
+    advancing: AsyncMutex<()>,
 }
 
 impl Applier {
@@ -87,6 +89,7 @@ impl Applier {
             failed: watch::Sender::new(None),
             applies: Arc::default(),
             snapshots_taken: AtomicU64::default(),
+            advancing: AsyncMutex::default(),
         };
         Ok(Self {
             shared: Arc::new(shared),
@@ -103,6 +106,23 @@ impl MachineHandle {
     /// Watches the position of the last applied entry.
     pub(crate) fn applied(&self) -> watch::Receiver<Option<Position>> {
         self.applied.subscribe()
+    }
+
+    /// The index of the last applied entry, or 0.
+    pub(crate) fn applied_index(&self) -> u64 {
+        self.applied.borrow().map_or(0, |at| at.index)
+    }
+
+    /// Waits until the entry at `index` is applied.
+    pub(crate) async fn wait_applied(&self, index: u64) {
+        let reached = |at: &Option<Position>| at.is_some_and(|at| at.index >= index);
+        // This cannot fail, because `self` holds the sender.
+        let _ = self.applied().wait_for(reached).await;
+    }
+
+    /// Keeps the applied position from changing until the guard is dropped.
+    pub(crate) async fn pause(&self) -> AsyncMutexGuard<'_, ()> {
+        self.advancing.lock().await
     }
 
     /// The clock stamped on the last entry applied here.
@@ -161,6 +181,7 @@ impl MachineHandle {
         let Some(last) = batch.last().map(|committed| committed.position) else {
             return Ok(());
         };
+        let _advancing = self.advancing.lock().await;
         let small = batch.len() <= INLINE_ENTRIES_MAX && bytes <= INLINE_BYTES_MAX;
         let (clock, applies) = (self.clock_ms.clone(), self.applies.clone());
         let log = self.log.clone();
@@ -220,6 +241,29 @@ impl MachineHandle {
             .map_err(|error| self.record_failure(error))
     }
 
+    /// Takes a temporary checkpoint for another member's rebuild. A failure to create it does not stop the node.
+    pub(crate) async fn checkpoint_for_copy(
+        &self,
+        transfer: u64,
+    ) -> io::Result<(Snapshot, Position)> {
+        self.flush_ahead().await?;
+        let snapshot = self.snapshots.send_copy(transfer);
+        let taken = self.with(move |machine| {
+            machine.flush()?;
+            let position = machine.applied()?.position.unwrap_or_default();
+            let created = machine.checkpoint(snapshot.name());
+            Ok(created.map(|()| (snapshot, position)))
+        });
+        taken.await?.map_err(io::Error::other)
+    }
+
+    /// Replaces the state with a copy at the same position. Apply must be paused.
+    pub(crate) async fn switch_to_copy(&self, copy: Snapshot) -> io::Result<()> {
+        let snapshots = self.snapshots.clone();
+        self.with(move |machine| switch(machine, &copy, &snapshots))
+            .await
+    }
+
     /// Takes a checkpoint and publishes it as the newest snapshot.
     pub(crate) async fn take_snapshot(&self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let snapshots = self.snapshots.clone();
@@ -243,6 +287,20 @@ impl MachineHandle {
         self.snapshots_taken.fetch_add(1, Ordering::Relaxed);
         Ok(SnapshotOf::<Types, Snapshot> { meta, snapshot })
     }
+}
+
+/// Installs a received database.
+fn switch(
+    machine: &mut dyn Machine,
+    to: &Snapshot,
+    snapshots: &Snapshots,
+) -> Result<(), MachineError> {
+    // The state machine owns the database from here on, even if the installation fails, because it may already have switched to it. If it
+    // has not, the next start removes the database.
+    to.disown();
+    // Before the switch, so that the old state's damage is never attributed to the new one.
+    snapshots.damages().reset();
+    machine.install(to.name())
 }
 
 /// Records the members that the batch's membership entries remove.
@@ -345,6 +403,7 @@ impl RaftStateMachine<Types> for Applier {
         let log = self.shared.log.clone();
         let now = ids(&meta.last_membership);
         let expected = meta.last_log_id.map(Position::from);
+        let _advancing = self.shared.advancing.lock().await;
         self.shared
             .with(move |machine| {
                 // A local checkpoint is copied, because it may still be sent to followers.
@@ -354,10 +413,7 @@ impl RaftStateMachine<Types> for Applier {
                     snapshots.copy(&snapshot)?
                 };
                 let before = ids(&stored_membership(&machine.applied()?)?);
-                // The state machine owns the database from here on, even if the installation fails, because it may already have switched to
-                // it. If it has not, the next start removes the database.
-                snapshot.disown();
-                machine.install(snapshot.name())?;
+                switch(machine, &snapshot, &snapshots)?;
                 before
                     .difference(&now)
                     .for_each(|id| log.record_removed(*id));

@@ -43,7 +43,7 @@ pub trait Machine: Send + 'static {
     fn checkpoint(&mut self, into: &str) -> Result<(), MachineError>;
 
     /// Replaces the state with the verified and synced snapshot `from`, and takes ownership of that database. The switch must be atomic
-    /// under a crash, and durable on return.
+    /// under a crash, and durable on return. In a rebuild, `from` is at the position that is already applied.
     fn install(&mut self, from: &str) -> Result<(), MachineError>;
 }
 

@@ -19,6 +19,10 @@ pub(crate) const READ_WITH_VOTE: &str = "raft.read-by";
 pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
 pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
 pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";
+/// A damaged server's calls to the donor of its rebuild. `COPY_READ` opens a stream of one chunk.
+pub(crate) const COPY_BEGIN: &str = "raft.copy-begin";
+pub(crate) const COPY_READ: &str = "raft.copy-read";
+pub(crate) const COPY_END: &str = "raft.copy-end";
 
 /// A message between servers.
 #[derive(Debug, Serialize, Deserialize)]
@@ -102,4 +106,25 @@ pub(crate) struct SnapshotBegin {
 pub(crate) struct SnapshotEnd {
     pub(crate) transfer: u64,
     pub(crate) vote: WireVote,
+}
+
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub(crate) struct CopyBegin {
+    pub(crate) transfer: u64,
+    /// The copy must include this entry, because the receiver retains only later ones.
+    pub(crate) min_index: u64,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct CopyOffer {
+    pub(crate) position: Position,
+    /// Name and length.
+    pub(crate) files: Vec<(String, u64)>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct CopyRead {
+    pub(crate) transfer: u64,
+    pub(crate) file: String,
+    pub(crate) offset: u64,
 }

@@ -17,6 +17,7 @@ pub mod live_restore;
 pub mod member;
 pub mod resource;
 pub mod revocation;
+mod scrub_note;
 pub mod search;
 pub mod shred;
 pub mod status;

@@ -222,6 +222,10 @@ fn text(summary: &Summary) -> String {
     if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
         note(&super::encryption::summary(secrets));
     }
+    if let Some(scrub) = super::scrub_note::note(summary.members.iter().filter_map(Report::status))
+    {
+        note(&scrub);
+    }
     let mut shown = Vec::new();
     if let Some(recovery) = &summary.recovery {
         recovery_notes(recovery).iter().for_each(|it| note(it));

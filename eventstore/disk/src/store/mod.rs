@@ -10,6 +10,7 @@ pub(crate) mod past;
 mod prune;
 mod publish;
 pub(crate) mod scan;
+pub(crate) mod scrub;
 pub(crate) mod status;
 pub(crate) mod verify;
 pub(crate) mod wait;

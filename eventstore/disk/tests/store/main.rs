@@ -21,6 +21,7 @@ mod pack;
 mod past;
 mod prune;
 mod renewals;
+mod scrub;
 mod start;
 mod switch;
 mod times;

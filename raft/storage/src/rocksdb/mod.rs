@@ -48,6 +48,8 @@ pub(crate) struct RocksDb {
     families: ColumnFamilies,
     /// Kept because it owns the statistics.
     options: Options,
+    cache: Cache,
+    cache_bytes: usize,
     name: String,
     parent: PathBuf,
     wal: bool,
@@ -84,6 +86,8 @@ impl RocksDb {
             db,
             families,
             options: rocks_options,
+            cache,
+            cache_bytes: options.cache_bytes,
             name: name.to_owned(),
             parent: parent.to_owned(),
             wal: options.wal,
@@ -185,6 +189,12 @@ impl Disk for RocksDb {
 
     fn use_zstd(&self) -> Result<(), DiskError> {
         self.switch_to_zstd()
+    }
+
+    fn drop_cache(&self) {
+        let mut cache = self.cache.clone();
+        cache.set_capacity(0);
+        cache.set_capacity(self.cache_bytes);
     }
 
     fn statistics(&self) -> Statistics {

@@ -184,6 +184,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         max_supported_version: eventstore::MAX_SUPPORTED_VERSION,
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         max_outcomes: 100,
+        scrub_rate: Config::SCRUB_RATE,
         recovery: Some(history::recovery_key::ServerSettings {
             name: place.name,
             ..Default::default()
