@@ -20,6 +20,7 @@ mod leadership;
 pub mod log_version;
 mod machine;
 pub mod membership;
+pub mod packing;
 pub mod pins;
 mod propose;
 mod queue;

@@ -389,6 +389,7 @@ impl Parts {
                 compaction::run(replica.clone(), config.retention),
             ),
             tasks::spawn("pruning", compaction::prune(replica.clone())),
+            tasks::spawn("packing", replica::packing::run(replica.clone())),
             tasks::spawn("digest-check", hash_check::run(replica.clone())),
             tasks::spawn(
                 "scrub",
