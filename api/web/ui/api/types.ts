@@ -2383,6 +2383,36 @@ export interface Scheduling {
 }
 
 /**
+ * A server's background check of its stored data, and the damage that it knows of.
+ */
+export interface ScrubStatus {
+  /**
+   * Whether a pass has begun and is not complete.
+   */
+  running: boolean;
+  /**
+   * The bytes that this pass has checked.
+   */
+  checkedBytes: number;
+  /**
+   * When the last complete pass ended, in RFC 3339.
+   */
+  lastPass: string | null;
+  /**
+   * The bytes that it checked.
+   */
+  lastPassBytes: number;
+  /**
+   * The first damage found, by the check or by any read, until the state is rebuilt.
+   */
+  damage: string | null;
+  /**
+   * Whether the server is copying or verifying another server's state.
+   */
+  rebuilding: boolean;
+}
+
+/**
  * Where clients and agents reach the cluster.
  */
 export interface ServerList {
@@ -2516,6 +2546,10 @@ export interface Status {
    * Whether the cluster can be recovered from that archive. Absent before 0.3.
    */
   recovery?: RecoveryStatus | null;
+  /**
+   * The background check of its stored data. Absent before 0.3.
+   */
+  scrub?: ScrubStatus | null;
   /**
    * The program's version. Absent if unknown, as for a server before 0.3.
    */
