@@ -58,7 +58,8 @@ impl Chains {
     pub(super) async fn calendar(&self, archive: &Archive) -> Result<Calendar, ArchiveError> {
         let base = self.whole_bases().pop();
         let since = base.map_or(0, |base| base.revision());
-        let mut calendar = Calendar::default();
+        let settings = base.map(|base| base.head.settings.clone());
+        let mut calendar = settings.unwrap_or_default().calendar;
         let segments = self.newest().map_or(&[][..], |chain| &chain.segments);
         for (file, _) in segments.iter().filter(|(_, head)| head.last > since) {
             match envelopes(archive, file).await {
