@@ -148,6 +148,23 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 0m, exp_samples: []}
   - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="ReckonServerFenced"}', value: 1}, {labels: '{alertname="ReckonDataCorrupt"}', value: 1}]}
+- name: a server has rebuilt itself
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_rebuilds_total{job="reckon",instance="a",result="failed"}', values: 0 1 1}
+  - {series: 'reckon_rebuilds_total{job="reckon",instance="a",result="succeeded"}', values: 0 0 1}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 1m, exp_samples: []}
+  - {expr: *firing, eval_time: 2m, exp_samples: [{labels: '{alertname="ReckonServerRebuilt"}', value: 1}]}
+- name: the background check completes no pass
+  interval: 4m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x2600}
+  - {series: 'reckon_scrub_last_pass_timestamp_seconds{job="reckon",instance="a"}', values: 60x2600}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 167h, exp_samples: []}
+  - {expr: *firing, eval_time: 169h, exp_samples: [{labels: '{alertname="ReckonScrubOverdue"}', value: 1}]}
 - name: no majority agrees on the history
   interval: 1m
   input_series:

@@ -110,6 +110,19 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} has read corrupt data from its disk."
       description: See "Damaged or diverged servers" in operations.md.
+  - alert: ReckonServerRebuilt
+    expr: increase(reckon_rebuilds_total{result="succeeded"}[1d]) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} has replaced its damaged state with another server's. Check its disk."
+      description: See "Damaged servers" in operations.md.
+  - alert: ReckonScrubOverdue
+    expr: time() - reckon_scrub_last_pass_timestamp_seconds > 2 * 86400
+    for: 5d
+    labels: {severity: warning}
+    annotations:
+      summary: "{{ $labels.instance }} has not completed a background check of its data for a week."
+      description: See "The background check" in operations.md.
   - alert: ReckonDiskAlmostFull
     expr: reckon_disk_free_bytes < 2 * reckon_disk_reserve_bytes
     for: 5m
