@@ -49,7 +49,7 @@ mod status;
 mod transport;
 mod types;
 
-pub use clock::{COUNTED_STOP_MS, CalendarOffset, MajorityOffset, resume_ms};
+pub use clock::{COUNTED_STOP_MS, MajorityOffset, resume_ms};
 pub use durations::{DurationHistogram, HistogramSnapshot};
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
@@ -58,7 +58,7 @@ pub use node::{
 };
 pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;
-pub use state_machine::{Applied, Committed, Flusher, Machine, MachineError};
+pub use state_machine::{Applied, CalendarOffset, Committed, Flusher, Machine, MachineError};
 pub use status::{Role, Status};
 pub use transport::Proposer;
 pub use types::{Member, NodeId, Position};

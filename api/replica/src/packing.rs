@@ -26,7 +26,9 @@ pub async fn run(replica: Replica) {
             PAUSE_MAX
         } else {
             match step(&replica, &mut worker).await {
-                Ok(Packing { more: true, .. }) => (PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX),
+                Ok(Packing { more: true, .. }) => {
+                    (PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)
+                }
                 Ok(_) => PAUSE_MAX,
                 Err(error) => {
                     tracing::error!(%error, retry_s = RETRY.as_secs(), "failed to pack history; retrying");

@@ -22,7 +22,12 @@ DATA = API / "tests/data/released/242065c4.tar.xz"
 ANSWERS = API / "tests/data/released/242065c4.answers.jsonl"
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards"}
-NEW_ROUTES = {"GET /reckon/v1/openapi.json", "GET /reckon/v1/backup/recovery", "POST /reckon/v1/recovery-key"}
+NEW_ROUTES = {
+    "GET /reckon/v1/openapi.json",
+    "GET /reckon/v1/backup/recovery",
+    "POST /reckon/v1/recovery-key",
+    "POST /reckon/v1/clock",
+}
 
 
 def differences(path: str, old: Any, new: Any) -> Iterator[str]:

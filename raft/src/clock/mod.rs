@@ -4,5 +4,4 @@ mod log_clock;
 mod timekeeper;
 
 pub use log_clock::{COUNTED_STOP_MS, MajorityOffset, resume_ms};
-pub use timekeeper::CalendarOffset;
 pub(crate) use timekeeper::Timekeeper;

@@ -11,9 +11,6 @@ use super::log_clock::{LastEntry, LogClock, MajorityOffset, Monotonic};
 use crate::state_machine::MachineHandle;
 use crate::types::{Metrics, NodeId};
 
-/// Reads calendar time minus the log's clock at the last applied entry, in milliseconds. `None` while the log cannot record steps.
-pub type CalendarOffset = Box<dyn Fn() -> Option<i64> + Send + Sync>;
-
 pub(crate) struct Timekeeper {
     clock: Mutex<LogClock>,
     wall: Arc<dyn Clock>,

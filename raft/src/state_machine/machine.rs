@@ -26,7 +26,7 @@ pub trait Machine: Send + 'static {
     fn clock_ms(&self) -> u64;
 
     /// Returns a function that reads the offset of calendar time from any thread.
-    fn calendar_offset(&self) -> crate::CalendarOffset {
+    fn calendar_offset(&self) -> CalendarOffset {
         Box::new(|| None)
     }
 
@@ -46,6 +46,9 @@ pub trait Machine: Send + 'static {
     /// under a crash, and durable on return. In a rebuild, `from` is at the position that is already applied.
     fn install(&mut self, from: &str) -> Result<(), MachineError>;
 }
+
+/// Reads calendar time minus the log's clock at the last applied entry, in milliseconds. `None` while the log cannot record steps.
+pub type CalendarOffset = Box<dyn Fn() -> Option<i64> + Send + Sync>;
 
 /// Makes everything durable that the state machine has applied by the time of the call.
 pub type Flusher = Box<dyn Fn() -> Result<(), MachineError> + Send>;

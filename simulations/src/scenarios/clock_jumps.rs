@@ -338,11 +338,11 @@ fn long_stop_steps_calendar_time_before_the_first_write_and_does_not_count() {
     run_scenario(async {
         let began = Instant::now();
         let mut harness = Harness::start(0, None).await;
-        // An idle cluster records its clock, so that most of this hour counts.
-        sleep(Duration::from_secs(3_600)).await;
+        // An idle cluster records its clock, so that most of this time counts.
+        sleep(Duration::from_secs(700)).await;
         let stopped = harness.replica(0).clock();
         (0..3).for_each(|server| harness.cluster.crash(server));
-        sleep(Duration::from_secs(3_600)).await;
+        sleep(Duration::from_secs(700)).await;
         for server in 0..3 {
             harness.cluster.start(server).await.unwrap();
         }
@@ -350,7 +350,7 @@ fn long_stop_steps_calendar_time_before_the_first_write_and_does_not_count() {
             (0..300).map(|number| propose_after(harness.replica(number % 3), number as u64 * 5));
         for event in join_all(proposals).await {
             let stamped = event.unwrap().envelope.time;
-            assert!(stamped.since_ms(stopped) >= HOUR_MS, "{stamped}");
+            assert!(stamped.since_ms(stopped) >= 700_000, "{stamped}");
         }
         check_calendar(&harness, began, 0);
         let counted_ms = harness.replica(0).clock().since_ms(stopped);

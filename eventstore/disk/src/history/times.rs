@@ -1,10 +1,9 @@
 //! Finds the revision of a time. Calendar time can repeat or skip a range, but within one period it never decreases, so each period
-//! takes a binary search. These methods block on the disk.
+//! takes a binary search.
 
+use crate::StoreError;
 use crate::history::published::Published;
-use crate::{ReadError, Store, StoreError};
 use eventstore::{AmbiguousTime, Envelope, Period, Time};
-use seams::blocking;
 
 /// Whether the events stamped exactly at a time belong to the result.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -13,64 +12,15 @@ pub enum TimeBound {
     Before,
 }
 
-impl Store {
-    /// The last revision stamped at or before a time, in a history that has ended. See [`Self::find_time`].
-    pub fn revision_at(&self, time: Time) -> Result<Option<u64>, ReadError> {
-        self.find_time(TimeBound::AtOrBefore, time, Time::default())
-    }
+pub(crate) type Found = Result<Option<u64>, AmbiguousTime>;
 
-    /// The last revision up to a calendar time; `None` if that is before the first event. A time that a step skipped gives the
-    /// revision before the step, and one that has not occurred by `now` gives the newest. One that occurred twice in the retained
-    /// history is [`ReadError::Ambiguous`].
-    pub fn find_time(
+impl Published {
+    pub(crate) fn find_time(
         &self,
         bound: TimeBound,
         time: Time,
         now: Time,
-    ) -> Result<Option<u64>, ReadError> {
-        self.search(|published| published.find_time(bound, time, now))
-    }
-
-    /// The last revision at or before a value of the continuous clock; `None` if that is before the first event.
-    pub fn revision_at_clock(&self, clock: Time) -> Result<Option<u64>, ReadError> {
-        self.search(|published| {
-            let view = &published.view;
-            if view.revision > 0 && view.clock <= clock {
-                return Ok(Ok(Some(view.revision)));
-            }
-            let calendar = &view.settings.calendar;
-            let is_reached = |event: &Envelope| calendar.clock_at(event.last, event.time) <= clock;
-            published.last_where(1, view.revision, is_reached).map(Ok)
-        })
-    }
-
-    /// Runs a search over the retained history. No result means `Compacted` if anything was pruned.
-    fn search(
-        &self,
-        search: impl FnOnce(&Published) -> Result<Found, StoreError>,
-    ) -> Result<Option<u64>, ReadError> {
-        let published = self.published();
-        let horizon = published.view.retention.horizon();
-        let result = blocking(|| search(&published));
-        // Pruning may have removed records during the search. The newest revision is found without them.
-        if !matches!(result, Ok(Ok(Some(found))) if found == published.view.revision) {
-            self.published().check_retained(None, horizon)?;
-        }
-        published.history.note_missing(&result);
-        match result?? {
-            None if horizon > 0 => Err(ReadError::Compacted {
-                asked: horizon - 1,
-                horizon,
-            }),
-            found => Ok(found),
-        }
-    }
-}
-
-type Found = Result<Option<u64>, AmbiguousTime>;
-
-impl Published {
-    fn find_time(&self, bound: TimeBound, time: Time, now: Time) -> Result<Found, StoreError> {
+    ) -> Result<Found, StoreError> {
         let (calendar, now) = (&self.view.settings.calendar, now.max(self.view.time()));
         let mut found = Vec::new();
         for period in calendar.periods(now).filter(|period| period.contains(time)) {
@@ -107,7 +57,7 @@ impl Published {
     }
 
     /// The last retained event from `first` to `last` that `is_reached` accepts. It must accept a prefix of them.
-    fn last_where(
+    pub(crate) fn last_where(
         &self,
         first: u64,
         last: u64,

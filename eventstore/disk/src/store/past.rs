@@ -7,6 +7,7 @@ use crate::history::key_sets;
 use crate::history::layout::Name;
 use crate::history::past::{Bounds, Version, object_of};
 use crate::history::published::Published;
+use crate::history::times::{Found, TimeBound};
 use crate::{ReadError, Store, StoreError};
 use eventstore::{Envelope, Event, EventKind, Key, Object, Text, Time};
 use seams::blocking;
@@ -232,6 +233,58 @@ impl Store {
                 published.history.note_missing(&history);
                 return Ok(history?);
             }
+        }
+    }
+
+    /// The last revision stamped at or before a time, in a history that has ended. See [`Self::find_time`].
+    pub fn revision_at(&self, time: Time) -> Result<Option<u64>, ReadError> {
+        self.find_time(TimeBound::AtOrBefore, time, Time::default())
+    }
+
+    /// The last revision up to a calendar time; `None` if that is before the first event. A time that a step skipped gives the
+    /// revision before the step, and one that has not occurred by `now` gives the newest. One that occurred twice in the retained
+    /// history is [`ReadError::Ambiguous`].
+    pub fn find_time(
+        &self,
+        bound: TimeBound,
+        time: Time,
+        now: Time,
+    ) -> Result<Option<u64>, ReadError> {
+        self.search_time(|published| published.find_time(bound, time, now))
+    }
+
+    /// The last revision at or before a value of the continuous clock; `None` if that is before the first event.
+    pub fn revision_at_clock(&self, clock: Time) -> Result<Option<u64>, ReadError> {
+        self.search_time(|published| {
+            let view = &published.view;
+            if view.revision > 0 && view.clock <= clock {
+                return Ok(Ok(Some(view.revision)));
+            }
+            let calendar = &view.settings.calendar;
+            let is_reached = |event: &Envelope| calendar.clock_at(event.last, event.time) <= clock;
+            published.last_where(1, view.revision, is_reached).map(Ok)
+        })
+    }
+
+    /// Runs a search over the retained history. No result means `Compacted` if anything was pruned.
+    fn search_time(
+        &self,
+        search: impl FnOnce(&Published) -> Result<Found, StoreError>,
+    ) -> Result<Option<u64>, ReadError> {
+        let published = self.published();
+        let horizon = published.view.retention.horizon();
+        let result = blocking(|| search(&published));
+        // Pruning may have removed records during the search. The newest revision is found without them.
+        if !matches!(result, Ok(Ok(Some(found))) if found == published.view.revision) {
+            self.published().check_retained(None, horizon)?;
+        }
+        published.history.note_missing(&result);
+        match result?? {
+            None if horizon > 0 => Err(ReadError::Compacted {
+                asked: horizon - 1,
+                horizon,
+            }),
+            found => Ok(found),
         }
     }
 
