@@ -6,7 +6,9 @@
 mod data_dir;
 mod filesystem;
 mod rocksdb;
+mod sizes;
 mod wal;
 
 pub use self::rocksdb::write_stall::write_stall_time;
 pub use data_dir::FileDirectory;
+pub use data_dir::ballast::release_ballast_if_full;

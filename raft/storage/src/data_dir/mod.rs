@@ -3,6 +3,7 @@
 //! A small file is replaced by writing, syncing and renaming a temporary file, so a crash leaves the old or the new content. A database is
 //! renamed before it is deleted, so a half-deleted one is never opened.
 
+pub(crate) mod ballast;
 mod checksum;
 mod lock;
 #[cfg(test)]
@@ -14,6 +15,7 @@ use std::io::{self, ErrorKind, Read, Seek, SeekFrom, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use nix::fcntl::Flock;
@@ -32,6 +34,10 @@ const REMOVED: &str = ".removed";
 #[derive(Debug)]
 pub struct FileDirectory {
     path: PathBuf,
+    /// Shared with the open databases.
+    reserve: Arc<AtomicU64>,
+    /// Cleared once the file system has refused to allocate a ballast.
+    supports_ballast: AtomicBool,
     _lock: Flock<File>,
 }
 
@@ -47,8 +53,14 @@ impl FileDirectory {
         }
         // Raises the limit now, because a long log has hundreds of open files and is opened before any RocksDB.
         open_files::raise_limit();
+        ballast::release_ballast_if_full(&path)?;
         let lock = lock::acquire(&path)?;
-        let directory = Self { path, _lock: lock };
+        let directory = Self {
+            path,
+            reserve: Arc::default(),
+            supports_ballast: AtomicBool::new(true),
+            _lock: lock,
+        };
         directory.sweep()?;
         Ok(directory)
     }
@@ -118,7 +130,8 @@ impl Directory for FileDirectory {
         Ok(if options.wal && !skip_migration {
             Arc::new(Wal::open(&self.path, name)?)
         } else {
-            Arc::new(RocksDb::open(&self.path, name, options)?)
+            let database = RocksDb::open(&self.path, name, options)?;
+            Arc::new(database.with_reserve(self.reserve.clone()))
         })
     }
 
@@ -165,6 +178,23 @@ impl Directory for FileDirectory {
 
     fn capacity(&self) -> Result<DiskCapacity, DiskError> {
         capacity(&self.path)
+    }
+
+    fn set_reserve(&self, bytes: u64) {
+        self.reserve.store(bytes, Ordering::Relaxed);
+    }
+
+    fn ballast(&self) -> Option<u64> {
+        let is_supported = self.supports_ballast.load(Ordering::Relaxed);
+        is_supported.then(|| ballast::size(&self.path))
+    }
+
+    fn set_ballast(&self, bytes: u64) -> Result<(), DiskError> {
+        if !ballast::set(&self.path, bytes)? {
+            tracing::info!("the file system does not support fallocate; keeping no ballast");
+            self.supports_ballast.store(false, Ordering::Relaxed);
+        }
+        Ok(())
     }
 
     fn files(&self, name: &str) -> Result<Vec<FileInfo>, DiskError> {

@@ -58,6 +58,20 @@ fn free_space_is_positive_and_within_the_total() {
 }
 
 #[test]
+fn ballast_takes_blocks_and_outlives_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    assert_eq!(directory.ballast(), Some(0));
+    directory.set_ballast(1 << 20).unwrap();
+    drop(directory);
+    let directory = FileDirectory::open(folder.path()).unwrap();
+    assert!(directory.ballast() >= Some(1 << 20));
+    assert_eq!(fs::read(folder.path().join("ballast")).unwrap(), b"");
+    directory.set_ballast(0).unwrap();
+    assert_eq!(directory.names().unwrap(), [LOCK_FILE]);
+}
+
+#[test]
 fn interrupted_removal_is_finished_at_the_next_start() {
     let folder = tempfile::tempdir().unwrap();
     fs::create_dir(folder.path().join("state.removed")).unwrap();

@@ -135,6 +135,13 @@ impl<'a> Handles<'a> {
         families.chain(once(self.default)).collect()
     }
 
+    /// Each family with its name.
+    pub fn named(&self) -> impl Iterator<Item = (&'a str, &'a ColumnFamily)> {
+        let families = self.families.iter().copied();
+        let families = families.map(|(family, handle)| (family.name.as_str(), handle));
+        families.chain(once((DEFAULT, self.default)))
+    }
+
     /// The family to which `key` is written.
     pub fn for_write(&self, key: &[u8]) -> &'a ColumnFamily {
         self.family(key).map_or(self.default, |(_, handle)| handle)

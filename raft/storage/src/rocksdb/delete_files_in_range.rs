@@ -36,7 +36,7 @@ impl RocksDb {
                 continue;
             };
             let (bytes, last) = self.files_in_range(name, &from, &to)?;
-            let Some(last) = last.filter(|_| bytes >= self.write_buffer_bytes) else {
+            let Some(last) = last.filter(|_| bytes >= self.sizes.write_buffer) else {
                 continue;
             };
             // An open view may still need the files. It lasts only for a request, so a later call deletes them.
@@ -98,7 +98,7 @@ mod tests {
     use std::path::Path;
 
     use crate::rocksdb::RocksDb;
-    use crate::rocksdb::options::L0_COMPACTION_TRIGGER;
+    use crate::rocksdb::options::ORDERED_L0_COMPACTION_TRIGGER;
     use crate::rocksdb::tests::{hashed_key, wait_for_background_work};
     use seams::{Batch, Disk, DiskError, DiskOptions, Order, Range, Reader, Synced};
 
@@ -221,7 +221,7 @@ mod tests {
         }
         let (peak, bytes) = compacted["lazy"];
         // Allows for the files in level 0, those below the deletion threshold, and one that is partly retained.
-        let slack = (L0_COMPACTION_TRIGGER as u64 + 4) * BUFFER_BYTES as u64;
+        let slack = (ORDERED_L0_COMPACTION_TRIGGER as u64 + 4) * BUFFER_BYTES as u64;
         let retained = u64::from(RETAINED) * RECORD_BYTES;
         assert!(
             peak < retained + slack,

@@ -22,7 +22,7 @@ mod zstd;
 use std::ffi::CStr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 
 use rocksdb::checkpoint::Checkpoint;
 use rocksdb::statistics::Ticker;
@@ -30,6 +30,7 @@ use rocksdb::{Cache, ColumnFamily, DB, FlushOptions, Options};
 use seams::{Batch, Disk, DiskError, DiskOptions, Reader, Statistics, Synced};
 
 use crate::filesystem::{capacity, sync_folder};
+use crate::sizes::Sizes;
 use column_families::ColumnFamilies;
 use delete_files_in_range::DeletableRanges;
 use error::translate;
@@ -54,7 +55,9 @@ pub(crate) struct RocksDb {
     parent: PathBuf,
     wal: bool,
     uses_zstd: AtomicBool,
-    write_buffer_bytes: u64,
+    sizes: Sizes,
+    /// The free space that reclaiming leaves alone.
+    reserve: Arc<AtomicU64>,
     reclaim: Reclaim,
     deletable: DeletableRanges,
 }
@@ -66,7 +69,8 @@ impl RocksDb {
         options: &DiskOptions,
     ) -> Result<Self, DiskError> {
         let cache = Cache::new_lru_cache(options.cache_bytes);
-        let mut rocks_options = rocks_options(options, &cache);
+        let sizes = Sizes::new(capacity(parent)?.total, options);
+        let mut rocks_options = rocks_options(options, sizes, &cache);
         rocks_options.set_use_direct_io_for_flush_and_compaction(supports_direct_io(parent)?);
         let ordered = ordered_options(&rocks_options, &cache);
         let path = parent.join(name);
@@ -92,10 +96,16 @@ impl RocksDb {
             parent: parent.to_owned(),
             wal: options.wal,
             uses_zstd: AtomicBool::new(false),
-            write_buffer_bytes: options.write_buffer_bytes as u64,
+            sizes,
+            reserve: Arc::default(),
             reclaim: Reclaim::default(),
             deletable: DeletableRanges::default(),
         })
+    }
+
+    pub(crate) fn with_reserve(mut self, reserve: Arc<AtomicU64>) -> Self {
+        self.reserve = reserve;
+        self
     }
 
     fn path(&self) -> PathBuf {
@@ -175,11 +185,9 @@ impl Disk for RocksDb {
     }
 
     fn reclaim(&self) -> Result<(), DiskError> {
-        let free = capacity(&self.parent)?.free;
-        self.delete_files_in_ranges(free)?;
-        self.reclaim
-            .start(&self.db, &self.path(), free)
-            .map_err(|error| self.failed("reclaiming disk space in", error))
+        let started = self.reclaim.request(self);
+        started.map_err(|error| DiskError::io("starting the compaction thread", error))?;
+        self.delete_files_in_ranges(capacity(&self.parent)?.free)
     }
 
     fn prefetch(&self, newest_bytes: u64) {

@@ -10,6 +10,7 @@ use rocksdb::{
 use seams::{DiskError, DiskOptions, Range};
 
 use super::open_files;
+use crate::sizes::Sizes;
 
 /// RocksDB's info log (`LOG`), of which the newest few files are enough.
 const INFO_LOG_FILES_MAX: usize = 4;
@@ -25,8 +26,17 @@ const BACKGROUND_REFILL_US: i64 = 10_000;
 const BACKGROUND_FAIRNESS: i32 = 10;
 /// The most memtables, full or active. Beyond it, writes wait for a flush.
 const WRITE_BUFFERS_MAX: i32 = 4;
-/// The number of level 0 files that triggers a compaction. Three times as many slow writes down.
-pub(super) const L0_COMPACTION_TRIGGER: i32 = 12;
+/// The number of level 0 files that triggers a compaction. Twice as many slow writes down. It is high, because with random keys each such
+/// compaction rewrites the whole next level.
+const L0_COMPACTION_TRIGGER: i32 = 32;
+/// The same for ordered keys, whose files can be dropped only once they have left level 0.
+pub(super) const ORDERED_L0_COMPACTION_TRIGGER: i32 = 12;
+/// The last level, which holds most of the data.
+pub(super) const BOTTOM_LEVEL: i32 = 6;
+/// Each level is this many times as large as the one above it.
+const LEVEL_MULTIPLIER: u64 = 8;
+/// The MANIFEST is rewritten beyond this size, because every checkpoint copies it. RocksDB raises the limit if the live files need more.
+const MANIFEST_BYTES: usize = 1 << 20;
 /// Values of at least this size are stored in blob files.
 const BLOB_BYTES_MIN: u64 = 512;
 /// Bloom filter bits per key; 10 give about 1 % false positives.
@@ -39,13 +49,13 @@ pub(super) fn ordered_options(others: &Options, cache: &Cache) -> Options {
     blocks.set_block_cache(cache);
     let mut options = others.clone();
     options.set_block_based_table_factory(&blocks);
-    options.set_compaction_style(DBCompactionStyle::Level);
     options.set_compression_per_level(&[DBCompressionType::Lz4]);
     options.set_enable_blob_files(false);
+    options.set_level_zero_file_num_compaction_trigger(ORDERED_L0_COMPACTION_TRIGGER);
     options
 }
 
-pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
+pub(super) fn rocks_options(options: &DiskOptions, sizes: Sizes, cache: &Cache) -> Options {
     let mut blocks = BlockBasedOptions::default();
     blocks.set_block_cache(cache);
     blocks.set_bloom_filter(BLOOM_BITS, false);
@@ -61,22 +71,35 @@ pub(super) fn rocks_options(options: &DiskOptions, cache: &Cache) -> Options {
     // Flushed files are not compressed, because a compaction soon rewrites them.
     rocks.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
     // Large values are written to blob files once, at the flush, and compactions move only their references. A blob file is deleted when
-    // all its values are. `reclaim` rewrites the files that are mostly garbage.
+    // all its values are. `reclaim` rewrites the files that are partly garbage.
     rocks.set_enable_blob_files(true);
     rocks.set_min_blob_size(BLOB_BYTES_MIN);
+    rocks.set_blob_file_size(sizes.compaction / 4);
     // Each family has its own memtable, and the ordered keys are the smaller share of the writes.
     let per_family = match options.in_order.as_slice() {
-        [] => options.write_buffer_bytes,
-        _ => options.write_buffer_bytes / 4 * 3,
+        [] => sizes.write_buffer,
+        _ => sizes.write_buffer / 4 * 3,
     };
-    rocks.set_write_buffer_size(per_family);
+    rocks.set_write_buffer_size(per_family as usize);
     rocks.set_max_write_buffer_number(WRITE_BUFFERS_MAX);
-    // Universal compaction merges files of similar size, so a record is rewritten only each time the database has grown severalfold.
-    // Levelled compaction would merge every dozen flushes into all existing data, up to hundreds of MiB of small records.
-    rocks.set_compaction_style(DBCompactionStyle::Universal);
+    // Levelled compaction rewrites a few files at a time. Universal compaction writes less, but needs as much free space as the tables take,
+    // and cannot compact a part of the keys.
+    rocks.set_compaction_style(DBCompactionStyle::Level);
+    rocks.set_num_levels(BOTTOM_LEVEL + 1);
+    rocks.set_level_compaction_dynamic_level_bytes(true);
+    rocks.set_max_bytes_for_level_multiplier(LEVEL_MULTIPLIER as f64);
+    // This bounds level 0 and the next level, which are compacted together.
+    rocks.set_max_bytes_for_level_base(sizes.compaction / 2);
+    rocks.set_target_file_size_base(sizes.compaction / LEVEL_MULTIPLIER);
+    rocks.set_max_compaction_bytes(sizes.compaction);
+    // Only level 0 delays writes. The lower levels of a database that universal compaction wrote are far above their targets at first.
+    rocks.set_soft_pending_compaction_bytes_limit(0);
+    rocks.set_hard_pending_compaction_bytes_limit(0);
+    rocks.set_max_manifest_file_size(MANIFEST_BYTES);
+    rocks.set_manifest_preallocation_size(MANIFEST_BYTES);
     rocks.set_level_zero_file_num_compaction_trigger(L0_COMPACTION_TRIGGER);
-    rocks.set_level_zero_slowdown_writes_trigger(3 * L0_COMPACTION_TRIGGER);
-    rocks.set_level_zero_stop_writes_trigger(5 * L0_COMPACTION_TRIGGER);
+    rocks.set_level_zero_slowdown_writes_trigger(2 * L0_COMPACTION_TRIGGER);
+    rocks.set_level_zero_stop_writes_trigger(3 * L0_COMPACTION_TRIGGER);
     // These threads keep the writers' CPU priority. At a lower one, other processes starve them until writes stall, and only a privileged
     // process could then raise it again.
     rocks.set_max_background_jobs(BACKGROUND_JOBS);

@@ -1,332 +1,214 @@
-//! Reclaims the space of deleted keys with a manual compaction, because size-triggered compactions seldom touch old data.
+//! Frees the space of deleted and overwritten values with manual compactions, because size-triggered compactions seldom touch old data.
 //!
-//! Once enough is deleted, all tables are compacted and the oldest quarter of the blob files is rewritten, at no more than
-//! `DiskOptions::background_bytes_per_s`. A rewrite needs space before it frees any, so on a nearly full disk it does less or nothing.
+//! A cycle first compacts the upper levels down, which drops old records and shows RocksDB which blobs are garbage. It then rewrites the
+//! oldest blob files. Both go through the keys in pieces, so the free space that they need does not grow with the database.
 
-use std::fs;
-use std::path::Path;
+mod files;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+use std::io;
+use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::mpsc::{self, Receiver, RecvTimeoutError, Sender};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
+use std::time::{Duration, Instant};
 
-use rocksdb::{BottommostLevelCompaction, CompactOptions, DB, Error};
+use rocksdb::{BottommostLevelCompaction, ColumnFamily, CompactOptions, DB, Error, FlushOptions};
 
-use super::prefetch::number;
+use super::RocksDb;
+use super::column_families::ColumnFamilies;
+use crate::filesystem::capacity;
+use crate::sizes::Sizes;
+use files::Files;
+use plan::{Budget, Effort, Piece};
 
-/// The thresholds for a compaction: the share of garbage in the blob files, and the share of tombstones among the records.
-const GARBAGE_RATIO_MAX: f64 = 0.5;
-const TOMBSTONE_RATIO_MAX: f64 = 0.25;
-/// The compaction writes at most half of the free space, which leaves the rest for concurrent writes.
-const FREE_SPACE_DIVISOR: u64 = 2;
-/// One compaction rewrites at most the oldest quarter of the blob files.
-const BLOB_FILES_DIVISOR: usize = 4;
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The checks that follow one request. They end, because the caller stops asking when a compaction would be harmful, as with damaged files.
+const CHECKS_PER_REQUEST: u32 = 15;
+/// After a cycle, only cheap work is done for this multiple of its duration, unless the disk is filling up.
+const REST_FACTOR: u32 = 19;
+/// How many checks a piece waits for free space. A snapshot holds the replaced files until the next one is taken.
+const SPACE_CHECKS_MAX: u32 = 15;
 
-/// The thread of the current manual compaction, if any.
+/// The thread that reclaims space, from the first request until the database is closed.
 #[derive(Default)]
-pub(super) struct Reclaim(Mutex<Option<JoinHandle<()>>>);
+pub(super) struct Reclaim {
+    thread: Mutex<Option<(Sender<()>, JoinHandle<()>)>>,
+    checks_left: Arc<AtomicU32>,
+}
 
 impl Reclaim {
-    /// Starts a compaction on its own thread, if none is running, a threshold is reached, and `free` bytes are enough.
-    pub fn start(&self, db: &Arc<DB>, folder: &Path, free: u64) -> Result<(), Error> {
+    pub fn request(&self, disk: &RocksDb) -> io::Result<()> {
+        self.checks_left
+            .store(CHECKS_PER_REQUEST, Ordering::Relaxed);
         let mut running = self.running();
-        if running.as_ref().is_some_and(|handle| !handle.is_finished()) {
-            return Ok(());
-        }
-        let many_deletions = has_many_deletions(db)?;
-        if !many_deletions && !has_much_blob_garbage(db)? {
-            return Ok(());
-        }
-        let tables = db.property_int_value(c"rocksdb.live-sst-files-size")?;
-        let tables = tables.unwrap_or(0);
-        let Some(part) = blob_age_cutoff(free, tables, &blob_sizes(folder), many_deletions) else {
-            tracing::debug!(free, "skipping compaction: not enough free disk space");
-            return Ok(());
-        };
-        // Only the default family has blob files.
-        db.set_options(&[
-            ("enable_blob_garbage_collection", "true"),
-            ("blob_garbage_collection_age_cutoff", &part.to_string()),
-        ])?;
-        let db = db.clone();
-        let compact = move || {
-            let mut options = CompactOptions::default();
-            options.set_exclusive_manual_compaction(false);
-            options.set_bottommost_level_compaction(BottommostLevelCompaction::Force);
-            db.compact_range_opt(None::<&[u8]>, None::<&[u8]>, &options);
-            // Otherwise later compactions would rewrite blob files too, regardless of free space.
-            if let Err(error) = db.set_options(&[("enable_blob_garbage_collection", "false")]) {
-                tracing::warn!(%error, "failed to disable blob garbage collection");
-            }
-        };
-        match thread::Builder::new()
-            .name("reclaim".to_owned())
-            .spawn(compact)
-        {
-            Ok(thread) => *running = Some(thread),
-            Err(error) => {
-                tracing::warn!(%error, "failed to start the compaction thread; retrying later")
-            }
+        if running.is_none() {
+            let (stop, stopped) = mpsc::channel();
+            let (reclaimer, span) = (Reclaimer::new(disk, stopped), tracing::Span::current());
+            let checks_left = self.checks_left.clone();
+            let thread = thread::Builder::new().name("reclaim".to_owned());
+            let thread = thread.spawn(move || span.in_scope(|| reclaimer.run(&checks_left)))?;
+            *running = Some((stop, thread));
         }
         Ok(())
     }
 
-    /// Cancels the compaction and waits for it, before the database is closed.
+    /// Cancels any compaction and waits for the thread, before the database is closed.
     pub fn cancel(&self, db: &DB) {
-        if let Some(thread) = self.running().take() {
-            if !thread.is_finished() {
-                db.cancel_all_background_work(false);
-            }
+        if let Some((stop, thread)) = self.running().take() {
+            drop(stop);
+            db.cancel_all_background_work(false);
             // A panic has already been reported.
             drop(thread.join());
         }
     }
 
-    fn running(&self) -> MutexGuard<'_, Option<JoinHandle<()>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    fn running(&self) -> MutexGuard<'_, Option<(Sender<()>, JoinHandle<()>)>> {
+        self.thread.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// The sizes of the blob files, oldest first.
-fn blob_sizes(folder: &Path) -> Vec<u64> {
-    let files = fs::read_dir(folder).into_iter().flatten().flatten();
-    let files = files.filter(|file| file.path().extension().is_some_and(|kind| kind == "blob"));
-    let mut files: Vec<_> = files
-        .filter_map(|file| Some((number(&file.path()), file.metadata().ok()?.len())))
-        .collect();
-    files.sort_unstable();
-    files.into_iter().map(|(_, len)| len).collect()
+struct Reclaimer {
+    db: Arc<DB>,
+    families: ColumnFamilies,
+    sizes: Sizes,
+    reserve: Arc<AtomicU64>,
+    /// Measures the disk's free bytes.
+    free: Box<dyn Fn() -> u64 + Send>,
+    stopped: Receiver<()>,
 }
 
-/// The fraction of the blob files that can be rewritten with `free` bytes, besides all SST files (`tables` bytes). `None` if the SST files
-/// do not fit, or if too few blob files fit to justify rewriting them. `always` skips the second check, for when rewriting the SST files
-/// frees space by itself.
-fn blob_age_cutoff(free: u64, tables: u64, blob_sizes: &[u64], always: bool) -> Option<f64> {
-    let budget = free / FREE_SPACE_DIVISOR;
-    let mut left = budget.checked_sub(tables)?;
-    let oldest = &blob_sizes[..blob_sizes.len() / BLOB_FILES_DIVISOR];
-    let fits = oldest.iter().take_while(|bytes| {
-        let rest = left.checked_sub(**bytes);
-        left = rest.unwrap_or(left);
-        rest.is_some()
-    });
-    let moved = fits.count();
-    if moved == oldest.len() {
-        return Some(1.0 / BLOB_FILES_DIVISOR as f64);
-    }
-    // Adds half a file, because RocksDB rounds the file count down.
-    let part = (moved as f64 + 0.5) / blob_sizes.len() as f64;
-    (always || budget - left >= 2 * tables).then_some(part)
-}
-
-fn has_much_blob_garbage(db: &DB) -> Result<bool, Error> {
-    let bytes = |property| Ok::<_, Error>(db.property_int_value(property)?.unwrap_or(0) as f64);
-    let garbage = bytes(c"rocksdb.live-blob-file-garbage-size")?;
-    Ok(garbage > 0.0 && garbage >= GARBAGE_RATIO_MAX * bytes(c"rocksdb.live-blob-file-size")?)
-}
-
-/// Includes the memtable, which may not be flushed for a long time if there are few writes.
-fn has_many_deletions(db: &DB) -> Result<bool, Error> {
-    let count = |property| Ok::<_, Error>(db.property_int_value(property)?.unwrap_or(0));
-    let mut records = count(c"rocksdb.num-entries-active-mem-table")?;
-    let mut deletions = count(c"rocksdb.num-deletes-active-mem-table")?;
-    for file in db.live_files()? {
-        if file.column_family_name == rocksdb::DEFAULT_COLUMN_FAMILY_NAME {
-            records += file.num_entries;
-            deletions += file.num_deletions;
+impl Reclaimer {
+    fn new(disk: &RocksDb, stopped: Receiver<()>) -> Self {
+        let folder = disk.path();
+        Self {
+            db: disk.db.clone(),
+            families: disk.families.clone(),
+            sizes: disk.sizes,
+            reserve: disk.reserve.clone(),
+            free: Box::new(move || capacity(&folder).map_or(0, |capacity| capacity.free)),
+            stopped,
         }
     }
-    Ok(deletions > 0 && deletions as f64 >= TOMBSTONE_RATIO_MAX * records as f64)
-}
 
-#[cfg(test)]
-mod tests {
-    use std::time::{Duration, Instant};
-
-    use super::*;
-    use crate::rocksdb::RocksDb;
-    use crate::rocksdb::tests::{hashed_key, wait_for_background_work};
-    use seams::{Batch, Disk, DiskOptions, Reader, Synced};
-
-    fn needs_compaction(db: &DB) -> Result<bool, Error> {
-        Ok(has_much_blob_garbage(db)? || has_many_deletions(db)?)
+    fn run(&self, checks_left: &AtomicU32) {
+        let (mut rest_until, mut is_failing) = (Instant::now(), false);
+        loop {
+            let began = Instant::now();
+            let count = |left: u32| left.checked_sub(1);
+            let result = match checks_left.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count)
+            {
+                Ok(_) => self.cycle(began < rest_until),
+                Err(_) => Ok(false),
+            };
+            if !self.pause(CHECK_INTERVAL) {
+                return;
+            }
+            let took = began.elapsed().saturating_sub(CHECK_INTERVAL);
+            match &result {
+                Ok(true) => rest_until = rest_until.max(began + (REST_FACTOR + 1) * took),
+                Err(error) if !is_failing => {
+                    tracing::warn!(%error, "failed to reclaim disk space; retrying");
+                }
+                Ok(false) | Err(_) => {}
+            }
+            is_failing = result.is_err();
+        }
     }
 
-    #[test]
-    fn blob_cutoff_respects_free_space() {
-        // Of eight files of 100 bytes, at most two are rewritten. `moved` is the expected number, or `None` for no compaction.
-        let check = |free: u64, tables: u64, always: bool, moved: Option<usize>| {
-            let part = blob_age_cutoff(free, tables, &[100; 8], always);
-            let found = part.map(|part| (part * 8.0) as usize);
-            assert_eq!(found, moved, "{free} {tables} {always}");
+    /// False if the database is being closed.
+    fn pause(&self, duration: Duration) -> bool {
+        self.stopped.recv_timeout(duration) == Err(RecvTimeoutError::Timeout)
+    }
+
+    fn budget(&self) -> Budget {
+        Budget {
+            free: (self.free)(),
+            reserve: self.reserve.load(Ordering::Relaxed),
+            sizes: self.sizes,
+        }
+    }
+
+    /// Frees the garbage that is worth its cost. Returns whether there was any.
+    fn cycle(&self, is_resting: bool) -> Result<bool, Error> {
+        let handles = self.families.handles(&self.db);
+        let mut worked = false;
+        for (name, family) in handles.named() {
+            let (mut files, budget) = (Files::read(&self.db, name, family)?, self.budget());
+            let effort = budget.effort(files.bytes(), is_resting);
+            if plan::should_flush(&files, effort, budget) {
+                self.db
+                    .flush_cfs_opt(&handles.all(), &FlushOptions::default())?;
+                files = Files::read(&self.db, name, family)?;
+            }
+            let pieces = plan::compact_down(&files, effort, budget);
+            for piece in &pieces {
+                if !self.wait_for_space(piece) {
+                    return Ok(true);
+                }
+                self.compact(family, piece, BottommostLevelCompaction::Skip);
+            }
+            worked |= !pieces.is_empty();
+            if !pieces.is_empty() {
+                files = Files::read(&self.db, name, family)?;
+            }
+            worked |= self.rewrite_blobs(family, &files, effort)?;
+        }
+        Ok(worked)
+    }
+
+    fn rewrite_blobs(
+        &self,
+        family: &ColumnFamily,
+        files: &Files,
+        effort: Effort,
+    ) -> Result<bool, Error> {
+        let budget = self.budget();
+        let Some((newest, pieces)) = plan::rewrite_blobs(files, effort, budget) else {
+            return Ok(false);
         };
-        check(1_000, 20, false, Some(2));
-        check(440, 20, false, Some(2));
-        check(439, 20, false, Some(1));
-        check(240, 20, false, Some(1));
-        check(239, 20, false, None);
-        check(239, 20, true, Some(0));
-        check(40, 20, true, Some(0));
-        check(39, 20, true, None);
-        // One blob file does not justify rewriting SST files that are larger than it.
-        check(450, 101, false, None);
-        check(450, 101, true, Some(1));
-        assert_eq!(blob_age_cutoff(10, 5, &[], false), Some(0.25));
-    }
-
-    #[test]
-    fn compaction_uses_at_most_half_of_the_free_space() {
-        const RECORDS: u32 = 20_000;
-        let folder = tempfile::tempdir().unwrap();
-        let disk = RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
-        for round in 0..20_u32 {
-            let mut batch = Batch::new();
-            for number in (round..RECORDS).step_by(20) {
-                let part = |part: u32| hashed_key(number ^ (part << 20));
-                batch.put(
-                    hashed_key(number),
-                    (1..250).flat_map(part).collect::<Vec<_>>(),
-                );
-            }
-            disk.write(batch, Synced::Yes).unwrap();
-        }
-        let mut batch = Batch::new();
-        (0..RECORDS)
-            .filter(|number| number % 5 > 0)
-            .for_each(|number| batch.delete(hashed_key(number)));
-        disk.write(batch, Synced::Yes).unwrap();
-        wait_for_background_work(&disk);
-        let reclaimed = |free: u64| {
-            let before = disk.statistics().compaction_bytes;
-            disk.reclaim.start(&disk.db, &disk.path(), free).unwrap();
-            while is_compacting(&disk) {
-                thread::sleep(Duration::from_millis(5));
-            }
-            disk.statistics().compaction_bytes - before
-        };
-        let full = disk.size().unwrap();
-        assert_eq!(reclaimed(64 << 10), 0);
-        assert!(disk.size().unwrap() >= full);
-        for _ in 0..40 {
-            let free = 4 << 20;
-            let written = reclaimed(free);
-            assert!(
-                written <= free / FREE_SPACE_DIVISOR,
-                "{written} bytes of {free}"
-            );
-        }
-        let left = disk.size().unwrap();
-        assert!(left < full / 2, "{left} of {full} bytes are left");
-    }
-
-    #[test]
-    fn close_cancels_the_compaction_and_a_later_one_completes() {
-        let folder = tempfile::tempdir().unwrap();
-        let open = || RocksDb::open(folder.path(), "state", &DiskOptions::without_wal()).unwrap();
-        let disk = open();
-        for round in 0..100_u32 {
-            let mut batch = Batch::new();
-            for number in round * 1_000..(round + 1) * 1_000 {
-                batch.put(hashed_key(number), vec![round as u8; 600]);
-            }
-            disk.write(batch, Synced::No).unwrap();
-        }
-        let mut batch = Batch::new();
-        for number in 0..99_999 {
-            batch.delete(hashed_key(number));
-        }
-        disk.write(batch, Synced::No).unwrap();
-        disk.flush().unwrap();
-        disk.reclaim().unwrap();
-        assert!(disk.reclaim.running().is_some(), "no compaction started");
-        drop(disk);
-        let disk = open();
-        assert!(
-            needs_compaction(&disk.db).unwrap(),
-            "the compaction was not cancelled"
-        );
-        disk.reclaim().unwrap();
-        while disk
-            .reclaim
-            .running()
-            .as_ref()
-            .is_some_and(|handle| !handle.is_finished())
-        {
-            thread::sleep(Duration::from_millis(5));
-        }
-        assert!(
-            !needs_compaction(&disk.db).unwrap(),
-            "the second compaction did not complete"
-        );
-        assert!(disk.get(&hashed_key(99_999)).unwrap().is_some());
-        assert!(disk.get(&hashed_key(99_998)).unwrap().is_none());
-    }
-
-    fn is_compacting(disk: &RocksDb) -> bool {
-        let running = disk.reclaim.running();
-        running.as_ref().is_some_and(|handle| !handle.is_finished())
-    }
-
-    /// Writes incompressible records that are too small for blob files.
-    fn fill(disk: &RocksDb, numbers: std::ops::Range<u32>) {
-        for round in numbers.step_by(1_000) {
-            let mut batch = Batch::new();
-            for number in round..round + 1_000 {
-                let part = |part: u32| hashed_key(number ^ (part << 20));
-                batch.put(
-                    hashed_key(number),
-                    (1..100).flat_map(part).collect::<Vec<_>>(),
-                );
-            }
-            disk.write(batch, Synced::No).unwrap();
-        }
-        disk.flush().unwrap();
-    }
-
-    #[test]
-    fn compaction_is_rate_limited_and_yields_to_flushes() {
-        const BYTES_PER_S: u64 = 1 << 20;
-        /// Allows for the rate limiter's first burst, and for bytes that RocksDB has counted but not yet written.
-        const SLACK: f64 = 1.5 * (1 << 20) as f64;
-        let folder = tempfile::tempdir().unwrap();
-        let open = |options| RocksDb::open(folder.path(), "state", &options).unwrap();
-        let disk = open(DiskOptions::without_wal());
-        fill(&disk, 0..60_000);
-        let mut batch = Batch::new();
-        (0..60_000)
-            .filter(|number| number % 3 == 0)
-            .for_each(|number| batch.delete(hashed_key(number)));
-        disk.write(batch, Synced::No).unwrap();
-        disk.flush().unwrap();
-        drop(disk);
-
-        let disk = open(DiskOptions {
-            background_bytes_per_s: BYTES_PER_S,
-            ..DiskOptions::without_wal()
-        });
-        disk.reclaim().unwrap();
-        assert!(is_compacting(&disk), "no compaction started");
-        let started = Instant::now();
-        let (mut written, mut longest) = (0.0, Duration::ZERO);
-        for number in 0.. {
-            let took = started.elapsed().as_secs_f64();
-            written = disk.statistics().compaction_bytes as f64;
-            if !is_compacting(&disk) {
+        for piece in &pieces {
+            if !self.wait_for_space(piece) {
                 break;
             }
-            let budget = took * BYTES_PER_S as f64 + SLACK;
-            assert!(written <= budget, "{written} bytes after {took} s");
-            // A concurrent write and its flush wait only for the I/O in progress.
-            let write_started = Instant::now();
-            let mut batch = Batch::new();
-            batch.put(format!("new-{number}").into_bytes(), vec![7; 1_000]);
-            disk.write(batch, Synced::Yes).unwrap();
-            longest = longest.max(write_started.elapsed());
-            // The flushes add up to more level 0 files than are allowed, so a second compaction must run concurrently.
-            thread::sleep(Duration::from_millis(150));
+            // RocksDB takes the cutoff as a fraction of the files. If old files vanished during the compaction, the fraction would cover
+            // newer ones, for which there may be no space.
+            if files.blob_bytes_from(0) > budget.blob_bytes() {
+                self.compact(family, piece, BottommostLevelCompaction::Skip);
+            }
+            let cutoff = plan::age_cutoff(&files::blobs(&self.db)?, newest);
+            self.db.set_options(&[
+                ("enable_blob_garbage_collection", "true"),
+                ("blob_garbage_collection_age_cutoff", &cutoff.to_string()),
+            ])?;
+            self.compact(family, piece, BottommostLevelCompaction::ForceOptimized);
+            // Otherwise later compactions would rewrite blob files too, regardless of free space.
+            self.db
+                .set_options(&[("enable_blob_garbage_collection", "false")])?;
         }
-        let took = started.elapsed();
-        println!("{written} bytes in {took:?}; the longest flush meanwhile {longest:?}");
-        assert!(took > Duration::from_secs(2), "{written} bytes in {took:?}");
-        assert!(longest < took / 4, "a flush took {longest:?} of {took:?}");
-        assert!(!needs_compaction(&disk.db).unwrap());
+        Ok(true)
+    }
+
+    /// False if the piece does not fit, or the database is being closed.
+    fn wait_for_space(&self, piece: &Piece) -> bool {
+        let mut checks = 0;
+        while !self.budget().fits(piece) {
+            checks += 1;
+            if checks > SPACE_CHECKS_MAX || !self.pause(CHECK_INTERVAL) {
+                tracing::debug!("postponing a compaction: not enough free disk space");
+                return false;
+            }
+        }
+        self.pause(Duration::ZERO)
+    }
+
+    fn compact(&self, family: &ColumnFamily, piece: &Piece, bottom: BottommostLevelCompaction) {
+        let mut options = CompactOptions::default();
+        options.set_exclusive_manual_compaction(false);
+        options.set_bottommost_level_compaction(bottom);
+        self.db
+            .compact_range_cf_opt(family, Some(&piece.first), Some(&piece.last), &options);
     }
 }

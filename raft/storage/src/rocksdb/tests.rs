@@ -76,7 +76,7 @@ fn write_amplification_of_random_keys_is_bounded() {
     }
     let written = disk.statistics();
     let times = written.compaction_bytes as f64 / written.flush_bytes as f64;
-    // Levelled compaction would rewrite each record 144 / 12 / 2 = 6 times.
+    // Each compaction of level 0 rewrites all records, so a trigger of 12 files would make it 144 / 12 / 2 = 6 times.
     assert!(times > 0.5 && times < 3.0, "{times} times");
     for number in 0..FLUSHES * EACH {
         assert!(

@@ -23,7 +23,7 @@ use std::thread::JoinHandle;
 
 use seams::{Batch, Disk, DiskError, Order, Range, Reader, Statistics, Synced};
 
-use crate::filesystem::sync_folder;
+use crate::filesystem::{capacity, sync_folder};
 use index::Index;
 use read::View;
 use record::RecordBuffer;
@@ -38,6 +38,7 @@ pub(crate) struct Wal {
     index: RwLock<Index>,
     writer: Mutex<Writer>,
     spares: Arc<Spares>,
+    spares_max: usize,
     filler: Mutex<Option<JoinHandle<()>>>,
     syncs: AtomicU64,
     record_bytes: AtomicU64,
@@ -70,7 +71,8 @@ impl Wal {
         fs::create_dir_all(&folder).map_err(|error| segment::failed("creating", &folder, error))?;
         sync_folder(parent)?;
         migrate::from_rocksdb(parent, name)?;
-        let mut ready = Spare::all(&folder)?;
+        let spares_max = write::spares_max(capacity(&folder)?.total);
+        let mut ready = Spare::all(&folder, spares_max)?;
         let mut index = Index::default();
         let mut sequence = None;
         let mut at = 0;
@@ -129,6 +131,7 @@ impl Wal {
                 ready: Mutex::new(ready),
                 stop: AtomicBool::new(false),
             }),
+            spares_max,
             filler: Mutex::new(None),
             syncs: AtomicU64::new(0),
             record_bytes: AtomicU64::new(0),

@@ -277,13 +277,13 @@ impl Spare {
         Ok(filled.then_some(spare))
     }
 
-    /// Lists the spares in a folder, and removes incomplete ones.
-    pub(super) fn all(folder: &Path) -> Result<Vec<Self>, DiskError> {
+    /// Lists the spares in a folder, and removes incomplete ones and those beyond `limit`.
+    pub(super) fn all(folder: &Path, limit: usize) -> Result<Vec<Self>, DiskError> {
         let mut spares = Vec::new();
         for (path, name) in files(folder)? {
             let whole = fs::metadata(&path).is_ok_and(|metadata| metadata.len() == SEGMENT_BYTES);
             match parse_number(&name, SPARE) {
-                Some(_) if whole => spares.push(Self { path }),
+                Some(_) if whole && spares.len() < limit => spares.push(Self { path }),
                 None if name != UNFINISHED => {}
                 _ => fs::remove_file(&path).map_err(|error| failed("removing", &path, error))?,
             }

@@ -260,6 +260,19 @@ fn log_matches_a_model_across_many_segments() {
 }
 
 #[test]
+fn spares_are_limited_by_the_size_of_the_disk() {
+    let limits = [64_u64, 512, 100 << 10].map(|mib| write::spares_max(mib << 20));
+    assert_eq!(limits, [1, 2, SPARES]);
+    let folder = tempfile::tempdir().unwrap();
+    for number in 0..4 {
+        let spare = fs::File::create(folder.path().join(format!("{number}.spare")));
+        spare.unwrap().set_len(SEGMENT_BYTES).unwrap();
+    }
+    assert_eq!(Spare::all(folder.path(), 2).unwrap().len(), 2);
+    assert_eq!(fs::read_dir(folder.path()).unwrap().count(), 2);
+}
+
+#[test]
 fn a_record_larger_than_a_segment_gets_its_own() {
     let folder = tempfile::tempdir().unwrap();
     let log = open(folder.path()).unwrap();

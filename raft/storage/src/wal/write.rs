@@ -7,12 +7,18 @@ use seams::{Batch, DiskError, Operation, Synced};
 
 use super::segment::{SEGMENT_BYTES, Segment, Spare};
 use super::{Wal, Writer, lock, record};
+use crate::sizes::spare_segment_bytes;
 
 /// If the oldest segments together have at most this much live data, it is rewritten so that they can be retired.
 const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
 /// The most spare files kept. It covers what one purge frees and the log refills before the next: 64 MiB of entries, plus those that arrive
 /// during the snapshot. A new file would have to be zeroed first, or cost a metadata update at every sync.
 pub(super) const SPARES: usize = 16;
+
+/// The most spare files on a disk of `total` bytes.
+pub(super) fn spares_max(total: u64) -> usize {
+    (spare_segment_bytes(total) / SEGMENT_BYTES).clamp(1, SPARES as u64) as usize
+}
 
 impl Wal {
     pub(super) fn write_locked(
@@ -104,7 +110,7 @@ impl Wal {
             if let Some(oldest) = writer.segments.pop_front() {
                 let mut ready = lock(&self.spares.ready);
                 // A file that a reader still holds must not be recycled.
-                let keep = Arc::strong_count(&oldest) == 1 && ready.len() < SPARES;
+                let keep = Arc::strong_count(&oldest) == 1 && ready.len() < self.spares_max;
                 ready.extend(oldest.retire(keep)?);
             }
         }
