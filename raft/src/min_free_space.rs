@@ -1,8 +1,9 @@
 //! The minimum free disk space below which a follower refuses entries and snapshots.
 //!
 //! A failed log write stops the server, and RocksDB may stay failed after a full disk. So a follower below the minimum lags, still votes,
-//! and catches up when space is free again. One that the quorum needs keeps accepting entries ([`crate::Node::set_needed_for_quorum`]), because
-//! freeing space takes commits too. A leader always writes its own log; the layer above moves leadership.
+//! and catches up when space is free again. One that the quorum needs accepts the entries that fit
+//! ([`crate::Node::set_needed_for_quorum`]), because freeing space takes commits too. A leader always writes its own log; the layer above
+//! limits what it appends, and moves leadership.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -15,8 +16,14 @@ use tokio::time::Instant;
 const MEASURE_INTERVAL: Duration = Duration::from_millis(250);
 /// How long the leader's notice that the quorum needs this server is valid. If it is not renewed, the leader or the need is gone.
 const NEEDED_TTL: Duration = Duration::from_secs(10);
-/// The free space required to take a snapshot, which flushes the memtables. A failed snapshot stops the server.
+/// The free space required to take a snapshot, which flushes the memtables. A failed snapshot stops the server. The memtables shrink with
+/// the disk, and so does this.
 const SNAPSHOT_BYTES: u64 = 32 << 20;
+const SNAPSHOT_DISK_DIVISOR: u64 = 64;
+/// A follower that the quorum needs always accepts this many bytes at once, which is enough for the entries that prune history.
+const SMALL_ENTRIES_BYTES: u64 = 16 << 10;
+/// An entry is stored in the log and in the state.
+const ENTRY_COPIES: u64 = 2;
 /// Log retention for followers leaves this multiple of the minimum free, which is the free space that users' writes require.
 const RETENTION_RESERVE_FACTOR: u64 = 4;
 
@@ -30,6 +37,7 @@ pub(crate) struct MinFreeSpace {
     directory: Arc<dyn Directory>,
     /// The minimum in bytes. Zero disables it.
     keep_free: Arc<AtomicU64>,
+    snapshot_bytes: u64,
     state: Mutex<State>,
 }
 
@@ -45,9 +53,11 @@ struct State {
 
 impl MinFreeSpace {
     pub(crate) fn new(directory: Arc<dyn Directory>, keep_free: Arc<AtomicU64>) -> Self {
+        let total = directory.capacity().map_or(u64::MAX, |disk| disk.total);
         Self {
             directory,
             keep_free,
+            snapshot_bytes: SNAPSHOT_BYTES.min(total / SNAPSHOT_DISK_DIVISOR),
             state: Mutex::default(),
         }
     }
@@ -60,7 +70,7 @@ impl MinFreeSpace {
 
     /// Whether there is enough free space to take a snapshot.
     pub(crate) fn can_take_snapshot(&self) -> bool {
-        self.free(&mut self.lock()) >= SNAPSHOT_BYTES
+        self.free(&mut self.lock()) >= self.snapshot_bytes
     }
 
     /// Records the leader's notice of whether the quorum needs this server.
@@ -73,9 +83,12 @@ impl MinFreeSpace {
         let mut state = self.lock();
         let (free, minimum) = (self.free(&mut state), self.bytes());
         let is_needed = |at: Instant| at.elapsed() < NEEDED_TTL;
-        if free >= minimum || state.needed.is_some_and(is_needed) {
+        let stored = bytes.saturating_mul(ENTRY_COPIES);
+        let fits =
+            bytes <= SMALL_ENTRIES_BYTES || free.saturating_sub(stored) >= self.snapshot_bytes;
+        if free >= minimum || (fits && state.needed.is_some_and(is_needed)) {
             if let Some((_, free)) = &mut state.measured {
-                *free = free.saturating_sub(bytes);
+                *free = free.saturating_sub(stored);
             }
             state.clear_refusal();
             return true;
@@ -176,5 +189,27 @@ mod tests {
         assert!(spare(free / 8) > 0);
         assert_eq!(spare(free / 2), 0);
         assert_eq!(spare(u64::MAX), 0);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn follower_below_the_minimum_takes_what_fits_if_the_quorum_needs_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());
+        let space = MinFreeSpace {
+            snapshot_bytes: 8 << 20,
+            ..MinFreeSpace::new(directory, Arc::new(AtomicU64::new(20 << 20)))
+        };
+        // Free MiB, whether the quorum needs it, the entries' size, and whether they are accepted.
+        for (free, needed, bytes, accepted) in [
+            (20, false, 1 << 20, true),
+            (19, false, 100, false),
+            (10, true, 1 << 20, true),
+            (9, true, 1 << 20, false),
+            (0, true, 100, true),
+        ] {
+            space.lock().measured = Some((Instant::now(), free << 20));
+            space.set_needed_for_quorum(needed);
+            assert_eq!(space.admit_entries(bytes), accepted, "{free} {bytes}");
+        }
     }
 }

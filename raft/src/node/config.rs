@@ -8,7 +8,12 @@ use seams::Peer;
 
 use crate::types::NodeId;
 
-/// The configuration of a [`crate::Node`].
+/// The log between snapshots, before a snapshot, and for a lagging follower takes at most the disk's size divided by these.
+const SNAPSHOT_LOG_DIVISOR: u64 = 32;
+const KEEP_DIVISOR: u64 = 64;
+const KEEP_LAGGING_DIVISOR: u64 = 8;
+
+/// The configuration of a [`crate::Node`]. The sizes of the log are upper bounds, which a small disk lowers.
 #[derive(Debug, Clone)]
 pub struct NodeConfig {
     pub id: NodeId,
@@ -49,6 +54,13 @@ impl NodeConfig {
             stepped_down: false,
             keep_free: Arc::default(),
         }
+    }
+
+    /// Lowers the log's sizes to fit a disk of `total` bytes.
+    pub(crate) fn fit_to_disk(&mut self, total: u64) {
+        self.snapshot_log_bytes = self.snapshot_log_bytes.min(total / SNAPSHOT_LOG_DIVISOR);
+        self.keep_bytes = self.keep_bytes.min(total / KEEP_DIVISOR);
+        self.keep_lagging_bytes = self.keep_lagging_bytes.min(total / KEEP_LAGGING_DIVISOR);
     }
 }
 
@@ -92,5 +104,24 @@ impl Timings {
     /// The shortest time without a leader's message after which a follower campaigns.
     pub fn election_timeout_ms(&self) -> u64 {
         self.election_max_ms + self.election_min_ms
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_disk_lowers_the_sizes_of_the_log() {
+        for (total_mib, expected) in [(512, [16, 8, 64]), (100 << 10, [64, 32, 512])] {
+            let mut config = NodeConfig::new(1, "cluster");
+            config.fit_to_disk(total_mib << 20);
+            let sizes = [
+                config.snapshot_log_bytes,
+                config.keep_bytes,
+                config.keep_lagging_bytes,
+            ];
+            assert_eq!(sizes.map(|bytes| bytes >> 20), expected);
+        }
     }
 }

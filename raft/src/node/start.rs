@@ -75,10 +75,13 @@ impl StartError {
 impl Node {
     /// Starts a node: reads its log, reapplies the entries known to be committed, and begins to take part in the cluster.
     pub async fn start(
-        config: NodeConfig,
+        mut config: NodeConfig,
         seams: Seams,
         machine: Box<dyn Machine>,
     ) -> Result<Self, StartError> {
+        if let Ok(disk) = seams.directory.capacity() {
+            config.fit_to_disk(disk.total);
+        }
         let (log, identity) = open_log(&config, &seams)?;
         let raft_config = Arc::new(raft_config(&config, &identity.cluster)?);
         let applier = Applier::new(
