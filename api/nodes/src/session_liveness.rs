@@ -187,6 +187,12 @@ impl Hub {
         if view.position.term != status.term {
             return;
         }
+        if self.replica().disk_monitor().is_at_floor() {
+            // Agents cannot open sessions meanwhile, so each gets the whole grace afterwards, as in a new term.
+            let liveness = self.0.liveness.lock();
+            liveness.unwrap_or_else(PoisonError::into_inner).term = 0;
+            return;
+        }
         let open = view
             .sessions()
             .filter(|(_, session)| session.lost.is_none())

@@ -1,16 +1,17 @@
-//! The loop that measures disk space, and on the leader decides whether users may write.
+//! The loop that measures disk space, and on the leader decides which writes are accepted ([`refusal`]).
 //!
-//! Writes are rejected while the leader is below its reserve, or the voters with space are no majority. In the second case the leader tells
-//! the followers to append even below their floor. A leader below its floor transfers leadership. A server that is low on space takes a
-//! snapshot when the previous one keeps compacted files alive.
+//! At the floor, the leader tells the followers to append even below their own, because only pruning and membership are then appended. A
+//! leader below its floor transfers leadership. Every server takes a snapshot when the previous one keeps much compacted data alive.
+
+mod refusal;
 
 use crate::Replica;
 use crate::disk_space::DiskUsage;
 use bytes::Bytes;
 use eventstore::{decode, encode};
 use raft::{NodeId, TransferError};
+use refusal::{is_at_floor, refusal};
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -19,23 +20,32 @@ pub const METHOD_DISK_USAGE: &str = "room";
 
 /// At 500 MiB/s, writes use about 1 GiB of the reserve between two checks.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
+/// The interval while a server is within this many bytes of its reserve, or below it.
+const CHECK_EVERY_WHEN_LOW: Duration = Duration::from_millis(250);
+const LOW_MARGIN_BYTES: u64 = 256 << 20;
 const RPC_TIMEOUT: Duration = Duration::from_secs(1);
 /// Transfers are rate-limited, because a failed one leaves the cluster briefly without a leader.
 const TRANSFER_EVERY: Duration = Duration::from_secs(30);
 /// The least space that a snapshot must free to be worth taking, and the shortest interval between such snapshots.
-const RECLAIM_BYTES_MIN: u64 = 1 << 20;
+const RECLAIM_BYTES_MIN: u64 = 8 << 20;
 const RECLAIM_EVERY: Duration = Duration::from_secs(30);
+/// A snapshot is taken at once if it frees this much, and the free space above the reserve divided by this.
+const URGENT_RECLAIM_BYTES_MIN: u64 = 1 << 20;
+const URGENT_RECLAIM_DIVISOR: u64 = 8;
 
 /// Measures the local disk and, on the leader, polls the other voters. Never returns.
 pub async fn run(replica: Replica) {
     let disk_monitor = replica.disk_monitor().clone();
-    let (mut before, mut voters) = (None, Voters::default());
+    let mut voters = Voters::default();
     let mut transferred = RateLimit::new(TRANSFER_EVERY);
+    let mut inspected = RateLimit::new(CHECK_EVERY);
     let mut reclaimed = RateLimit::new(RECLAIM_EVERY);
     loop {
         let own = disk_monitor.measure();
-        let refusal = if replica.node().status().leads() {
-            let others = voters.poll(&replica, own.as_ref()).await;
+        let mut others = Vec::new();
+        if replica.node().status().leads() {
+            others = voters.poll(&replica, own.as_ref()).await;
+            disk_monitor.set_refusal(refusal(own.as_ref(), &others));
             let by_free_space = by_free_space(&others);
             if let Some(own) = own.as_ref().filter(|own| own.is_below_floor())
                 && !by_free_space.is_empty()
@@ -43,23 +53,23 @@ pub async fn run(replica: Replica) {
             {
                 transfer_leadership(&replica, own, &by_free_space).await;
             }
-            refusal(own.as_ref(), &others)
         } else {
             voters = Voters::default();
-            None
-        };
-        if refusal != before {
-            match &refusal {
-                Some(why) => tracing::warn!(why = &**why, "rejecting user writes: low disk space"),
-                None => tracing::info!("no longer rejecting user writes for low disk space"),
-            }
-            before.clone_from(&refusal);
+            disk_monitor.set_refusal(None);
         }
-        disk_monitor.set_refusal(refusal);
-        if own.is_some_and(|own| own.is_below_reserve()) {
-            reclaim_space(&replica, &mut reclaimed).await;
+        if let Some(own) = &own
+            && inspected.is_due()
+        {
+            reclaim_space(&replica, own, &mut reclaimed).await;
         }
-        sleep(CHECK_EVERY).await;
+        let is_low = |disk: &DiskUsage| disk.free.saturating_sub(disk.reserve) < LOW_MARGIN_BYTES;
+        let any_is_low = others.iter().flatten().chain(&own).any(is_low);
+        sleep(if any_is_low {
+            CHECK_EVERY_WHEN_LOW
+        } else {
+            CHECK_EVERY
+        })
+        .await;
     }
 }
 
@@ -85,16 +95,19 @@ impl RateLimit {
 }
 
 /// Takes a snapshot if the previous one keeps enough deleted files on disk.
-async fn reclaim_space(replica: &Replica, reclaimed: &mut RateLimit) {
+async fn reclaim_space(replica: &Replica, own: &DiskUsage, reclaimed: &mut RateLimit) {
     let kept = seams::blocking(|| replica.node().snapshot_exclusive_bytes());
     let kept = kept.unwrap_or_else(|error| {
-        tracing::warn!(%error, "failed to measure the disk space held by the snapshot");
+        // A newer snapshot may just have replaced it.
+        tracing::debug!(%error, "failed to measure the disk space held by the snapshot");
         0
     });
-    if kept < RECLAIM_BYTES_MIN || !reclaimed.is_due() {
+    let spare = own.free.saturating_sub(own.reserve);
+    let is_urgent = kept >= URGENT_RECLAIM_BYTES_MIN.max(spare / URGENT_RECLAIM_DIVISOR);
+    if !is_urgent && (kept < RECLAIM_BYTES_MIN || !reclaimed.is_due()) {
         return;
     }
-    tracing::info!(kept, "taking a snapshot to reclaim disk space");
+    tracing::debug!(kept, "taking a snapshot to reclaim disk space");
     if let Err(error) = replica.node().snapshot().await {
         tracing::warn!(%error, "failed to take a snapshot; disk space is not reclaimed");
     }
@@ -150,7 +163,7 @@ type Answer = (NodeId, Option<Option<DiskUsage>>);
 struct Voters {
     /// The last reported usage of each voter.
     reported: BTreeMap<NodeId, DiskUsage>,
-    /// Whether voters that are low on space are needed for a majority.
+    /// Whether the cluster is at the floor, so that voters below theirs must append too.
     needed: bool,
 }
 
@@ -160,9 +173,7 @@ impl Voters {
     async fn poll(&mut self, replica: &Replica, own: Option<&DiskUsage>) -> Vec<Option<DiskUsage>> {
         loop {
             let others = self.poll_once(replica).await;
-            let has_space = |server: &&DiskUsage| !server.is_below_reserve();
-            let with_space = others.iter().flatten().chain(own).filter(has_space).count();
-            let is_needed = with_space * 2 <= others.len() + 1;
+            let is_needed = is_at_floor(own, &others);
             if std::mem::replace(&mut self.needed, is_needed) || !is_needed {
                 return others;
             }
@@ -213,120 +224,19 @@ impl Voters {
     }
 }
 
-/// The reason to reject user writes, if any. `own` is the leader's usage, and `others` that of the other voters. A voter that
-/// does not answer counts as having space, because availability is Raft's concern, unless a majority then needs a voter that is
-/// below its floor.
-fn refusal(own: Option<&DiskUsage>, others: &[Option<DiskUsage>]) -> Option<Arc<str>> {
-    let leader = own.filter(|own| own.is_below_reserve());
-    let short: Vec<_> = leader
-        .into_iter()
-        .chain(
-            others
-                .iter()
-                .flatten()
-                .filter(|other| other.is_below_reserve()),
-        )
-        .collect();
-    let voters = others.len() + 1;
-    let full: Vec<_> = short
-        .iter()
-        .filter(|server| server.is_below_floor())
-        .collect();
-    let unreachable = others.iter().filter(|other| other.is_none()).count();
-    let needs_full = !full.is_empty() && (voters - full.len() - unreachable) * 2 <= voters;
-    let why = match (leader, (voters - short.len()) * 2 > voters) {
-        (None, true) if needs_full => {
-            let full: Vec<_> = full.iter().map(ToString::to_string).collect();
-            format!(
-                "{}, and is needed for a majority because {unreachable} of {voters} servers are unreachable",
-                full.join("; ")
-            )
-        }
-        (None, true) => return None,
-        (Some(leader), true) => format!("{leader}, and it is the leader"),
-        (_, false) => {
-            let short: Vec<_> = short.iter().map(ToString::to_string).collect();
-            let which = format!("{} of {voters} servers", voters - short.len());
-            format!("only {which} have enough space: {}", short.join("; "))
-        }
-    };
-    Some(
-        format!(
-            "not enough disk space for user writes: {why}. Reads still work. Free disk space, or keep less history \
-             (--history-retention); deleting objects frees no space, because history keeps them"
-        )
-        .into(),
-    )
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::DiskReserve;
-    use seams::DiskCapacity;
-
-    fn usage(name: &str, free: u64) -> DiskUsage {
-        let space = DiskCapacity {
-            total: 1 << 30,
-            free: free << 20,
-        };
-        DiskUsage::new(name, space, DiskReserve::Percent(5))
-    }
-
-    #[test]
-    fn user_writes_need_space_on_the_leader_and_a_majority() {
-        // Free MiB of the leader and the others, each with 1 GiB and a reserve of 51.2 MiB; then part of the refusal, or "" if
-        // writes are accepted.
-        let check = |leader: u64, others: &[Option<u64>], expected: &str| {
-            let own = usage("server-1", leader);
-            let others: Vec<_> = others
-                .iter()
-                .zip(2..)
-                .map(|(free, number)| Some(usage(&format!("server-{number}"), (*free)?)))
-                .collect();
-            let refusal = refusal(Some(&own), &others);
-            match (&refusal, expected) {
-                (None, "") => {}
-                (Some(why), part) if !part.is_empty() => assert!(why.contains(part), "{why}"),
-                _ => panic!("{leader} {others:?}: {refusal:?}"),
-            }
-        };
-        let leads = "server-1 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and it is the leader";
-        check(100, &[], "");
-        check(50, &[], "only 0 of 1 servers have enough space");
-        check(52, &[Some(52), Some(52)], "");
-        check(50, &[Some(100), Some(100)], leads);
-        check(100, &[Some(50), Some(100)], "");
-        check(100, &[None, None], "");
-        check(100, &[None, Some(50)], "");
-        check(100, &[None, Some(12), Some(100), Some(100)], "");
-        check(
-            100,
-            &[None, Some(12)],
-            "server-3 has 12.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB, and is needed for a majority because 1 of 3 servers are unreachable",
-        );
-        check(
-            100,
-            &[Some(50), Some(0)],
-            "only 1 of 3 servers have enough space: server-2 has 50.0 MiB free of 1.0 GiB, below its reserve of 51.2 MiB; server-3 has 0 bytes free",
-        );
-        check(
-            50,
-            &[Some(50), Some(100)],
-            "only 1 of 3 servers have enough space: server-1 has",
-        );
-        check(
-            50,
-            &[Some(50), Some(9), Some(100), Some(100), Some(100)],
-            "only 3 of 6",
-        );
-        check(100, &[Some(50), Some(9), Some(100), Some(100)], "");
-    }
 
     #[test]
     fn briefly_stalled_voter_keeps_its_last_usage() {
         let mut voters = Voters::default();
-        let space = usage("server-2", 100);
+        let space = DiskUsage {
+            name: "server-2".to_owned(),
+            total: 1 << 30,
+            free: 100 << 20,
+            reserve: 50 << 20,
+        };
         // (reply, whether the voter replicates, whether the reported usage counts)
         for (reply, follows, effective) in [
             (None, true, false),

@@ -1,8 +1,8 @@
 //! This server's free disk space, and the proposals that are rejected while space is low.
 //!
-//! Users' writes stop at the reserve (`--disk-reserve`), so that the log can still be written. That includes deletions, which free nothing
-//! because history keeps the object. Reconcilers, agents, Leases, compaction, releasing a hold and membership changes go on. Below the
-//! floor, a quarter of the reserve, a follower stops appending and lags. A write only reads the last measurement; `disk_check` makes it.
+//! Users' writes stop at the reserve (`--disk-reserve`). That includes deletions, which free nothing because history keeps the object. At
+//! the floor, a quarter of the reserve, so do all writes that neither free space nor keep the cluster governable. The ballast is released
+//! there at the latest, as working space for pruning. A write only reads the last measurement; `disk_check` makes it.
 
 use crate::config::DiskReserve;
 use crate::keys;
@@ -14,17 +14,38 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The floor is the reserve divided by this.
 const FLOOR_DIVISOR: u64 = 4;
+/// The ballast is the disk's size divided by this, up to what a start, a flush and a snapshot need with the largest buffers.
+const BALLAST_DIVISOR: u64 = 16;
+const BALLAST_BYTES_MAX: u64 = 128 << 20;
+/// A proposal takes about its bodies and this overhead, both in the log and in the state.
+const PROPOSAL_OVERHEAD_BYTES: u64 = 512;
+const PROPOSAL_COPIES: u64 = 2;
 
 /// The groups of nodes and servers, whose API requests are not user writes.
 const SYSTEM_GROUPS: [&str; 2] = ["system:nodes", "system:reckon:servers"];
-/// Leases are exempt, because a holder that cannot renew its lease must stop working.
+/// Leases go on below the reserve, because a holder that cannot renew its lease must stop working.
 const LEASES: &str = "coordination.k8s.io/leases";
+
+/// The limits on free space, from the first that a filling disk reaches.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Limit {
+    Reserve,
+    Floor,
+}
+
+/// The limit that the cluster has reached, and the error for the writes that it stops.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Refusal {
+    pub limit: Limit,
+    pub why: Arc<str>,
+}
 
 /// A server's disk space, in bytes.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct DiskUsage {
     pub name: String,
     pub total: u64,
+    /// Excludes the ballast, even while that is released, so that releasing it lets no other writes in.
     pub free: u64,
     pub reserve: u64,
 }
@@ -43,9 +64,31 @@ impl DiskUsage {
         self.free < self.reserve
     }
 
-    /// Whether free space is below the floor, where a follower stops appending.
+    fn floor(&self) -> u64 {
+        self.reserve / FLOOR_DIVISOR
+    }
+
     pub(crate) fn is_below_floor(&self) -> bool {
-        self.free < self.reserve / FLOOR_DIVISOR
+        self.free < self.floor()
+    }
+
+    /// The size of a whole ballast. A server without a reserve keeps none.
+    fn ballast(&self) -> u64 {
+        match self.reserve {
+            0 => 0,
+            _ => (self.total / BALLAST_DIVISOR).min(BALLAST_BYTES_MAX),
+        }
+    }
+
+    /// The size to give to a ballast of `held` bytes, if it is to change. A floor that is smaller than the ballast leaves too little
+    /// working space, so the ballast then goes earlier.
+    fn next_ballast(&self, held: u64) -> Option<u64> {
+        let (whole, release_below) = (self.ballast(), self.floor().max(self.ballast()));
+        if whole == 0 || self.free < release_below {
+            (held > 0).then_some(0)
+        } else {
+            (held < whole && self.free >= release_below + whole / 2).then_some(whole)
+        }
     }
 }
 
@@ -98,8 +141,10 @@ struct Inner {
 #[derive(Default)]
 struct Measured {
     own: Option<DiskUsage>,
-    /// Why no user may write, while this server leads.
-    refusal: Option<Arc<str>>,
+    /// Set only while this server leads.
+    refusal: Option<Refusal>,
+    /// The space above the floor that no proposal has taken since the measurement.
+    allowance: u64,
 }
 
 impl DiskMonitor {
@@ -127,33 +172,89 @@ impl DiskMonitor {
 
     /// The reason to reject this proposal for low disk space, if any.
     pub fn refusal_for(&self, proposal: &Proposal) -> Option<Arc<str>> {
-        let refusal = self.measured().refusal.clone()?;
-        is_rejected_when_low(proposal).then_some(refusal)
+        let Refusal { limit, why } = self.measured().refusal.clone()?;
+        (stops_at(proposal)? <= limit).then_some(why)
+    }
+
+    /// Whether this server leads a cluster that is at the floor, so that controllers and agents cannot write.
+    pub fn is_at_floor(&self) -> bool {
+        let measured = self.measured();
+        let limit = measured.refusal.as_ref().map(|refusal| refusal.limit);
+        limit == Some(Limit::Floor)
+    }
+
+    /// Accounts for a proposal. False if it must wait for the next measurement, because those since the last may have reached the floor.
+    pub(crate) fn take_space(&self, proposal: &Proposal) -> bool {
+        let bytes = proposal.command.body_bytes() as u64 + PROPOSAL_OVERHEAD_BYTES;
+        let mut measured = self.measured();
+        let has_space = measured.allowance > 0;
+        measured.allowance = measured.allowance.saturating_sub(PROPOSAL_COPIES * bytes);
+        has_space || stops_at(proposal).is_none()
     }
 
     /// Measures the local disk. If that fails, the disk is assumed to have space, because failing writes would soon show otherwise.
     pub(crate) fn measure(&self) -> Option<DiskUsage> {
-        let Inner {
-            name,
-            reserve,
-            directory,
-            floor,
-            ..
-        } = &*self.0;
-        let own = directory.capacity();
+        let own = self.0.directory.capacity();
         let own =
             own.inspect_err(|error| tracing::warn!(%error, "failed to measure free disk space"));
-        let own = own.ok().map(|space| DiskUsage::new(name, space, *reserve));
-        if let Some(own) = &own {
-            floor.store(own.reserve / FLOOR_DIVISOR, Ordering::Relaxed);
-        }
-        self.measured().own.clone_from(&own);
+        let own = own.ok().map(|space| self.apply_limits(space));
+        let above_floor = |own: &DiskUsage| own.free.saturating_sub(own.floor());
+        let mut measured = self.measured();
+        measured.allowance = own.as_ref().map_or(u64::MAX, above_floor);
+        measured.own.clone_from(&own);
         own
     }
 
-    /// Sets or clears the reason why this leader rejects users' writes.
-    pub(crate) fn set_refusal(&self, refusal: Option<Arc<str>>) {
-        self.measured().refusal = refusal;
+    /// Releases or restores the ballast, and passes the limits on to Raft and the databases, which see a released ballast as free space.
+    fn apply_limits(&self, space: DiskCapacity) -> DiskUsage {
+        let directory = &*self.0.directory;
+        let mut own = DiskUsage::new(&self.0.name, space, self.0.reserve);
+        let whole = own.ballast();
+        let released = || {
+            directory
+                .ballast()
+                .map_or(0, |held| whole.saturating_sub(held))
+        };
+        own.free = own.free.saturating_sub(released());
+        if let Some(bytes) = directory.ballast().and_then(|held| own.next_ballast(held)) {
+            match seams::blocking(|| directory.set_ballast(bytes)) {
+                Ok(()) if bytes == 0 => tracing::warn!(own.free, "released the ballast"),
+                Ok(()) => tracing::debug!(bytes, "allocated the ballast"),
+                Err(error) => tracing::warn!(%error, "failed to resize the ballast"),
+            }
+        }
+        let released = released();
+        directory.set_reserve(own.reserve.saturating_add(released));
+        self.0
+            .floor
+            .store(own.floor() + released, Ordering::Relaxed);
+        own
+    }
+
+    /// Sets or clears the reason why this leader rejects writes, and logs a change of the limit.
+    pub(crate) fn set_refusal(&self, refusal: Option<Refusal>) {
+        let before = std::mem::replace(&mut self.measured().refusal, refusal.clone());
+        if before.map(|before| before.limit) == refusal.as_ref().map(|refusal| refusal.limit) {
+            return;
+        }
+        match refusal {
+            Some(Refusal {
+                limit: Limit::Reserve,
+                why,
+            }) => {
+                tracing::warn!(why = &*why, "rejecting user writes: low disk space");
+            }
+            Some(Refusal {
+                limit: Limit::Floor,
+                why,
+            }) => {
+                tracing::error!(
+                    why = &*why,
+                    "rejecting all writes but pruning: the disk is full"
+                );
+            }
+            None => tracing::info!("no longer rejecting user writes for low disk space"),
+        }
     }
 
     fn measured(&self) -> MutexGuard<'_, Measured> {
@@ -164,86 +265,45 @@ impl DiskMonitor {
     }
 }
 
-/// True if this proposal must be rejected when disk space is low.
-fn is_rejected_when_low(proposal: &Proposal) -> bool {
-    let Actor::User { groups, .. } = &proposal.actor else {
-        return false;
+/// The limit from which this proposal is rejected. `None` if it frees space or keeps the cluster governable.
+fn stops_at(proposal: &Proposal) -> Option<Limit> {
+    let is_user = match &proposal.actor {
+        Actor::User { groups, .. } => !groups.iter().any(|group| SYSTEM_GROUPS.contains(&&**group)),
+        Actor::Agent { .. } | Actor::Reconciler { .. } | Actor::Server { .. } => false,
     };
-    if groups.iter().any(|group| SYSTEM_GROUPS.contains(&&**group)) {
-        return false;
-    }
+    let ordinary = if is_user {
+        Limit::Reserve
+    } else {
+        Limit::Floor
+    };
+    let is_server = matches!(proposal.actor, Actor::Server { .. });
     match &proposal.command {
-        Command::Objects(changes) => changes.iter().any(|change| {
-            &*change.key.resource != LEASES && &*change.key.resource != keys::MEMBERS
-        }),
-        Command::Release { .. }
-        | Command::SetRetention(_)
+        Command::Objects(changes) => {
+            let limits = changes.iter().filter_map(|change| match &*change.key.resource {
+                keys::MEMBERS => None,
+                // Revocations, keys and recovery bundles, which a change of members and the archive wait for.
+                hidden if is_server && hidden.starts_with('~') => None,
+                LEASES => Some(Limit::Floor),
+                _ => Some(ordinary),
+            });
+            limits.min()
+        }
+        Command::Prune(_)
         | Command::ExpireRenewals { .. }
-        | Command::StepClock { .. } => false,
-        Command::Bootstrap { .. }
-        | Command::Round(_)
+        | Command::SetRetention(_)
+        | Command::Release { .. }
+        | Command::StepClock { .. }
+        // Retention needs a level.
+        | Command::Bootstrap { .. }
+        | Command::RaiseVersion { .. } => None,
+        Command::Round(_)
         | Command::DigestedRound(..)
         | Command::OpenSession { .. }
         | Command::LoseSession { .. }
-        | Command::RaiseVersion { .. }
-        | Command::Prune(_)
         | Command::Hold { .. }
-        | Command::Restored { .. } => true,
+        | Command::Restored { .. } => Some(ordinary),
     }
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_user_writes_are_rejected_when_space_is_low() {
-        use eventstore::{Cause, Change, Intent, Key, Mutation, ProposalId, Salt};
-        let user = |groups: &[&str]| Actor::User {
-            user: "anna".into(),
-            groups: groups.iter().map(|group| (*group).into()).collect(),
-            impersonator: None,
-            client: "".into(),
-            address: "".into(),
-        };
-        let objects = |resource: &str| {
-            Command::Objects(vec![Change {
-                key: Key::new(resource, "default", "it"),
-                what: Mutation::Remove,
-            }])
-        };
-        let check = |actor: Actor, command: Command, refused: bool| {
-            let proposal = Proposal {
-                id: ProposalId {
-                    uuid: uuid::Uuid::nil(),
-                    attempt: 0,
-                },
-                actor,
-                cause: Cause::default(),
-                intent: Intent::Update,
-                first_sent: 0,
-                salt: Salt([0; 16]),
-                expectations: Vec::new(),
-                command,
-            };
-            assert_eq!(is_rejected_when_low(&proposal), refused, "{proposal:?}");
-        };
-        let server = Actor::Server {
-            name: "server-1".into(),
-        };
-        check(user(&["system:masters"]), objects("pods"), true);
-        check(user(&[]), objects(LEASES), false);
-        check(user(&["system:nodes"]), objects("nodes"), false);
-        check(user(&["system:masters"]), objects("~members"), false);
-        check(server, objects("pods"), false);
-        check(user(&[]), Command::Release { name: "a".into() }, false);
-        check(
-            user(&[]),
-            Command::Hold {
-                name: "a".into(),
-                revision: 1,
-            },
-            true,
-        );
-    }
-}
+mod tests;

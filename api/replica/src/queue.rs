@@ -91,7 +91,7 @@ struct Queued {
 pub enum SendError {
     /// Not appended: the queue is full.
     Full,
-    /// Not appended: disk space is too low for user writes.
+    /// Not appended: disk space is too low for this proposal.
     NoSpace(Arc<str>),
     /// Not appended: this server is not the leader, or is fenced.
     NotLeader,
@@ -152,6 +152,9 @@ impl Queue {
         if let Some(why) = self.disk_monitor.refusal_for(proposal) {
             return Err(SendError::NoSpace(why));
         }
+        if !self.disk_monitor.take_space(proposal) {
+            return Err(SendError::Full);
+        }
         let permit = self
             .bytes
             .clone()
@@ -176,6 +179,11 @@ impl Queue {
     pub async fn append_all(&self, proposals: Vec<Proposal>, term: u64) -> Result<(), AppendError> {
         if self.fence.why().is_some() {
             return Err(AppendError::NotLeader { leader: None });
+        }
+        let disk = &self.disk_monitor;
+        let has_space = |one: &Proposal| disk.refusal_for(one).is_none() && disk.take_space(one);
+        if !proposals.iter().all(has_space) {
+            return Err(AppendError::Full);
         }
         let started = Instant::now();
         let in_flight: Vec<_> = proposals

@@ -19,6 +19,7 @@ pub mod server;
 mod webhook_client;
 
 pub use config::Config;
+pub use raft_storage::release_ballast_if_full;
 pub use server::{STACK_BYTES, run};
 
 /// Of every process that a server runs in, simulated ones too.

@@ -22,6 +22,7 @@ use client::output::yaml;
 
 pub async fn config(args: Args) -> Result<Config> {
     let settings = settings::of_flags(&args)?;
+    server::release_ballast_if_full(&args.data_dir)?;
     let given = match (args.ca.clone(), args.cert.clone(), args.key.clone()) {
         (Some(ca), Some(cert), Some(key)) => Some(Files { ca, cert, key }),
         _ => None,

@@ -33,7 +33,7 @@ pub struct TunableArgs {
     /// servers, and the same value on every server. The heartbeat interval is derived from it. A number without a unit is milliseconds
     #[arg(long, value_name = "DURATION", default_value_t = Config::ELECTION_TIMEOUT_MS, value_parser = election_timeout)]
     pub election_timeout: u64,
-    /// Take a snapshot after this many bytes of Raft log, so that the log can be truncated
+    /// Take a snapshot after this many bytes of Raft log, or a thirty-second of the disk if that is less, so that the log can be truncated
     #[arg(long, value_name = "SIZE", default_value_t = Snapshots::default().log_bytes, value_parser = size::bytes)]
     pub snapshot_log_bytes: u64,
     /// The number of log entries to keep after a snapshot is taken; a server that lags further is sent the snapshot. With the default
@@ -44,7 +44,7 @@ pub struct TunableArgs {
     #[arg(long, value_name = "SIZE", default_value_t = Snapshots::default().keep_bytes, value_parser = size::bytes)]
     pub snapshot_keep_bytes: u64,
     /// The disk space to keep free. Below it, users' writes are rejected with HTTP 507 and everything else continues. Below a quarter of
-    /// it, the server stops storing log entries until space is freed
+    /// it, only reads, pruning and membership changes continue
     #[arg(long, value_name = "PERCENT|SIZE", env = "RECKON_DISK_RESERVE", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
     /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each [default: 10.44.0.0/14; a joining
