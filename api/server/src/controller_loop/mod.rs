@@ -160,11 +160,15 @@ impl ControllerLoop {
         }
     }
 
-    /// A server decides while it leads and has applied an entry of its term.
+    /// A server decides while it leads, has applied an entry of its term, and can write.
     async fn follow_leadership(&mut self) {
         let replica = self.shared.registry.replica().clone();
         let (status, view) = (replica.node().status(), replica.view());
-        let leads = status.leads() && status.failed.is_none() && replica.fenced().is_none();
+        let mut leads = status.leads() && status.failed.is_none() && replica.fenced().is_none();
+        if replica.disk_monitor().is_at_floor() {
+            // Nodes cannot renew their Leases meanwhile, so they get a new grace period afterwards.
+            (leads, self.configured_term) = (false, None);
+        }
         let number =
             (leads && view.position.term == status.term && view.level > 0).then_some(status.term);
         if number == self.term.as_ref().map(|term| term.number) {
