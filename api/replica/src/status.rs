@@ -85,7 +85,7 @@ impl Replica {
             .own()
             .filter(DiskUsage::is_below_reserve);
         let low_space = low_space.map(|low_space| {
-            format!("{low_space}: free disk space, or keep less history (--history-retention). User writes are rejected while the leader or a majority of the servers is low on disk space")
+            format!("{low_space}: free disk space, or keep less history (reckon retention set). User writes are rejected while the leader or a majority of the servers is low on disk space")
         });
         let offset = self.clock_warning();
         let unpruned = self.pruning().failing();
