@@ -1,10 +1,13 @@
 //! Disks that fill up and are emptied again: real servers, the directory of each on a small disk of its own.
 
+mod history;
+mod small_cluster;
+mod steady_state;
+
 use std::fs::{self, File};
 use std::io::Write;
 
 use http::Method;
-use nix::sys::statvfs::statvfs;
 use serde_json::json;
 
 use crate::api::Answer;
@@ -22,8 +25,7 @@ const NOTICED_S: u64 = 15;
 
 impl Disk {
     fn fill(&self) {
-        let about = statvfs(&self.0).unwrap();
-        let free = about.blocks_available() * about.fragment_size();
+        let free = self.free();
         let zeros = vec![0; 1 << 20];
         let mut file = File::create(self.0.join("filler")).unwrap();
         for _ in 0..(free - LEFT) >> 20 {
@@ -33,9 +35,12 @@ impl Disk {
 
     /// To the last page.
     fn fill_up(&self) {
-        let mut file = File::create(self.0.join("filler")).unwrap();
-        let zeros = vec![0; 64 << 10];
-        while file.write_all(&zeros).is_ok() {}
+        let mut options = File::options();
+        let options = options.create(true).append(true);
+        let mut file = options.open(self.0.join("filler")).unwrap();
+        for len in [64 << 10, 1 << 10] {
+            while file.write_all(&vec![0; len]).is_ok() {}
+        }
     }
 
     fn clear(&self) {

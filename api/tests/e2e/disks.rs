@@ -4,15 +4,21 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
+use nix::sys::statvfs::statvfs;
+
 const BYTES: u64 = 400 << 20;
 
-/// Of 400 MiB. It goes when it is dropped, which must be before the folder that it lies in goes.
+/// Of 400 MiB by default. It goes when it is dropped, which must be before the folder that it lies in goes.
 pub struct Disk(pub PathBuf);
 
 impl Disk {
     pub fn in_memory(at: PathBuf) -> Self {
+        Self::in_memory_of(BYTES, at)
+    }
+
+    pub fn in_memory_of(bytes: u64, at: PathBuf) -> Self {
         fs::create_dir_all(&at).unwrap();
-        let options = format!("size={BYTES},mode=1777");
+        let options = format!("size={bytes},mode=1777");
         run_on(&["mount", "-t", "tmpfs", "-o", &options, "tmpfs"], &at);
         Self(at)
     }
@@ -20,7 +26,9 @@ impl Disk {
     /// One that can be frozen, as tmpfs can't: ext4 in a file of this disk.
     pub fn within(&self, at: PathBuf) -> Self {
         let image = self.0.join("image");
-        File::create(&image).unwrap().set_len(BYTES).unwrap();
+        let about = statvfs(&self.0).unwrap();
+        let bytes = about.blocks() * about.fragment_size();
+        File::create(&image).unwrap().set_len(bytes).unwrap();
         run_on(&["mkfs.ext4", "-q", "-m", "0"], &image);
         fs::create_dir_all(&at).unwrap();
         run_on(&["mount", "-o", "loop", image.to_str().unwrap()], &at);
@@ -28,6 +36,11 @@ impl Disk {
         run_on(&["rmdir"], &disk.0.join("lost+found"));
         run_on(&["chmod", "1777"], &disk.0);
         disk
+    }
+
+    pub fn free(&self) -> u64 {
+        let about = statvfs(&self.0).unwrap();
+        about.blocks_available() * about.fragment_size()
     }
 
     /// Whoever writes to it waits, until this is dropped.
