@@ -47,6 +47,9 @@ pub struct TunableArgs {
     /// it, only reads, pruning and membership changes continue
     #[arg(long, value_name = "PERCENT|SIZE", env = "RECKON_DISK_RESERVE", default_value = "5%", value_parser = reserve)]
     pub disk_reserve: DiskReserve,
+    /// The most bytes a second that the background check of stored data reads; 0 turns the check off
+    #[arg(long, value_name = "SIZE", default_value_t = Config::SCRUB_RATE, value_parser = size::bytes)]
+    pub scrub_rate: u64,
     /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each [default: 10.44.0.0/14; a joining
     /// server uses the cluster's range, and 'reckon up' skips ranges that this machine has routes for]
     #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::cluster_cidr)]
@@ -93,6 +96,7 @@ impl TunableArgs {
                 self.snapshot_keep_bytes.to_string(),
             ),
             ("--disk-reserve", self.disk_reserve.to_string()),
+            ("--scrub-rate", self.scrub_rate.to_string()),
         ];
         flags.extend(self.archive.clone().map(|url| ("--archive", url)));
         flags.extend(
