@@ -283,6 +283,8 @@ mod tests {
             disk,
             name: "state".into(),
             damages: Arc::default(),
+            last_unpacked: Arc::default(),
+            renewals_horizon: Arc::default(),
         }
     }
 
