@@ -2,7 +2,8 @@
 
 use crate::FaultCounts;
 use crate::injected_bugs::InjectedBug;
-use crate::run::{Failure, Options, Report, run};
+use crate::options::Options;
+use crate::run::{Failure, Report, run};
 use std::fmt::Write;
 
 /// Whether a seed determines the run. Seeding tokio's own choices needs `--cfg tokio_unstable`, which `cargo install` does not set.
@@ -24,12 +25,14 @@ pub fn simulate(arguments: &SimulateArguments, mut print: impl FnMut(&str)) -> R
     for seed in arguments.seeds.clone() {
         let options = Options {
             steps: arguments.steps,
-            bug: arguments.planted,
-            ..Options::new(seed)
+            ..match arguments.planted {
+                Some(bug) => Options::with_bug(seed, bug),
+                None => Options::new(seed),
+            }
         };
         match run(&options) {
             Ok(report) => {
-                print(&format_report(&report));
+                print(&format_report(&report, &options));
                 total.add(&report.faults);
                 seeds += 1;
                 virtual_s += report.virtual_s;
@@ -42,7 +45,7 @@ pub fn simulate(arguments: &SimulateArguments, mut print: impl FnMut(&str)) -> R
             }
             Err(failure) => {
                 print(&format!(
-                    "{failure}; searching for a shorter run that reproduces it"
+                    "{failure}\nthe run had {options}; searching for a shorter run that reproduces it"
                 ));
                 return Err(shrink_failure(&options, failure));
             }
@@ -56,9 +59,9 @@ pub fn simulate(arguments: &SimulateArguments, mut print: impl FnMut(&str)) -> R
     Ok(())
 }
 
-fn format_report(report: &Report) -> String {
+fn format_report(report: &Report, options: &Options) -> String {
     format!(
-        "seed {}: {} virtual seconds, {} writes ({} rejected, {} unknown), {} leaders, revision {}, digest {}; {}",
+        "seed {}: {} virtual seconds, {} writes ({} rejected, {} unknown), {} leaders, revision {}, digest {}; {options}; {}",
         report.seed,
         report.virtual_s,
         report.writes,

@@ -154,6 +154,8 @@ pub struct SimCluster {
     /// This count and the next cover only the incarnations that have ended.
     snapshots_installed: u64,
     pruned: u64,
+    /// The highest index that a crashed server's log had.
+    last_log_index: u64,
     /// Set when a crash loses a term or an entry that the server had acknowledged to the leader.
     pub durability_violation: Option<Violation>,
     bug: Option<InjectedBug>,
@@ -195,6 +197,7 @@ impl SimCluster {
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             snapshots_installed: 0,
             pruned: 0,
+            last_log_index: 0,
             durability_violation: None,
             bug,
             initial_members: members,
@@ -367,6 +370,7 @@ impl SimCluster {
     /// Kills a server as a power failure would, and checks that its disk kept everything that it had acknowledged.
     pub fn crash(&mut self, index: usize) {
         let last_ack = self.last_ack(index);
+        self.last_log_index = self.last_log_index();
         let server = &mut self.servers[index];
         let Some(parts) = server.parts.take() else {
             return;
@@ -399,6 +403,13 @@ impl SimCluster {
     pub fn suppress_read_faults(&self, suppressed: bool) {
         let disks = self.servers.iter().map(|server| &server.disks);
         disks.for_each(|disks| disks.suppress_read_faults(suppressed));
+    }
+
+    /// The highest index in any server's log, running or not.
+    pub fn last_log_index(&self) -> u64 {
+        let alive = self.alive();
+        let alive = alive.filter_map(|(_, _, parts)| parts.replica.node().status().last_log);
+        alive.fold(self.last_log_index, u64::max)
     }
 
     /// How often a server was rebuilt from a snapshot.

@@ -1,12 +1,18 @@
 //! Injects faults drawn from the seed, and counts them.
 
+mod common;
 pub mod counts;
+mod disks;
+pub mod lasting;
+mod partitions;
+pub mod profile;
 mod slowdowns;
 
 use crate::cluster::SimCluster;
-use crate::fakes::{DEFAULT_SPACE, DiskFaults, NetFaults, SimRng};
+use crate::fakes::{DEFAULT_SPACE, NetFaults, SimRng};
 use counts::FaultCounts;
-use seams::DiskCapacity;
+use lasting::Lasting;
+use profile::FaultProfile;
 use slowdowns::Slowdowns;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -20,8 +26,6 @@ const PAUSE_MS: (u64, u64) = (4_000, 25_000);
 const CONNECTION_BREAK_PPM: u64 = 50_000;
 /// The chance per step that a server's disk becomes slow, or fast again.
 const SLOW_DISK_PPM: u64 = 40_000;
-/// The range of a slow disk's write latency.
-const WRITE_LATENCY_MS: (u64, u64) = (1, 20);
 /// The chance that a fast disk becomes slow just before a crash.
 const SLOW_BEFORE_CRASH_PPM: u64 = 500_000;
 /// How long a crash waits for a log write to interrupt.
@@ -33,17 +37,16 @@ const CLEAN_STOP_PPM: u64 = 300_000;
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
 /// The chance that a server of the previous release is upgraded when it restarts.
 const UPGRADE_PPM: u64 = 400_000;
-/// One percent is free, which is below the disk reserve.
-const NEARLY_FULL: DiskCapacity = DiskCapacity {
-    total: DEFAULT_SPACE.total,
-    free: DEFAULT_SPACE.total / 100,
-};
 
 /// Draws faults and carries them out, one step of a run at a time.
 pub struct Faults {
     rng: SimRng,
     /// Draws slow disks and clean shutdowns. A separate stream keeps these draws from changing a seed's other faults.
     secondary_rng: SimRng,
+    /// Draws the faults that only some profiles have.
+    profile_rng: SimRng,
+    profile: FaultProfile,
+    lasting: Option<Lasting>,
     slowdowns: Slowdowns,
     /// How many agents there are.
     nodes: u32,
@@ -51,24 +54,33 @@ pub struct Faults {
     started: Instant,
     next: Instant,
     heal_at: Option<Instant>,
-    /// The server whose disk is nearly or completely full, and when its space is freed.
-    free_space_at: Option<(usize, Instant)>,
+    correct_clocks_at: Option<Instant>,
+    /// The servers whose disks are nearly or completely full, and when their space is freed.
+    free_space_at: Vec<(usize, Instant)>,
     restart_at: Vec<(usize, Instant)>,
 }
 
 impl Faults {
-    pub fn new([rng, secondary_rng, slowdowns]: [SimRng; 3], nodes: u32) -> Self {
+    pub fn new(
+        [rng, secondary_rng, slowdowns, profile_rng]: [SimRng; 4],
+        profile: FaultProfile,
+        nodes: u32,
+    ) -> Self {
         let started = Instant::now();
         Self {
             rng,
             secondary_rng,
+            profile_rng,
+            profile,
+            lasting: None,
             slowdowns: Slowdowns::new(slowdowns),
             nodes,
             counts: FaultCounts::default(),
             started,
             next: started + Duration::from_secs(15),
             heal_at: None,
-            free_space_at: None,
+            correct_clocks_at: None,
+            free_space_at: Vec::new(),
             restart_at: Vec::new(),
         }
     }
@@ -81,9 +93,10 @@ impl Faults {
             cluster.net.heal();
             self.heal_at = None;
         }
-        if let Some((index, _)) = self.free_space_at.take_if(|(_, at)| *at <= now) {
-            free_space(cluster, index);
-        }
+        self.free_space(cluster, |_, at| at <= now);
+        self.step_common(cluster);
+        self.begin_lasting(cluster);
+        self.renew_lasting(cluster);
         for index in self.due_restarts(now) {
             self.restart(cluster, index).await;
         }
@@ -98,13 +111,14 @@ impl Faults {
         if now < self.next {
             return;
         }
-        self.next = now + Duration::from_millis(self.rng.between(PAUSE_MS.0, PAUSE_MS.1));
+        let pause_ms = self.rng.between(PAUSE_MS.0, PAUSE_MS.1);
+        self.next = now + Duration::from_millis(pause_ms * 100 / self.profile.frequency_percent);
         let required_losses = (now - self.started).as_secs() / LEADER_LOSS_INTERVAL.as_secs();
         if self.counts.leader_losses < required_losses || self.rng.happens(300_000) {
             self.lose_leader(cluster).await;
             return;
         }
-        match self.rng.below(5) {
+        match self.profile.draw_kind(&self.rng) {
             0 => {
                 let index = self.random_member(cluster);
                 if self.secondary_rng.happens(CLEAN_STOP_PPM) {
@@ -121,8 +135,19 @@ impl Faults {
         }
     }
 
-    /// Ends all network, clock and disk faults, upgrades the remaining servers and restarts those that are down.
+    /// Ends all faults, upgrades the remaining servers and restarts those that are down.
     pub async fn heal(&mut self, cluster: &mut SimCluster) {
+        self.lasting = None;
+        for index in cluster.outdated_members() {
+            self.crash(cluster, index);
+            cluster.upgrade(index);
+            self.counts.upgrades += 1;
+        }
+        self.heal_all_but_lasting(cluster).await;
+    }
+
+    /// Ends all network, clock and disk faults and restarts the servers that are down, except for the lasting fault.
+    pub async fn heal_all_but_lasting(&mut self, cluster: &mut SimCluster) {
         cluster.net.heal();
         cluster.net.set_faults(NetFaults::default());
         self.heal_at = None;
@@ -133,12 +158,8 @@ impl Faults {
             cluster.servers[index].disks.set_space(DEFAULT_SPACE);
         }
         self.slowdowns.end(cluster);
-        self.free_space_at = None;
-        for index in cluster.outdated_members() {
-            self.crash(cluster, index);
-            cluster.upgrade(index);
-            self.counts.upgrades += 1;
-        }
+        self.free_space_at.clear();
+        self.renew_lasting(cluster);
         self.reap_failed(cluster);
         self.restart_at.clear();
         let dead = cluster.members();
@@ -185,7 +206,8 @@ impl Faults {
         let Some(leader) = cluster.leader() else {
             return;
         };
-        if self.rng.happens(600_000) {
+        // No partition deposes a cluster's only server.
+        if self.rng.happens(600_000) || cluster.members().count() == 1 {
             self.kill(cluster, leader).await;
         } else {
             self.partition(cluster, leader);
@@ -265,41 +287,19 @@ impl Faults {
     }
 
     async fn restart(&mut self, cluster: &mut SimCluster, index: usize) {
-        if cluster.members().any(|(member, _)| member == index) {
+        if cluster.members().any(|(member, _)| member == index) && !self.stays_down(index) {
             if cluster.outdated_members().contains(&index) && self.rng.happens(UPGRADE_PPM) {
                 tracing::info!(server = cluster.servers[index].name, "upgraded");
                 cluster.upgrade(index);
                 self.counts.upgrades += 1;
             }
             // A server cannot start on a full disk, so the operator frees space first.
-            if let Some((index, _)) = self.free_space_at.take_if(|(full, _)| *full == index) {
-                free_space(cluster, index);
-            }
+            self.free_space(cluster, |full, _| full == index);
+            self.renew_lasting(cluster);
             cluster.start_with_retries(index).await;
             tracing::info!(server = cluster.servers[index].name, "restarted");
             self.counts.restarts += 1;
         }
-    }
-
-    fn partition(&mut self, cluster: &mut SimCluster, index: usize) {
-        if cluster.leader() == Some(index) {
-            self.counts.leader_losses += 1;
-        }
-        let isolated = [cluster.servers[index].name.clone()];
-        let mut others: Vec<_> = cluster
-            .names()
-            .into_iter()
-            .filter(|name| *name != isolated[0])
-            .collect();
-        // Half of the time, the server is also partitioned from the first three agents.
-        if self.rng.happens(500_000) {
-            others.extend((1..=3).map(crate::agents::name));
-        }
-        tracing::info!(?isolated, ?others, "partition");
-        cluster.net.cut(&isolated, &others);
-        self.counts.partitions += 1;
-        self.heal_at =
-            Some(Instant::now() + Duration::from_millis(self.rng.between(1_000, 20_000)));
     }
 
     /// Breaks a random agent's connection without a partition, so it can reconnect at once.
@@ -311,24 +311,25 @@ impl Faults {
     }
 
     fn inject_network_faults(&mut self, cluster: &mut SimCluster) {
+        let scaled = |rate: u64| rate * self.profile.network_percent / 100;
         let faults = match self.rng.below(4) {
             0 => NetFaults::default(),
             // Duplicates alone, as caused by a sender that retries too early.
             1 => NetFaults {
-                duplicate_rate: 200_000,
+                duplicate_rate: scaled(200_000),
                 ..NetFaults::default()
             },
             2 => NetFaults {
-                loss_rate: 5_000,
-                delay_rate: 50_000,
+                loss_rate: scaled(5_000),
+                delay_rate: scaled(50_000),
                 max_delay_ms: 50,
-                duplicate_rate: 10_000,
+                duplicate_rate: scaled(10_000),
             },
             _ => NetFaults {
-                loss_rate: 50_000,
-                delay_rate: 200_000,
+                loss_rate: scaled(50_000),
+                delay_rate: scaled(200_000),
                 max_delay_ms: 300,
-                duplicate_rate: 20_000,
+                duplicate_rate: scaled(20_000),
             },
         };
         tracing::info!(?faults, "injecting network faults");
@@ -346,107 +347,4 @@ impl Faults {
         cluster.servers[server].clock.set_offset(offset_ms);
         self.counts.clock_jumps += 1;
     }
-
-    /// Fills a random server's disk beyond its reserve for a while, as another process might. Any previously filled disk is freed first.
-    fn fill_disk(&mut self, cluster: &mut SimCluster) {
-        if let Some((index, _)) = self.free_space_at.take() {
-            free_space(cluster, index);
-        }
-        let server = self.random_member(cluster);
-        let disks = &cluster.servers[server].disks;
-        let completely = self.rng.happens(500_000);
-        tracing::info!(
-            server = cluster.servers[server].name,
-            completely,
-            "disk filled"
-        );
-        if completely {
-            disks.set_space(DiskCapacity {
-                free: 0,
-                ..NEARLY_FULL
-            });
-            disks.set_faults(DiskFaults {
-                full: true,
-                ..disks.faults()
-            });
-        } else {
-            disks.set_space(NEARLY_FULL);
-        }
-        self.counts.disks_filled += 1;
-        let after = Duration::from_millis(self.rng.between(2_000, 15_000));
-        self.free_space_at = Some((server, Instant::now() + after));
-    }
-
-    /// Makes a random server's disk slow, or fast again if it is slow.
-    fn toggle_slow_disk(&mut self, cluster: &SimCluster) {
-        let members: Vec<_> = cluster.members().map(|(_, server)| server).collect();
-        let Some(server) = self.secondary_rng.pick(&members) else {
-            return;
-        };
-        let mut latency = Duration::ZERO;
-        if server.runtime.disk_latency().is_zero() {
-            latency = self.draw_write_latency();
-            self.counts.disks_slowed += 1;
-        }
-        tracing::info!(
-            server = server.name,
-            ?latency,
-            "setting the disk's write latency"
-        );
-        server.runtime.set_disk_latency(latency);
-    }
-
-    /// Draws the write latency of a slow disk.
-    fn draw_write_latency(&self) -> Duration {
-        let (min, max) = WRITE_LATENCY_MS;
-        Duration::from_millis(self.secondary_rng.between(min, max))
-    }
-
-    fn inject_disk_faults(&mut self, cluster: &mut SimCluster) {
-        let server = self.random_member(cluster);
-        let base = cluster.bug_disk_faults();
-        let faults = match self.rng.below(5) {
-            0 => DiskFaults {
-                sync_failure_rate: 5_000,
-                ..base
-            },
-            1 => DiskFaults {
-                write_failure_rate: 2_000,
-                ..base
-            },
-            2 => DiskFaults {
-                corrupt_read_rate: 20_000,
-                ..base
-            },
-            3 => DiskFaults {
-                file_failure_rate: 200_000,
-                ..base
-            },
-            _ => DiskFaults {
-                corrupt_chunk_rate: 200_000,
-                ..base
-            },
-        };
-        // A full disk stays full until its space is due to be freed.
-        let faults = DiskFaults {
-            full: cluster.servers[server].disks.faults().full,
-            ..faults
-        };
-        tracing::info!(
-            server = cluster.servers[server].name,
-            ?faults,
-            "injecting disk faults"
-        );
-        cluster.servers[server].disks.set_faults(faults);
-    }
-}
-
-/// Undoes [`Faults::fill_disk`].
-fn free_space(cluster: &SimCluster, index: usize) {
-    let disks = &cluster.servers[index].disks;
-    disks.set_space(DEFAULT_SPACE);
-    disks.set_faults(DiskFaults {
-        full: false,
-        ..disks.faults()
-    });
 }

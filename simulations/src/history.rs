@@ -2,10 +2,12 @@
 //!
 //! It reads from the server that is furthest ahead, and checks by the digest that nothing read earlier has changed.
 
+use crate::invariants::complete::Complete;
 use crate::invariants::linearizable::KeyHistory;
+use crate::invariants::retained::Retained;
 use crate::invariants::{HistoryInvariant, Violation, history_invariants};
 use crate::workload::ClientLog;
-use eventstore::{Digest, Key, View};
+use eventstore::{Digest, Key, Retain, View};
 use eventstore_disk::Store;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -16,23 +18,29 @@ const PAGE: usize = 500;
 
 pub struct HistoryChecker {
     invariants: Vec<Box<dyn HistoryInvariant>>,
-    /// The revision and digest of the last event read.
-    reached: Option<(u64, Digest)>,
+    pub complete: Complete,
+    pub retained: Retained,
+    /// The revision of the last event read.
+    reached: u64,
+    /// The revision and digest of the last event read that cannot expire.
+    anchor: Option<(u64, Digest)>,
     /// Every change of every object, including those that have since been pruned.
     histories: BTreeMap<Key, KeyHistory>,
 }
 
-impl Default for HistoryChecker {
-    fn default() -> Self {
+impl HistoryChecker {
+    /// `retention_flag` is the servers' `--history-retention`.
+    pub fn new(retention_flag: Retain) -> Self {
         Self {
             invariants: history_invariants(),
-            reached: None,
+            complete: Complete::default(),
+            retained: Retained::new(retention_flag),
+            reached: 0,
+            anchor: None,
             histories: BTreeMap::new(),
         }
     }
-}
 
-impl HistoryChecker {
     /// Checks the new events up to the view's revision, and the writes among them that were acknowledged to clients.
     pub fn read(
         &mut self,
@@ -84,11 +92,11 @@ impl HistoryChecker {
     ) -> Result<(), Violation> {
         self.events(store, view.revision)?;
         let mut client_log = client_log.lock();
-        let horizon = store.horizon();
+        let retention = store.view().retention;
         client_log
             .acknowledged
             .writes
-            .retain(|write| write.revision >= horizon);
+            .retain(|write| write.revision >= retention.horizon_of(&write.key.resource));
         client_log
             .acknowledged
             .check_all(object_at(store, view), counter_value(view))
@@ -96,10 +104,11 @@ impl HistoryChecker {
 
     /// Passes the events up to `upto` to the invariants. Returns false if this server is behind one that was read earlier.
     fn events(&mut self, store: &Store, upto: u64) -> Result<bool, Violation> {
-        if let Some((reached, digest)) = self.reached {
-            if upto < reached {
-                return Ok(false);
-            }
+        if upto < self.reached {
+            return Ok(false);
+        }
+        let retention = store.view().retention;
+        if let Some((reached, digest)) = self.anchor {
             let reread = store.events(reached..=reached, 1);
             let reread = reread.map_err(|error| unreadable(&error))?.pop();
             let now = reread.map(|event| event.digest);
@@ -110,7 +119,7 @@ impl HistoryChecker {
             }
         }
         loop {
-            let after = self.reached.map_or(0, |(reached, _)| reached);
+            let after = self.reached;
             if after >= upto {
                 return Ok(true);
             }
@@ -121,14 +130,24 @@ impl HistoryChecker {
                 return Ok(true);
             }
             for event in &events {
-                self.invariants
-                    .iter_mut()
-                    .try_for_each(|invariant| invariant.event(event))?;
+                let first = event.envelope.first;
+                for invariant in &mut self.invariants {
+                    // `complete` checks that nothing else was in this gap.
+                    if self.reached + 1 < first && first <= retention.renewals_horizon() {
+                        invariant.expired(first - 1);
+                    }
+                    invariant.event(event)?;
+                }
+                self.complete.record(event)?;
+                self.retained.event(event)?;
                 for folded in &event.objects {
                     let key_history = self.histories.entry(folded.key.clone()).or_default();
                     key_history.push((folded.revision, folded.after.is_some()));
                 }
-                self.reached = Some((event.revision(), event.digest));
+                self.reached = event.revision();
+                if !event.envelope.is_renewal() {
+                    self.anchor = Some((self.reached, event.digest));
+                }
             }
         }
     }

@@ -3,7 +3,9 @@
 
 use crate::fakes::SimClock;
 use crate::objects::{HOLD, is_counter};
-use eventstore::{Actor, Command, Entry, Intent, Position, Proposal, ProposalId, Time};
+use eventstore::{
+    Actor, Command, Entry, Intent, LEASES, Position, Proposal, ProposalId, RenewedBy, Time,
+};
 use seams::Clock;
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -46,10 +48,14 @@ pub enum InjectedBug {
     LooseHold,
     /// A round is recorded with a different time than its decisions used.
     UnrecordedClock,
+    /// Apply prunes further than the leader asked.
+    EagerPrune,
+    /// Apply records a change of a Lease's holder as a renewal, which may expire.
+    DisguisedHolderChange,
 }
 
 impl InjectedBug {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 18] = [
         Self::SkippedSync,
         Self::UncheckedExpectation,
         Self::UncheckedCounter,
@@ -66,6 +72,8 @@ impl InjectedBug {
         Self::PassingPanic,
         Self::LooseHold,
         Self::UnrecordedClock,
+        Self::EagerPrune,
+        Self::DisguisedHolderChange,
     ];
 
     /// Added to the attempt number of a duplicate proposal, so that apply treats it as new but the invariant can still recognise it.
@@ -102,7 +110,9 @@ impl InjectedBug {
             | Self::ForgetfulRestore
             | Self::PassingPanic
             | Self::LooseHold
-            | Self::UnrecordedClock => true,
+            | Self::UnrecordedClock
+            | Self::EagerPrune
+            | Self::DisguisedHolderChange => true,
         };
         let tamper = move |_: Position, entry: &mut Entry| match self {
             Self::SkippedSync
@@ -150,6 +160,23 @@ impl InjectedBug {
                 assert!(outside_period, "injected fault");
             }
             Self::LooseHold => release_hold_before_prune(entry),
+            Self::EagerPrune => {
+                for proposal in &mut entry.proposals {
+                    if let Command::Prune(horizons) = &mut proposal.command {
+                        horizons.all += 100;
+                    }
+                }
+            }
+            Self::DisguisedHolderChange => {
+                for proposal in &mut entry.proposals {
+                    let mut changes = proposal.command.changes().iter();
+                    if proposal.intent == Intent::Update
+                        && changes.any(|change| change.key.resource == LEASES)
+                    {
+                        proposal.intent = Intent::Renew(RenewedBy::Update);
+                    }
+                }
+            }
             Self::UnrecordedClock => {
                 for proposal in &mut entry.proposals {
                     if let Command::DigestedRound(round, _) = &mut proposal.command {

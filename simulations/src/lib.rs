@@ -2,7 +2,8 @@
 //!
 //! `fakes` implements the seams, `cluster` starts and kills servers, and `agents` simulates nodes. `workload`, `members` and
 //! `restore_workload` act as clients and operators while `faults` injects failures. `history` feeds events to the `invariants`, and `run`
-//! executes one seed. `scenarios` are scripted cases, and `injected_bugs` prove that the invariants catch bugs. No part of a server is replaced.
+//! executes one seed with the `options` that it draws. `scenarios` are scripted cases, and `injected_bugs` prove that the invariants catch bugs.
+//! No part of a server is replaced.
 
 #[cfg(all(test, not(tokio_unstable)))]
 compile_error!(
@@ -19,6 +20,7 @@ mod injected_bugs;
 pub mod invariants;
 mod members;
 mod objects;
+mod options;
 mod restore_workload;
 mod run;
 #[cfg(test)]
@@ -28,4 +30,5 @@ mod workload;
 pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
 pub use faults::counts::FaultCounts;
 pub use injected_bugs::InjectedBug;
-pub use run::{Failure, Options, Report, run};
+pub use options::Options;
+pub use run::{Failure, Report, run};

@@ -6,6 +6,9 @@ use serde_json::{Value, json};
 pub const NAMESPACE: &str = "default";
 /// The resource name of ConfigMaps.
 pub const CONFIG_MAPS: &str = "configmaps";
+pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
+/// The custom resource.
+pub const WIDGETS: &str = "example.com/widgets";
 /// The Deployment whose replicas an autoscaler sets.
 pub const AUTOSCALED: &str = "scaled";
 /// The name of the restore workload's hold on history.

@@ -12,7 +12,6 @@ use crate::workload::Answer;
 use crate::workload::requester::Requester;
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
-use replica::config::Retain;
 use serde_json::{Value, json};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -67,7 +66,7 @@ struct Restore {
 
 impl RestoreWorkload {
     /// Spawns the workload. `streams` are the seed's random streams for restores and for holds.
-    pub fn begin(seed: u64, streams: [u64; 2], cluster: &SimCluster) -> Self {
+    pub fn begin(seed: u64, streams: [u64; 2], cluster: &SimCluster, with_holds: bool) -> Self {
         let log = RestoreLog::default();
         let task = |stream| {
             let rng = SimRng::new(seed, stream);
@@ -79,7 +78,7 @@ impl RestoreWorkload {
         };
         let [restores, holds] = streams.map(task);
         let mut tasks = vec![tokio::spawn(restores.restore())];
-        if cluster.retention.all != Retain::Forever {
+        if with_holds {
             tasks.push(tokio::spawn(holds.hold()));
         }
         Self { log, tasks }
@@ -101,7 +100,10 @@ impl RestoreWorkload {
         let Some(store) = stores.max_by_key(|store| store.view().revision) else {
             return Ok(());
         };
-        let (revision, horizon) = (store.view().revision, store.horizon());
+        let (revision, horizon) = (
+            store.view().revision,
+            store.view().retention.complete_from(),
+        );
         let restores = std::mem::take(&mut self.log.lock().restores);
         let (applied, pending): (Vec<_>, Vec<_>) = restores
             .into_iter()

@@ -1,6 +1,7 @@
 //! Runs one seed: start the cluster, run clients under faults, end the faults, wait for convergence, and check the whole history.
 
 mod ending;
+mod progress;
 
 use crate::agents;
 use crate::cluster::SimCluster;
@@ -15,10 +16,14 @@ use crate::invariants::linearizable::LostUpdateChecker;
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::{Violation, no_divergence, panics, replayed, restored, version_supported};
 use crate::members::Operator;
+use crate::options::Options;
 use crate::restore_workload::RestoreWorkload;
 use crate::workload::applications::Applications;
 use crate::workload::client::Client;
+use crate::workload::custom_resources::CustomResources;
 use crate::workload::informer::Informer;
+use crate::workload::leases::Candidate;
+use crate::workload::policies::Policies;
 use crate::workload::{ClientLog, prepare};
 use ending::{
     check_history, check_restores, converge, finish_membership_change, wait_for_informers,
@@ -33,52 +38,6 @@ use std::time::Duration;
 use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
-
-/// The parameters of a run.
-#[derive(Clone, Debug)]
-pub struct Options {
-    pub seed: u64,
-    /// Each step is one second of virtual time in which faults may be injected.
-    pub steps: u64,
-    pub servers: usize,
-    pub nodes: u32,
-    pub clients: u64,
-    /// The minimum and maximum pause between a client's requests.
-    pub pause_ms: (u64, u64),
-    pub bug: Option<InjectedBug>,
-    /// All servers start with the previous release, and are upgraded one by one.
-    pub starts_on_previous_release: bool,
-    /// How many revisions of history to retain; `None` retains all. Ignored with an injected bug that is not about holds or restores.
-    pub retained_revisions: Option<u64>,
-    /// The minimum and maximum cluster size for the membership workload; `None` or an injected bug disables that workload.
-    pub sizes: Option<(usize, usize)>,
-}
-
-impl Options {
-    /// Ten virtual minutes, plus a margin so that even the run with the most faults completes 300 writes.
-    pub const STEPS: u64 = 760;
-    /// About 500 writes in ten minutes. More seeds find bugs sooner than more writes per seed do.
-    pub const PAUSE_MS: (u64, u64) = (400, 4_500);
-
-    /// A few minutes of a run's history.
-    pub const RETAINED_REVISIONS: u64 = 500;
-
-    /// The defaults for a seed. Every third seed includes an upgrade, and every fourth prunes history.
-    pub fn new(seed: u64) -> Self {
-        Self {
-            seed,
-            steps: Self::STEPS,
-            servers: 3,
-            nodes: 4,
-            clients: 4,
-            pause_ms: Self::PAUSE_MS,
-            bug: None,
-            starts_on_previous_release: seed.is_multiple_of(3),
-            retained_revisions: seed.is_multiple_of(4).then_some(Self::RETAINED_REVISIONS),
-            sizes: Some((3, 5)),
-        }
-    }
-}
 
 /// The result of a run that violated no invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -113,8 +72,12 @@ const CHECKS_PER_STEP: u32 = 10;
 const STEP: Duration = Duration::from_secs(1);
 /// The number of steps between two updates of the archive.
 const ARCHIVE_EVERY: u64 = 50;
+/// Every so many steps, so many revisions on one server are compared with their first reading.
+const COMPARE_EVERY: u64 = 10;
+const COMPARED_REVISIONS: u64 = 100;
 const NODE_GRACE_S: u64 = 8;
 const INFORMERS: u64 = 2;
+const CANDIDATES: u64 = 2;
 
 /// A single-threaded runtime with a paused clock and seeded `select!` order.
 pub(crate) fn runtime(seed: u64) -> Runtime {
@@ -160,7 +123,6 @@ fn failure_at(seed: u64, step: u64) -> impl Fn(Violation) -> Failure {
 }
 
 /// The state of the invariants that are checked during the run.
-#[derive(Default)]
 struct Checker {
     history_checker: HistoryChecker,
     writes: LostUpdateChecker,
@@ -173,10 +135,23 @@ struct Checker {
 }
 
 impl Checker {
+    fn new(cluster: &SimCluster, bug: Option<InjectedBug>) -> Self {
+        Self {
+            history_checker: HistoryChecker::new(cluster.retention.all),
+            writes: LostUpdateChecker::default(),
+            leaders: OneLeader::default(),
+            digests: Digests::default(),
+            rounds: matches!(bug, None | Some(InjectedBug::UnrecordedClock)).then(Rounds::default),
+            has_bug: bug.is_some(),
+        }
+    }
+
     fn check_servers(&mut self, cluster: &SimCluster) -> Result<(), Violation> {
         if let Some(durability_violation) = &cluster.durability_violation {
             return Err(durability_violation.clone());
         }
+        let retained = &mut self.history_checker.retained;
+        retained.observe_log(cluster.last_log_index());
         for (_, server, parts) in cluster.alive() {
             let status = parts.replica.status();
             if status.leader.as_deref() == Some(server.name.as_str()) && status.role == LEADER_ROLE
@@ -258,6 +233,9 @@ struct Simulation {
     /// Written during the run, each time from a random server.
     archive: Archive,
     archive_rng: SimRng,
+    /// Draws the server and the revisions to compare.
+    compare_rng: SimRng,
+    renewals_expired: u64,
 }
 
 impl Simulation {
@@ -274,11 +252,10 @@ impl Simulation {
         if options.starts_on_previous_release {
             cluster.use_previous_release();
         }
-        let tests_retention = options.bug.is_none_or(InjectedBug::needs_restore_workload);
-        if let Some(retained_revisions) = options.retained_revisions.filter(|_| tests_retention) {
+        if let Some(retained_revisions) = options.retained_revisions {
             cluster.retention.all = Retain::Revisions(retained_revisions);
         }
-        let sizes = options.sizes.filter(|_| options.bug.is_none());
+        let sizes = options.sizes;
         let operator = sizes.map(|sizes| Operator::new(SimRng::new(seed, 3), &cluster, sizes));
         for index in 0..options.servers {
             let result = cluster.start(index).await;
@@ -296,16 +273,7 @@ impl Simulation {
         let nodes = (1..=options.nodes).map(node).collect();
         prepare(&frontends, &net, &cluster.names()).await;
         let client_log = ClientLog::default();
-        let client = |index| {
-            let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
-            Client::new(index, seed, frontends, net, client_log, options.bug).run(options.pause_ms)
-        };
-        let mut clients =
-            Vec::from_iter((0..options.clients).map(|index| tokio::spawn(client(index))));
-        if options.bug.is_none() {
-            let applications = Applications::new(SimRng::new(seed, 10), &cluster);
-            clients.push(tokio::spawn(applications.run()));
-        }
+        let clients = start_clients(options, &cluster, &client_log);
         let informer = |index| {
             let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
             Informer::new(index, seed, frontends, net, client_log, options.bug).run()
@@ -314,18 +282,15 @@ impl Simulation {
         Ok(Self {
             started,
             faults: Faults::new(
-                [1, 6, 9].map(|stream| SimRng::new(seed, stream)),
+                [1, 6, 9, 12].map(|stream| SimRng::new(seed, stream)),
+                options.faults,
                 options.nodes,
             ),
-            checker: Checker {
-                has_bug: options.bug.is_some(),
-                rounds: matches!(options.bug, None | Some(InjectedBug::UnrecordedClock))
-                    .then(Rounds::default),
-                ..Checker::default()
-            },
+            checker: Checker::new(&cluster, options.bug),
             operator,
-            restore_workload: tests_retention
-                .then(|| RestoreWorkload::begin(seed, [7, 8], &cluster)),
+            restore_workload: options
+                .restores
+                .then(|| RestoreWorkload::begin(seed, [7, 8], &cluster, options.holds)),
             nodes,
             clients,
             informers: informers.collect(),
@@ -333,6 +298,8 @@ impl Simulation {
             cluster,
             archive: Archive::in_memory(),
             archive_rng: SimRng::new(seed, 5),
+            compare_rng: SimRng::new(seed, 13),
+            renewals_expired: 0,
         })
     }
 
@@ -346,14 +313,10 @@ impl Simulation {
             sleep(STEP / CHECKS_PER_STEP).await;
             self.checker.check_servers(&self.cluster)?;
         }
-        if let Some(violation) = self.client_log.lock().violation.clone() {
-            return Err(violation);
-        }
         self.cluster.suppress_read_faults(true);
-        self.checker
-            .check_new_history(&self.cluster, &self.client_log)?;
-        if let Some(restore_workload) = &self.restore_workload {
-            restore_workload.check(&self.cluster)?;
+        self.check_responses_and_history()?;
+        if step.is_multiple_of(COMPARE_EVERY) && !self.checker.has_bug {
+            self.compare_some_history()?;
         }
         if step % ARCHIVE_EVERY == ARCHIVE_EVERY - 1 && !self.checker.has_bug {
             let stores = self
@@ -369,10 +332,40 @@ impl Simulation {
         Ok(())
     }
 
+    fn check_responses_and_history(&mut self) -> Result<(), Violation> {
+        if let Some(violation) = self.client_log.lock().violation.clone() {
+            return Err(violation);
+        }
+        self.checker
+            .check_new_history(&self.cluster, &self.client_log)?;
+        let restores = self.restore_workload.as_ref();
+        restores.map_or(Ok(()), |restores| restores.check(&self.cluster))
+    }
+
+    /// Checks a random part of a random server's history, which may be in the middle of being pruned or packed.
+    fn compare_some_history(&self) -> Result<(), Violation> {
+        let stores = Vec::from_iter(
+            self.cluster
+                .alive()
+                .map(|(_, _, parts)| parts.replica.store()),
+        );
+        let Some(store) = self.compare_rng.pick(&stores) else {
+            return Ok(());
+        };
+        let from = self
+            .compare_rng
+            .between(store.horizon(), store.view().revision);
+        let complete = &self.checker.history_checker.complete;
+        complete
+            .check(store, from..=from + COMPARED_REVISIONS)
+            .map(drop)
+    }
+
     /// Stops the workloads and faults, waits for convergence, checks the whole history, and tests both kinds of restore.
     async fn end(&mut self, seed: u64) -> Result<View, Violation> {
         self.clients.iter().for_each(|client| client.abort());
         self.restore_workload.iter().for_each(RestoreWorkload::stop);
+        self.check_progress(SimRng::new(seed, 16)).await?;
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
         if let Some(operator) = &mut self.operator {
@@ -385,7 +378,7 @@ impl Simulation {
         if let Some(restore_workload) = &self.restore_workload {
             restore_workload.check(cluster)?;
         }
-        check_history(cluster, &mut self.checker, &self.client_log, &view)?;
+        self.renewals_expired = check_history(cluster, &mut self.checker, &self.client_log, &view)?;
         let rng = SimRng::new(seed, 4);
         check_restores(cluster, faults, &mut self.checker, &self.archive, &rng).await?;
         if let (Some(rounds), Some((_, _, parts))) =
@@ -406,6 +399,16 @@ impl Simulation {
             .as_ref()
             .map_or((0, 0), RestoreWorkload::counts);
         let records = self.client_log.lock();
+        let mut faults = FaultCounts {
+            members_added: changes.added,
+            members_removed: changes.removed,
+            leader_transfers: changes.leader_transfers,
+            restores,
+            holds,
+            renewals_expired: self.renewals_expired,
+            ..self.faults.totals(&self.cluster)
+        };
+        faults.add(&records.counts);
         Report {
             seed,
             virtual_s: self.started.elapsed().as_secs(),
@@ -415,14 +418,39 @@ impl Simulation {
             terms: self.checker.leaders.terms(),
             revision: view.revision,
             digest: view.digest.to_string(),
-            faults: FaultCounts {
-                members_added: changes.added,
-                members_removed: changes.removed,
-                leader_transfers: changes.leader_transfers,
-                restores,
-                holds,
-                ..self.faults.totals(&self.cluster)
-            },
+            faults,
         }
     }
+}
+
+/// Starts the workloads that write until the end of the last step.
+fn start_clients(
+    options: &Options,
+    cluster: &SimCluster,
+    client_log: &ClientLog,
+) -> Vec<JoinHandle<()>> {
+    let (seed, log) = (options.seed, || client_log.clone());
+    let mut tasks = Vec::new();
+    for index in 0..options.clients {
+        let (frontends, net) = (cluster.frontends.clone(), cluster.net.clone());
+        let client = Client::new(index, seed, frontends, net, log(), options.bug);
+        tasks.push(tokio::spawn(client.run(options.pause_ms)));
+    }
+    if options.bug.is_none() {
+        let applications = Applications::new(SimRng::new(seed, 10), cluster);
+        tasks.push(tokio::spawn(applications.run()));
+    }
+    if options.changes_policy {
+        let policies = Policies::new(SimRng::new(seed, 14), cluster, log());
+        tasks.push(tokio::spawn(policies.run()));
+    }
+    if options.custom_resources {
+        let custom_resources = CustomResources::new(SimRng::new(seed, 15), cluster, log());
+        tasks.push(tokio::spawn(custom_resources.run()));
+    }
+    if options.leases {
+        let candidate = |index| tokio::spawn(Candidate::new(index, seed, cluster, log()).run());
+        tasks.extend((0..CANDIDATES).map(candidate));
+    }
+    tasks
 }

@@ -1,13 +1,17 @@
 //! The client workload: `client` writes and reads, `informer` lists and watches, and `applications` uses the controllers.
-//! This file sends their requests and records the responses.
+//! Some seeds add `custom_resources`, `leases` and `policies`. This file sends their requests and records the responses.
 
 pub mod applications;
 pub mod client;
+pub mod custom_resources;
 pub mod informer;
+pub mod leases;
+pub mod policies;
 pub mod requester;
 
 use crate::cluster::Frontends;
 use crate::fakes::{Delivery, SimNet};
+use crate::faults::counts::FaultCounts;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::{Acknowledged, Counter};
 use crate::invariants::linearizable::Operation;
@@ -49,6 +53,8 @@ pub struct Records {
     pub writes: u64,
     pub refused: u64,
     pub unknown: u64,
+    /// What the workloads of Leases, policies and custom resources have done.
+    pub counts: FaultCounts,
     /// The first response that violated an invariant by itself.
     pub violation: Option<Violation>,
 }
@@ -83,6 +89,11 @@ impl Records {
 impl ClientLog {
     pub fn lock(&self) -> MutexGuard<'_, Records> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Reports a response that violates an invariant by itself. The first one fails the run.
+    pub fn violate(&self, violation: Violation) {
+        self.lock().violation.get_or_insert(violation);
     }
 }
 

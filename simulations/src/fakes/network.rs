@@ -52,6 +52,25 @@ pub struct NetCounts {
 #[derive(Clone)]
 pub struct SimNet(Arc<Mutex<NetState>>);
 
+/// For each sender, a set of receivers.
+#[derive(Default)]
+struct Directions(BTreeMap<String, BTreeSet<String>>);
+
+impl Directions {
+    fn insert(&mut self, from: &[String], to: &[String]) {
+        for sender in from {
+            let receivers = self.0.entry(sender.clone()).or_default();
+            receivers.extend(to.iter().cloned());
+        }
+    }
+
+    fn contains(&self, from: &str, to: &str) -> bool {
+        self.0
+            .get(from)
+            .is_some_and(|receivers| receivers.contains(to))
+    }
+}
+
 struct NetState {
     rng: SimRng,
     faults: NetFaults,
@@ -60,8 +79,10 @@ struct NetState {
     /// The incarnation and RPC handler of each running server, by name.
     handlers: BTreeMap<String, (u64, Arc<dyn Handler>)>,
     incarnations: BTreeMap<String, u64>,
-    /// The partitioned pairs of hosts, each in sorted order.
-    cut: BTreeSet<(String, String)>,
+    /// The directions in which no message arrives.
+    cut: Directions,
+    /// The directions in which no call or stream can be opened.
+    blocked_calls: Directions,
     /// For each agent, how often its connections were broken.
     connection_epochs: BTreeMap<String, u64>,
     /// Injected bug: the log format version that every server appears to support.
@@ -77,7 +98,8 @@ impl SimNet {
             round_trip: Duration::ZERO,
             handlers: BTreeMap::new(),
             incarnations: BTreeMap::new(),
-            cut: BTreeSet::new(),
+            cut: Directions::default(),
+            blocked_calls: Directions::default(),
             connection_epochs: BTreeMap::new(),
             faked_version: None,
             counts: NetCounts::default(),
@@ -99,17 +121,24 @@ impl SimNet {
 
     /// Partitions every host in `left` from every host in `right`.
     pub fn cut(&self, left: &[String], right: &[String]) {
-        let mut state = self.lock();
-        for one in left {
-            for other in right {
-                state.cut.insert(pair(one, other));
-            }
-        }
+        self.cut_one_way(left, right);
+        self.cut_one_way(right, left);
+    }
+
+    /// Drops every message from a host in `from` to a host in `to`, responses included.
+    pub fn cut_one_way(&self, from: &[String], to: &[String]) {
+        self.lock().cut.insert(from, to);
+    }
+
+    /// Drops the calls and new streams from a server in `from` to a server in `to`. Responses and open streams are not affected.
+    pub fn block_calls(&self, from: &[String], to: &[String]) {
+        self.lock().blocked_calls.insert(from, to);
     }
 
     /// Removes all partitions.
     pub fn heal(&self) {
-        self.lock().cut.clear();
+        let mut state = self.lock();
+        (state.cut, state.blocked_calls) = Default::default();
     }
 
     /// Injected bug: answers every query for a server's supported log format version with `version`.
@@ -158,7 +187,7 @@ impl SimNet {
     pub fn delivery(&self, from: &str, to: &str) -> Delivery {
         let mut state = self.lock();
         state.counts.sent += 1;
-        if state.cut.contains(&pair(from, to)) {
+        if state.cut.contains(from, to) {
             state.counts.cut += 1;
             return Delivery::Partitioned;
         }
@@ -188,9 +217,10 @@ impl SimNet {
         Some(Duration::from_micros(delay_us))
     }
 
-    /// Whether no partition separates the two hosts.
-    pub fn connected(&self, one: &str, other: &str) -> bool {
-        !self.lock().cut.contains(&pair(one, other))
+    /// Whether no partition stops a call in this direction.
+    fn can_call(&self, from: &str, to: &str) -> bool {
+        let state = self.lock();
+        !state.cut.contains(from, to) && !state.blocked_calls.contains(from, to)
     }
 
     fn handler(&self, handle: &NetHandle, to: &Peer) -> Result<Arc<dyn Handler>, NetworkError> {
@@ -214,14 +244,6 @@ impl SimNet {
     }
 }
 
-fn pair(one: &str, other: &str) -> (String, String) {
-    if one < other {
-        (one.to_owned(), other.to_owned())
-    } else {
-        (other.to_owned(), one.to_owned())
-    }
-}
-
 /// The [`Network`] of one incarnation of a server.
 pub struct NetHandle {
     net: SimNet,
@@ -239,12 +261,21 @@ impl NetHandle {
         }
     }
 
+    /// Like [`Self::transmit`], for the first message of a call or stream.
+    async fn dial(&self, to: &Peer) {
+        if self.net.lock().blocked_calls.contains(&self.name, &to.name) {
+            return std::future::pending().await;
+        }
+        self.transmit(&self.name, &to.name).await;
+    }
+
     /// One direction of a stream with a peer. A lost chunk breaks it, as a connection that times out does.
-    fn lossy(&self, to: &Peer, stream: ByteStream) -> ByteStream {
-        let (net, name, to) = (self.net.clone(), self.name.clone(), to.clone());
+    fn lossy(&self, peer: &Peer, [from, to]: [&str; 2], stream: ByteStream) -> ByteStream {
+        let (net, peer) = (self.net.clone(), peer.clone());
+        let (from, to) = (from.to_owned(), to.to_owned());
         Box::pin(stream.then(move |chunk| {
-            let delivery = net.delivery(&to.name, &name);
-            let peer = to.to_string();
+            let delivery = net.delivery(&from, &to);
+            let peer = peer.to_string();
             async move {
                 match delivery {
                     Delivery::Arrives(after) => {
@@ -271,7 +302,7 @@ async fn deliver_duplicate(
     after: Duration,
 ) {
     sleep(after).await;
-    if !net.connected(&from.name, &to) {
+    if !net.can_call(&from.name, &to) {
         return;
     }
     let listener = net.lock().handlers.get(&to).cloned();
@@ -298,7 +329,7 @@ impl Network for NetHandle {
             return Ok(Bytes::copy_from_slice(&version.to_le_bytes()));
         }
         let exchange = async {
-            self.transmit(&self.name, &to.name).await;
+            self.dial(to).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -352,7 +383,7 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.transmit(&self.name, &to.name).await;
+            self.dial(to).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
@@ -370,7 +401,7 @@ impl Network for NetHandle {
                 after: deadline,
             })
         })?;
-        Ok(self.lossy(to, stream))
+        Ok(self.lossy(to, [&to.name, &self.name], stream))
     }
 
     async fn duplex(
@@ -381,12 +412,12 @@ impl Network for NetHandle {
         deadline: Duration,
     ) -> Result<ByteStream, NetworkError> {
         let opening = async {
-            self.transmit(&self.name, &to.name).await;
+            self.dial(to).await;
             let handler = self.net.handler(self, to)?;
             let from = PeerIdentity {
                 name: self.name.clone(),
             };
-            let incoming = self.lossy(to, Box::pin(outgoing.map(Ok)));
+            let incoming = self.lossy(to, [&self.name, &to.name], Box::pin(outgoing.map(Ok)));
             let answer = handler.duplex(&from, method, incoming).await;
             answer.map_err(|refusal| NetworkError::Refused {
                 peer: to.to_string(),
@@ -400,7 +431,7 @@ impl Network for NetHandle {
                 after: deadline,
             })
         })?;
-        Ok(self.lossy(to, stream))
+        Ok(self.lossy(to, [&to.name, &self.name], stream))
     }
 
     fn serve(&self, handler: Arc<dyn Handler>) {
@@ -417,13 +448,17 @@ impl Network for NetHandle {
 mod tests {
     use super::*;
     use seams::{Refusal, RefusalCode};
+    use std::sync::atomic::{AtomicU64, Ordering};
 
-    struct Echo;
+    /// Counts the calls that reach it.
+    #[derive(Default)]
+    struct Echo(AtomicU64);
 
     #[async_trait]
     impl Handler for Echo {
-        async fn call(&self, _: &PeerIdentity, method: &str, _: Bytes) -> Result<Bytes, Refusal> {
-            Err(Refusal::new(RefusalCode::UnknownMethod, method))
+        async fn call(&self, _: &PeerIdentity, _: &str, body: Bytes) -> Result<Bytes, Refusal> {
+            self.0.fetch_add(1, Ordering::Relaxed);
+            Ok(body)
         }
 
         async fn stream(
@@ -446,9 +481,38 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
+    async fn one_way_partitions_affect_one_direction() {
+        type Partition = fn(&SimNet, &[String], &[String]);
+        // Rows: (partition, its direction, whether a's call reaches b, whether a gets the response)
+        let rows: [(Partition, [&str; 2], bool, bool); 5] = [
+            (SimNet::cut, ["b", "a"], false, false),
+            (SimNet::cut_one_way, ["a", "b"], false, false),
+            (SimNet::cut_one_way, ["b", "a"], true, false),
+            (SimNet::block_calls, ["a", "b"], false, false),
+            (SimNet::block_calls, ["b", "a"], true, true),
+        ];
+        for (row, (partition, [from, to], arrives, is_answered)) in rows.into_iter().enumerate() {
+            let (net, echo) = (SimNet::new(SimRng::new(1, 1)), Arc::new(Echo::default()));
+            net.attach("b").serve(echo.clone());
+            let peer = Peer {
+                id: 2,
+                name: "b".into(),
+                address: "b:6443".into(),
+            };
+            let handle = net.attach("a");
+            let call = || handle.call(&peer, "echo", Bytes::new(), Duration::from_secs(1));
+            partition(&net, &[from.into()], &[to.into()]);
+            assert_eq!(call().await.is_ok(), is_answered, "row {row}");
+            assert_eq!(echo.0.load(Ordering::Relaxed) == 1, arrives, "row {row}");
+            net.heal();
+            assert!(call().await.is_ok(), "row {row}");
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
     async fn duplex_stream_carries_both_directions_until_a_cut() {
         let net = SimNet::new(SimRng::new(1, 1));
-        net.attach("b").serve(Arc::new(Echo));
+        net.attach("b").serve(Arc::new(Echo::default()));
         let peer = Peer {
             id: 2,
             name: "b".into(),

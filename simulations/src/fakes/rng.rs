@@ -32,6 +32,11 @@ impl SimRng {
         self.below(1_000_000) < ppm
     }
 
+    /// A random item. Panics if there are none.
+    pub fn one_of<T: Copy>(&self, items: &[T]) -> T {
+        items[self.below(items.len() as u64) as usize]
+    }
+
     /// A random item; `None` if there are none.
     pub fn pick<'a, T>(&self, items: &'a [T]) -> Option<&'a T> {
         if items.is_empty() {

@@ -2,6 +2,7 @@
 //! available, every Job is finished, every node is ready, and the log format version is the highest that all servers support.
 
 use super::Violation;
+use crate::objects::{DEFINITIONS, WIDGETS};
 use eventstore::{Time, View};
 use serde_json::Value;
 use types::json::{items, text};
@@ -9,7 +10,20 @@ use types::json::{items, text};
 /// (resource, whether an object of it is at its desired state).
 type Row = (&'static str, fn(&Value, &View) -> bool);
 
-const ROWS: [Row; 11] = [
+const ROWS: [Row; 13] = [
+    (DEFINITIONS, |definition, _| {
+        has_condition(definition, "Established")
+            && definition["metadata"]["deletionTimestamp"].is_null()
+    }),
+    (WIDGETS, |widget, view| {
+        let exists = |owner: &Value| {
+            view.list(WIDGETS, None)
+                .any(|it| owner["uid"] == it.uid().to_string().as_str())
+        };
+        items(&widget["metadata"]["ownerReferences"])
+            .iter()
+            .all(exists)
+    }),
     ("nodes", |node, _| has_condition(node, "Ready")),
     ("apps/deployments", |set, _| is_rolled_out(set)),
     ("apps/statefulsets", |set, _| is_rolled_out(set)),
@@ -39,7 +53,7 @@ const ROWS: [Row; 11] = [
             .iter()
             .filter_map(|time| Time::parse(text(time)))
             .max();
-        last.is_some_and(|last| view.clock.since_ms(last) <= 60_000)
+        last.is_some_and(|last| view.time().since_ms(last) <= 60_000)
     }),
     ("policy/poddisruptionbudgets", |budget, view| {
         let pods = view.list("pods", Some(text(&budget["metadata"]["namespace"])));
@@ -67,6 +81,15 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
     if views.len() < servers {
         return Some(format!("{} of {servers} servers are up", views.len()));
     }
+    let level = views.first()?.1.level;
+    if level != eventstore::MAX_SUPPORTED_VERSION {
+        return Some(format!("the log format version is still {level}"));
+    }
+    unsettled(views)
+}
+
+/// The reason why these servers do not agree on a state in which every object is as desired; `None` if they do.
+pub fn unsettled(views: &[(String, View)]) -> Option<String> {
     let (first_name, first) = views.first()?;
     for (name, view) in views {
         if (view.revision, view.digest) != (first.revision, first.digest) {
@@ -75,9 +98,6 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
                 view.revision, first.revision
             ));
         }
-    }
-    if first.level != eventstore::MAX_SUPPORTED_VERSION {
-        return Some(format!("the log format version is still {}", first.level));
     }
     ROWS.iter().find_map(|(resource, is_done)| {
         let mut objects = first

@@ -4,7 +4,9 @@
 pub mod acknowledged;
 pub mod bound_once;
 pub mod capacity;
+pub mod complete;
 pub mod converged;
+pub mod defined;
 pub mod digests;
 pub mod durable;
 pub mod fenced;
@@ -19,6 +21,7 @@ pub mod panics;
 pub mod pruned;
 pub mod replayed;
 pub mod restored;
+pub mod retained;
 pub mod version_supported;
 pub mod watched;
 pub mod workloads;
@@ -45,6 +48,9 @@ impl Violation {
 /// An invariant that receives every event of the history, in order.
 pub trait HistoryInvariant {
     fn event(&mut self, event: &Event) -> Result<(), Violation>;
+
+    /// The revisions up to this one that have not been passed to `event` were renewals, which expired before they were read.
+    fn expired(&mut self, _upto: u64) {}
 }
 
 /// A new instance of every [`HistoryInvariant`].
@@ -55,6 +61,7 @@ pub fn history_invariants() -> Vec<Box<dyn HistoryInvariant>> {
         Box::<bound_once::BoundOnce>::default(),
         Box::<capacity::Capacity>::default(),
         Box::<workloads::Workloads>::default(),
+        Box::<defined::Defined>::default(),
         Box::<monotonic::Monotonic>::default(),
     ]
 }

@@ -1,8 +1,8 @@
-//! No revision is reused or skipped, and event times never decrease, whatever the wall clocks do. Each event starts one revision after
-//! the previous one and has one revision per change, or one if it has no changes. A run contains no gap from a restored backup.
+//! No revision is reused or skipped, and event times never decrease but by a recorded step, whatever the wall clocks do. Each event starts one
+//! revision after the previous one and has one revision per change, or one if it has no changes. A run contains no gap from a restored backup.
 
 use super::{HistoryInvariant, Violation};
-use eventstore::{Event, Time};
+use eventstore::{Event, EventKind, Time};
 
 #[derive(Default)]
 pub struct Monotonic {
@@ -22,6 +22,10 @@ impl HistoryInvariant for Monotonic {
             .before
             .replace((last, time))
             .unwrap_or((0, Time::default()));
+        let previous_time = match event.envelope.happened {
+            EventKind::ClockStepped { by_ms } => previous_time.plus_ms(by_ms),
+            _ => previous_time,
+        };
         if first != revision + 1 || last + 1 != first + expected_revisions || time < previous_time {
             let (time, previous_time) = (time.milli(), previous_time.milli());
             let detail = format!(
@@ -30,6 +34,12 @@ impl HistoryInvariant for Monotonic {
             return Err(Violation::new("monotonic revisions and time", detail));
         }
         Ok(())
+    }
+
+    fn expired(&mut self, upto: u64) {
+        if let Some((revision, _)) = &mut self.before {
+            *revision = upto;
+        }
     }
 }
 
@@ -69,6 +79,24 @@ mod tests {
             },
             digest: Digest::default(),
             objects: (0..objects).map(folded).collect(),
+        }
+    }
+
+    #[test]
+    fn only_a_recorded_step_turns_time_back() {
+        // Rows: (the second event's time, its step in seconds, valid)
+        for (second, step_s, valid) in [(3, -2, true), (2, -2, false), (6, 2, false), (7, 2, true)]
+        {
+            let (mut invariant, mut stepped) = (Monotonic::default(), event((2, 2, 0, second)));
+            stepped.envelope.happened = EventKind::ClockStepped {
+                by_ms: step_s * 1_000,
+            };
+            invariant.event(&event((1, 1, 0, 5))).unwrap();
+            assert_eq!(
+                invariant.event(&stepped).is_ok(),
+                valid,
+                "{second} {step_s}"
+            );
         }
     }
 

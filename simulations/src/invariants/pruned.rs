@@ -18,11 +18,24 @@ pub fn pending(store: &Store) -> Result<Option<String>, Violation> {
 
 /// Checks that reads just before the horizon are refused, and that reads at the horizon succeed.
 pub fn check(store: &Store) -> Result<(), Violation> {
+    let view = store.view();
+    for (resource, horizon) in view.retention.resources() {
+        let list = |revision| {
+            store
+                .list_at(resource, None, revision, .., usize::MAX)
+                .map(drop)
+        };
+        match (list(horizon - 1), list(horizon)) {
+            (Err(ReadError::Compacted { .. }), Ok(())) => {}
+            other => return Err(unexpected(resource, horizon, &other)),
+        }
+    }
     let horizon = store.horizon();
     if horizon == 0 {
         return Ok(());
     }
-    let key = Key::new("configmaps", "default", "any");
+    // No policy gives this resource a horizon of its own.
+    let key = Key::new("secrets", "default", "any");
     let refused = |what: &str, read: Result<(), ReadError>| match read {
         Err(ReadError::Compacted {
             horizon: reported, ..
@@ -31,15 +44,17 @@ pub fn check(store: &Store) -> Result<(), Violation> {
     };
     let (before, all) = (horizon - 1, usize::MAX);
     refused("an object", store.object_at(&key, before).map(drop))?;
-    let list = store.list_at("configmaps", None, before, .., all);
+    let list = store.list_at("secrets", None, before, .., all);
     refused("a list", list.map(drop))?;
     refused("an event", store.recorded_at(before).map(drop))?;
     refused("events", store.events(before..=horizon, all).map(drop))?;
 
-    let retained = store.list_at("configmaps", None, horizon, .., all);
+    let retained = store.list_at("secrets", None, horizon, .., all);
     let retained = retained.map(drop).and_then(|()| store.event_at(horizon));
     match retained {
         Ok(Some(_)) => Ok(()),
+        // It may have been a renewal; `complete` checks that.
+        Ok(None) if horizon < view.retention.renewals_horizon() => Ok(()),
         other => Err(unexpected("retained history", horizon, &other)),
     }
 }

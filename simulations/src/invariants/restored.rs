@@ -5,7 +5,7 @@
 
 use super::Violation;
 use crate::fakes::{SimClock, SimDisks, SimRng};
-use crate::objects::AUTOSCALED;
+use crate::objects::{AUTOSCALED, DEFINITIONS, WIDGETS};
 use apiserver::secrets::Secrets;
 use eventstore::{Key, Object};
 use eventstore_disk::{Store, StoreConfig};
@@ -181,8 +181,15 @@ pub fn desired_in(
     revision: u64,
 ) -> Result<DesiredState, Violation> {
     let view = store.view();
+    let definitions = store.list_at(DEFINITIONS, None, revision, .., usize::MAX);
+    let definitions = definitions.map_err(violated)?.objects;
+    let is_defined = definitions
+        .iter()
+        .any(|definition| !definition.is_terminating());
     let resources = view
         .resources()
+        // The objects of a definition that is being deleted are about to go too.
+        .filter(|resource| *resource != WIDGETS || is_defined)
         .filter(|resource| !resource.starts_with('~') && !OBSERVED.contains(&resource.as_str()))
         // They follow the addresses of Services, which a restore may change.
         .filter(|resource| *resource != "networking.k8s.io/ipaddresses")

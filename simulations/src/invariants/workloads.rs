@@ -12,7 +12,7 @@ mod stateful_identity;
 mod tests;
 
 use super::{HistoryInvariant, Violation};
-use eventstore::{Actor, Event, Intent, Key, Time};
+use eventstore::{Actor, Event, EventKind, Intent, Key, Time};
 use serde_json::Value;
 use std::collections::BTreeMap;
 use types::json::{entries, items};
@@ -56,6 +56,10 @@ impl HistoryInvariant for Workloads {
         let envelope = &event.envelope;
         if let Some((round, _)) = envelope.happened.round() {
             self.affinity.begin_round(round.world);
+        }
+        // After a step back, the scheduled times come again.
+        if let EventKind::ClockStepped { by_ms: ..0 } = envelope.happened {
+            self.cron_once = cron_once::CronOnce::default();
         }
         let author = Author {
             actor: &envelope.actor,

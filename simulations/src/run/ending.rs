@@ -112,7 +112,7 @@ pub(super) async fn check_restores(
     let end = store.view().revision;
     // If history is pruned, choose a revision that the advancing horizon will not reach.
     let random_revision = || {
-        let first = match store.horizon() {
+        let first = match store.view().retention.complete_from() {
             0 => 1,
             horizon => horizon.midpoint(end),
         };
@@ -192,13 +192,14 @@ pub(super) async fn wait_for_pruning(cluster: &SimCluster) -> Result<(), Violati
     Err(Violation::new("compaction completes", reason))
 }
 
-/// Verifies each server's digest chain and pruning, and checks all recorded responses against history.
+/// Verifies each server's digest chain and pruning, and checks all recorded responses against history. Returns the number
+/// of expired renewals.
 pub(super) fn check_history(
     cluster: &SimCluster,
     checker: &mut Checker,
     client_log: &ClientLog,
     view: &View,
-) -> Result<(), Violation> {
+) -> Result<u64, Violation> {
     for (_, server, parts) in cluster.alive() {
         let store = parts.replica.store();
         let verified = store.verify(1..=view.revision, |_| ());
@@ -212,6 +213,11 @@ pub(super) fn check_history(
     };
     let store = parts.replica.store();
     checker.history_checker.check(store, view, client_log)?;
+    let mut expired = 0;
+    for (_, _, parts) in cluster.alive() {
+        let complete = &checker.history_checker.complete;
+        expired += complete.check(parts.replica.store(), 1..=view.revision)?;
+    }
     let client_log = client_log.lock();
     let mut keys = client_log.seen_keys();
     keys.extend(view.list(CONFIG_MAPS, None).map(|object| &object.key));
@@ -224,5 +230,7 @@ pub(super) fn check_history(
     }
     linearizable::check(&client_log.operations, &histories)?;
     let watches = client_log.watched.values().flatten();
-    watched::check(watches, &client_log.reads, &histories, store.horizon())
+    let horizon = store.view().retention.horizon_of(CONFIG_MAPS);
+    watched::check(watches, &client_log.reads, &histories, horizon)?;
+    Ok(expired)
 }

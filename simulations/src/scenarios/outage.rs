@@ -45,7 +45,7 @@ async fn after_an_outage(seed: u64, skips_sync: bool) -> Result<(), Violation> {
         .await;
     done(harness.create(leader, "after").await);
     let store = harness.replica(leader).store();
-    HistoryChecker::default().check(store, &store.view(), &client_log)
+    HistoryChecker::new(eventstore::Retain::Forever).check(store, &store.view(), &client_log)
 }
 
 #[test]

@@ -47,3 +47,35 @@ fn a_leader_that_reaches_a_majority_stays() {
         assert_eq!(harness.status(leader).term, term);
     });
 }
+
+/// Raft itself would go on, but the followers could serve no request.
+#[test]
+fn a_leader_that_a_majority_cannot_call_hands_over() {
+    // Rows: (servers, followers that cannot call the leader, whether it hands over)
+    for (servers, blocked, hands_over) in [(3, 2, true), (3, 1, false), (5, 3, true), (5, 2, false)]
+    {
+        run_scenario(async {
+            let harness = Harness::from_cluster(cluster(servers), 0).await;
+            let (leader, followers) = (harness.leader().unwrap(), harness.followers());
+            let names = Vec::from_iter(followers[..blocked].iter().map(|it| harness.name(*it)));
+            harness
+                .cluster
+                .net
+                .block_calls(&names, &[harness.name(leader)]);
+            sleep(Duration::from_secs(30)).await;
+            assert_eq!(
+                harness.leader() != Some(leader),
+                hands_over,
+                "{blocked} of {servers}"
+            );
+            let served = if hands_over { 0 } else { blocked };
+            for follower in &followers[served..] {
+                done(
+                    harness
+                        .create(*follower, &format!("through-{follower}"))
+                        .await,
+                );
+            }
+        });
+    }
+}

@@ -339,7 +339,7 @@ impl Client {
         if let Some(code) = unexpected_status(&answer) {
             let detail = format!("{server} answered {request_line} with {code}: {answer}");
             let violation = Violation::new("rejections are justified", detail);
-            self.client_log.lock().violation.get_or_insert(violation);
+            self.client_log.violate(violation);
         }
         answer
     }

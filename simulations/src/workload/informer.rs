@@ -237,7 +237,7 @@ impl Informer {
             )),
         });
         if let Some(Err(violation)) = result {
-            self.client_log.lock().violation.get_or_insert(violation);
+            self.client_log.violate(violation);
         }
     }
 }

@@ -8,10 +8,7 @@ const SEEDS_MAX: u64 = 12;
 /// Tries seeds from `first` on. Any value works, but one that triggers the bug early saves time; see [`print_detection_steps`].
 fn check(bug: InjectedBug, first: u64, caught_by: &[&str]) {
     for seed in first..first + SEEDS_MAX {
-        let Err(failure) = run(&Options {
-            bug: Some(bug),
-            ..Options::new(seed)
-        }) else {
+        let Err(failure) = run(&Options::with_bug(seed, bug)) else {
             continue;
         };
         println!("{bug:?}: {failure}");
@@ -152,6 +149,25 @@ fn an_input_that_a_round_does_not_record_is_caught() {
     check(InjectedBug::UnrecordedClock, 1, &["rounds replay"]);
 }
 
+/// Needs a cluster that prunes history, as with every fourth seed.
+#[test]
+fn pruning_past_the_retention_is_caught() {
+    check(
+        InjectedBug::EagerPrune,
+        4,
+        &["history is kept for its retention"],
+    );
+}
+
+#[test]
+fn a_change_of_holder_that_may_expire_is_caught() {
+    check(
+        InjectedBug::DisguisedHolderChange,
+        1,
+        &["only renewals expire"],
+    );
+}
+
 /// A tool: prints the step at which each seed catches each bug, or only the bug that `RECKON_PLANTED` names.
 #[test]
 #[ignore = "only prints which seeds catch each bug early"]
@@ -163,10 +179,7 @@ fn print_detection_steps() {
             continue;
         }
         for seed in 1..=SEEDS_MAX {
-            let run = run(&Options {
-                bug: Some(bug),
-                ..Options::new(seed)
-            });
+            let run = run(&Options::with_bug(seed, bug));
             let step = run.err().map(|failure| failure.step);
             println!("{name} seed {seed}: {step:?}");
         }

@@ -16,7 +16,7 @@ fn full_growing_to_five_servers_and_back_loses_no_write() {
             servers: 1,
             steps: STEPS,
             sizes: Some((1, 5)),
-            ..Options::new(seed)
+            ..Options::fixed(seed)
         };
         let report = run(&options).unwrap_or_else(|failure| panic!("{failure}"));
         println!("{report:?}");

@@ -1,8 +1,8 @@
 //! Seeds that have found bugs.
 //!
-//! `seeds.rs` runs them with the default options. Here the clients write at the rate that found the bug or, if that is no higher than the
-//! default, twice as fast for half as long. A seed's run changes with the simulation, so each bug also has a dedicated test, which
-//! `scenarios/regressions.rs` contains or names.
+//! They run with the fixed cluster and faults that found the bug, whatever else seeds come to draw. The clients write at the rate that
+//! found it or, if that is no higher than the default, twice as fast for half as long. A seed's run changes with the product, so each bug also
+//! has a dedicated test, which `scenarios/regressions.rs` contains or names.
 
 use simulations::{Options, run};
 
@@ -72,7 +72,7 @@ fn full_regression_seeds_pass() {
         let options = Options {
             steps: *steps,
             pause_ms: *pause_ms,
-            ..Options::new(*seed)
+            ..Options::fixed(*seed)
         };
         if let Err(failure) = run(&options) {
             panic!("{bug}: {failure}");
