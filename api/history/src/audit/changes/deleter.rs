@@ -88,7 +88,11 @@ impl<'a> Deleters<'a> {
         }
         let found = self.last_deletion(&key, record.revision - 1, cost)?;
         // An earlier deletion was that of another object with the owner's name.
-        let found = found.filter(|deletion| deletion.time >= record.created);
+        let calendar = &self.store.view().settings.calendar;
+        let found = found.filter(|deletion| {
+            let earlier = calendar.until(deletion.revision);
+            deletion.time >= earlier.rewind(record.created, deletion.time)
+        });
         self.cache.extend(found.clone().map(|found| (key, found)));
         Ok(found)
     }
