@@ -12,6 +12,7 @@ mod recoverability;
 pub mod recovery_key;
 pub mod replay;
 pub mod restore;
+pub mod retention;
 mod routes;
 mod scrub_status;
 pub mod secret_keys;

@@ -4,7 +4,7 @@ use crate::archive::{self, download};
 use crate::audit::viewer::Viewer;
 use crate::audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use crate::restore::live;
-use crate::{Recoverability, recovery_key, status, why};
+use crate::{Recoverability, recovery_key, retention, status, why};
 use apiserver::Routes;
 use apiserver::filters::authorization::authorize;
 use apiserver::filters::own_routes::{SECRET_HISTORY, namespace_of, own};
@@ -38,6 +38,7 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     match path.split_once('/') {
         None if path == "recovery-key" => return recovery_key::route::serve(call).await,
         None if path == "clock" => return crate::clock::serve(call).await,
+        None if path == "retention" => return retention::route::serve(call).await,
         None if path == "holds" => return holds::serve(call, None).await,
         None if path == "restore" => return live::serve(call, false).await,
         Some(("restore", "upload")) => return live::serve(call, true).await,
@@ -54,6 +55,7 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
         "status" => return status::serve(call, &routes.archiving, recovery),
+        "usage" => return retention::usage::serve(call).await,
         "verify" => return verify::serve(call).await,
         "revision" => return history::revision(call).await,
         _ => {}

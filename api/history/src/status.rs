@@ -1,6 +1,6 @@
 //! `GET /reckon/v1/status`: this server's state, with warnings about its archive and the keys of its Secrets.
 
-use crate::{Recoverability, archive};
+use crate::{Recoverability, archive, retention};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
@@ -33,6 +33,7 @@ pub(crate) fn serve(
     warnings.extend(archive.as_ref().and_then(archive_warning));
     let lost = recovery.into_iter().flat_map(Recoverability::lost_keys);
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
+    warnings.extend(retention::status::warnings(replica));
     let members = own.members.into_iter().map(|member| Peer {
         id: member.id,
         name: member.name,
@@ -59,6 +60,8 @@ pub(crate) fn serve(
         horizons: horizons
             .map(|(resource, at)| (resource.to_string(), at))
             .collect(),
+        history: retention::status::size(replica),
+        retention_flags: retention::status::flags(replica),
         level: view.level,
         cluster: Some(view.cluster),
         secrets: Some(State::of(&view).summary()),

@@ -7,6 +7,7 @@
 #![warn(missing_docs)]
 
 mod apply;
+mod bytesize;
 mod causes;
 mod clock;
 mod compare;
@@ -23,6 +24,7 @@ mod recovery;
 mod replay;
 mod restore;
 mod retention;
+mod retention_policy;
 pub mod routes;
 mod status;
 #[cfg(test)]
@@ -30,6 +32,7 @@ mod tests;
 mod verify;
 
 pub use apply::*;
+pub use bytesize::Bytesize;
 pub use causes::*;
 pub use clock::*;
 pub use compare::*;
@@ -44,5 +47,6 @@ pub use recovery::*;
 pub use replay::*;
 pub use restore::*;
 pub use retention::*;
+pub use retention_policy::*;
 pub use status::*;
 pub use verify::*;

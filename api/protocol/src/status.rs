@@ -1,6 +1,6 @@
 //! A server's own state.
 
-use crate::{EncryptionSummary, RecoveryStatus};
+use crate::{EncryptionSummary, HistorySize, RecoveryStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -40,6 +40,12 @@ pub struct Status {
     pub horizon: u64,
     /// The same for the resources that have a horizon of their own.
     pub horizons: BTreeMap<String, u64>,
+    /// The size and growth of its history. Absent just after its start, and before 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub history: Option<HistorySize>,
+    /// Its flags that replace parts of the retention policy while it leads.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub retention_flags: Vec<String>,
     /// The log format version.
     pub level: u32,
     /// The cluster's id.

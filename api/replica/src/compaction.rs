@@ -1,25 +1,24 @@
-//! Compaction of history: the leader moves the horizons as its retention flags say, and every server removes what lies before them.
+//! Compaction of history: the leader moves the horizons as the retention says, and every server removes what lies before them.
 //!
 //! The horizons are in the log, so all servers refuse the same reads. Each server removes the data in small steps, on a thread of its own.
 
-use crate::config::{HistoryRetention, Retain};
+use crate::config::HistoryRetention;
+use crate::retention::plan::{Limits, Plan, plan};
+use crate::retention::rules::Rules;
+use crate::retention::{meter, peers};
 use crate::{Draft, Replica, pins};
-use eventstore::{Actor, Cause, Command, EventKind, Horizons, Intent, Text};
+use eventstore::{Actor, Cause, Command, Horizons, Intent};
 use eventstore_disk::{Pruned, ReadError};
 use seams::Worker;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Resources that may have shorter retention: they are observations, change often, and are mostly read for their current state.
-const EPHEMERAL: [&str; 2] = ["events", "coordination.k8s.io/leases"];
-
-const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// History near the size bound is checked at this interval, and otherwise at every fifth.
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+const CHECKS_PER_PASS: u32 = 5;
+/// History is near the bound once the database exceeds the bound divided by this.
+const NEAR_BOUND_DIVISOR: u64 = 2;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
-/// The smallest advance of a horizon, because each advance is itself an event.
-const STEP_REVISIONS: u64 = 100;
-/// With retention by revision count, history is probed at this many points for revisions that a restore skipped. A gap that fits
-/// between two probes is only a small part of the retained range.
-const GAP_PROBES: u64 = 64;
 
 /// The number of events in one pruning step, which then takes a few milliseconds.
 const PRUNE_EVENTS: usize = 256;
@@ -33,24 +32,67 @@ const PRUNE_PAUSE_MAX: Duration = Duration::from_secs(2);
 const PRUNE_RETRY: Duration = Duration::from_secs(1);
 const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
 
-/// Moves the horizons while this server leads. Never returns.
-pub async fn run(replica: Replica, retention: HistoryRetention) {
-    loop {
+/// Measures history, and moves the horizons while this server leads. Never returns.
+pub async fn run(replica: Replica) {
+    for check in (1..=CHECKS_PER_PASS).cycle() {
         sleep(CHECK_INTERVAL).await;
+        let (is_pass, state) = (check == CHECKS_PER_PASS, replica.retention());
+        let max_bytes = max_bytes(&replica);
+        let is_near = |max: u64| {
+            let database = replica.store().disk_usage();
+            database.is_ok_and(|bytes| bytes > max / NEAR_BOUND_DIVISOR)
+        };
+        if is_pass || state.size().is_none() || max_bytes.is_some_and(is_near) {
+            match meter::measure(&replica).await {
+                Ok(_) | Err(ReadError::Compacted { .. }) => {}
+                Err(error) => tracing::warn!(%error, "failed to measure history; retrying"),
+            }
+        }
         if replica.view().level < Command::Prune(Horizons::default()).level()
             || !replica.node().status().leads()
         {
-            continue;
+            state.set_blocker(None);
+        } else if is_pass || meter::horizon_for(&replica, max_bytes).await.is_some() {
+            advance_horizons(&replica, &state.flags()).await;
         }
-        advance_horizons(&replica, &retention).await;
     }
 }
 
-/// Proposes new horizons if the retention settings call for it.
-pub async fn advance_horizons(replica: &Replica, retention: &HistoryRetention) {
+fn max_bytes(replica: &Replica) -> Option<u64> {
+    replica.view().settings.policy.as_ref()?.max_bytes
+}
+
+/// Proposes new horizons if the policy, these flags or the last measurement call for it.
+pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
+    let rules = || Rules::of(replica.view().settings.policy.as_ref(), flags);
+    let first = rules();
+    let by_size = meter::horizon_for(replica, first.max_bytes).await;
+    if plan(replica, &first, by_size, Limits::default()) == Plan::default() {
+        replica.retention().set_blocker(None);
+        return;
+    }
+    let archived = peers::archived(replica).await;
+    // A new leader's view may lack the latest policy.
+    let deadline = Instant::now() + PROPOSE_TIMEOUT;
+    if replica.linearizable(deadline).await.is_err() {
+        return;
+    }
     let pins = replica.pins().lock().await;
-    if let Some(horizons) = next_horizons(replica, retention, pins::floor(&pins)) {
-        propose(replica, horizons).await;
+    if rules() != first {
+        return;
+    }
+    let limits = Limits {
+        pinned: pins::floor(&pins),
+        pinned_renewals: pins::floor_of_renewals(&pins),
+        archived,
+    };
+    let plan = plan(replica, &first, by_size, limits);
+    replica.retention().set_blocker(plan.blocker);
+    if plan.horizons != Horizons::default() {
+        propose(replica, plan.horizons).await;
+    }
+    if let Some(before) = plan.renewals {
+        propose_command(replica, Command::ExpireRenewals { before }).await;
     }
 }
 
@@ -106,93 +148,19 @@ async fn prune_step(
     pruned.map_err(|error| error.to_string())
 }
 
-/// The new horizons, if they advance far enough to be worth an event. They never pass the revision that a backup has pinned.
-fn next_horizons(
-    replica: &Replica,
-    keep: &HistoryRetention,
-    pinned: Option<u64>,
-) -> Option<Horizons> {
-    let view = replica.view();
-    let retention = &view.retention;
-    let (floor, limit) = (
-        retention.floor(),
-        retention.floor().unwrap_or(view.revision),
-    );
-    // The step that reaches a hold may be short, because no later step can follow.
-    let reaches_hold = |from: u64, to: u64| floor.is_some_and(|floor| from < floor && floor <= to);
-    let worthwhile = |from: u64, to: u64| {
-        let to = pinned.map_or(to, |pinned| to.min(pinned));
-        (to.min(limit) >= from + STEP_REVISIONS || reaches_hold(from, to)).then_some(to)
-    };
-    let all = target(replica, keep.all).and_then(|to| worthwhile(retention.horizon(), to));
-    let ephemeral = target(replica, keep.ephemeral);
-    let resources: Vec<(Text, u64)> = EPHEMERAL
-        .iter()
-        .filter_map(|resource| {
-            let to = worthwhile(retention.horizon_of(resource), ephemeral?)?;
-            Some(((*resource).into(), to))
-        })
-        .collect();
-    let horizons = Horizons {
-        all: all.unwrap_or_default(),
-        resources,
-    };
-    (horizons != Horizons::default()).then_some(horizons)
-}
-
-/// The oldest revision to keep; `None` to keep everything.
-fn target(replica: &Replica, keep: Retain) -> Option<u64> {
-    match keep {
-        Retain::Forever => None,
-        Retain::Revisions(revisions) => count_back(replica, revisions).unwrap_or_else(no_target),
-        // A time before the first event, or before the horizon, gives no target.
-        Retain::AgeS(age_s) => {
-            let then = replica.now().plus_ms(-(age_s as i64).saturating_mul(1_000));
-            replica.store().revision_at(then).unwrap_or_else(no_target)
-        }
-    }
-}
-
-fn no_target(error: ReadError) -> Option<u64> {
-    if !matches!(error, ReadError::Compacted { .. }) {
-        tracing::warn!(%error, "failed to find the revision to compact to");
-    }
-    None
-}
-
-/// Counts `revisions` back from the newest revision, not counting those that a restore skipped. They hold no changes, and
-/// counting them would prune all history from before the restore.
-fn count_back(replica: &Replica, revisions: u64) -> Result<Option<u64>, ReadError> {
-    let (mut at, mut left) = (replica.view().revision, revisions);
-    let step = revisions / GAP_PROBES + 1;
-    while left > 0 {
-        let Some(to) = at.checked_sub(left.min(step)) else {
-            return Ok(None);
-        };
-        let Some(event) = replica.store().recorded_at(to)? else {
-            return Ok(None);
-        };
-        let envelope = &event.envelope;
-        if matches!(envelope.happened, EventKind::Restored { .. }) {
-            left = left.saturating_sub(at - envelope.last);
-            at = envelope.first - 1;
-        } else {
-            left -= at - to;
-            at = to;
-        }
-    }
-    Ok(Some(at))
-}
-
 /// Proposes these horizons. A failure is only logged, because the next check retries.
 pub async fn propose(replica: &Replica, horizons: Horizons) {
+    propose_command(replica, Command::Prune(horizons)).await;
+}
+
+async fn propose_command(replica: &Replica, command: Command) {
     let actor = Actor::Server {
         name: replica.name().into(),
     };
     let draft = Draft {
         intent: Intent::Prune,
         expectations: Vec::new(),
-        command: Command::Prune(horizons),
+        command,
     };
     let mut request = replica.request(actor, Cause::default());
     let deadline = Instant::now() + PROPOSE_TIMEOUT;

@@ -27,6 +27,7 @@ mod queue;
 pub mod rebuild;
 mod replica;
 mod request;
+pub mod retention;
 pub mod scrub;
 mod stats;
 mod status;

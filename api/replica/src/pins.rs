@@ -23,8 +23,20 @@ const PINS_MAX: usize = 1_024;
 /// The leader answers only after any horizon change in flight is applied.
 const RPC_TIMEOUT: Duration = Duration::from_secs(12);
 
-/// The expiry time of each pinned revision.
-pub type Expiries = BTreeMap<u64, Instant>;
+/// The pinned revisions, each with its expiry time.
+#[derive(Default)]
+pub struct Expiries {
+    readers: BTreeMap<u64, Instant>,
+    /// The archiver has a single pin, which moves. A trail of pins would keep a minute of writes, which may exceed the size bound.
+    archiver: Option<(u64, Instant, Reads)>,
+}
+
+/// What the archiver is about to read.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Reads {
+    Base,
+    Events,
+}
 
 #[derive(Default)]
 pub struct Pins(Mutex<Expiries>);
@@ -36,20 +48,39 @@ impl Pins {
     }
 
     async fn put(&self, revision: u64) {
-        let (mut pins, now) = (self.lock().await, Instant::now());
+        let mut expiries = self.lock().await;
+        let (pins, now) = (&mut expiries.readers, Instant::now());
         pins.retain(|_, until| *until > now);
         pins.insert(revision, now + PIN_TTL);
         while pins.len() > PINS_MAX {
             pins.pop_last();
         }
     }
+
+    /// Moves the pin of this server's archiver.
+    pub async fn move_archiver(&self, revision: u64, reads: Reads) {
+        self.lock().await.archiver = Some((revision, Instant::now() + PIN_TTL, reads));
+    }
 }
 
 /// The oldest revision with an unexpired pin. No horizon may advance past it.
 pub fn floor(pins: &Expiries) -> Option<u64> {
+    oldest(pins, |_| true)
+}
+
+/// The same for the horizon of renewals. The archive's events need none, so a failing archive does not keep them.
+pub fn floor_of_renewals(pins: &Expiries) -> Option<u64> {
+    oldest(pins, |reads| reads == Reads::Base)
+}
+
+fn oldest(pins: &Expiries, counts: impl Fn(Reads) -> bool) -> Option<u64> {
     let now = Instant::now();
-    let active = pins.iter().filter(|(_, until)| **until > now);
-    active.map(|(revision, _)| *revision).next()
+    let archiver = pins.archiver.filter(|(.., reads)| counts(*reads));
+    let readers = pins.readers.iter().map(|(at, until)| (*at, *until));
+    let all = readers.chain(archiver.map(|(at, until, _)| (at, until)));
+    all.filter(|(_, until)| *until > now)
+        .map(|(at, _)| at)
+        .min()
 }
 
 /// Pins and reads a page of a base from this server's store; the first page if `from` is `None`.
@@ -63,11 +94,12 @@ pub async fn base_page(
 
 /// Pins a base's revision. Call it before reading each page.
 pub async fn pin_base(replica: &Replica, from: Option<&Continue>) {
-    let revision = match from {
-        Some(from) => from.revision,
-        None => replica.store().horizon(),
-    };
-    pin(replica, revision).await;
+    pin(replica, base_revision(replica, from)).await;
+}
+
+/// The revision of the base that a page belongs to.
+pub fn base_revision(replica: &Replica, from: Option<&Continue>) -> u64 {
+    from.map_or_else(|| replica.store().horizon(), |from| from.revision)
 }
 
 /// Pins a revision and reads the segment after it from this server's store.
@@ -131,6 +163,23 @@ mod tests {
             pins.put(revision).await;
         }
         assert_eq!(floor(&pins).await, Some(0));
-        assert_eq!(pins.lock().await.len(), PINS_MAX);
+        assert_eq!(pins.lock().await.readers.len(), PINS_MAX);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn archivers_pin_moves_and_keeps_renewals_only_for_a_base() {
+        let pins = Pins::default();
+        pins.put(50).await;
+        for (revision, reads, expected) in [
+            (10, Reads::Base, (10, 10)),
+            (20, Reads::Events, (20, 50)),
+            (90, Reads::Events, (50, 50)),
+        ] {
+            pins.move_archiver(revision, reads).await;
+            let held = pins.lock().await;
+            assert_eq!(floor(&held).zip(floor_of_renewals(&held)), Some(expected));
+        }
+        tokio::time::advance(PIN_TTL).await;
+        assert_eq!(floor(&*pins.lock().await), None);
     }
 }

@@ -7,6 +7,7 @@ use crate::forward::Forward;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild::Rebuild;
+use crate::retention::RetentionState;
 use crate::scrub::Scrub;
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
@@ -45,6 +46,7 @@ pub(crate) struct Inner {
     pruning: CompactionStats,
     disk_monitor: DiskMonitor,
     pins: Pins,
+    retention: RetentionState,
     pub(crate) scrub: Scrub,
     pub(crate) rebuild: Rebuild,
     /// Unix time. `i64::MAX` without a certificate, as in the simulation.
@@ -115,6 +117,7 @@ impl Replica {
             pruning: CompactionStats::default(),
             disk_monitor,
             pins: Pins::default(),
+            retention: RetentionState::default(),
             scrub,
             rebuild,
             certificate_expiry_s: AtomicI64::new(i64::MAX),
@@ -183,6 +186,10 @@ impl Replica {
     /// The revisions that backups have pinned on this server while it led.
     pub fn pins(&self) -> &Pins {
         &self.0.pins
+    }
+
+    pub fn retention(&self) -> &RetentionState {
+        &self.0.retention
     }
 
     /// The source of ids, salts and the suffixes of generated names.

@@ -15,6 +15,7 @@ use apiserver::registry::{Plan, Registry, WriteError};
 use apiserver::server_write;
 use eventstore::{Command, Intent, Key, Rejection, View};
 use kinds::resources::core::namespace::SYSTEM_NAMESPACES;
+use replica::retention::defaults;
 use replica::{Draft, ProposeError, Replica, log_version};
 use roles::Scope;
 use security::encryption;
@@ -112,6 +113,7 @@ async fn bootstrap(
         }
     }
     let deadline = Instant::now() + STEP_TIMEOUT;
+    defaults::record(replica, deadline).await?;
     let marked = encryption::mark_new_cluster(replica, &config.security.encryption, deadline);
     marked.await.map_err(WriteError::Refused)?;
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.

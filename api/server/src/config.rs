@@ -3,7 +3,7 @@
 use history::recovery_key::ServerSettings;
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
-use replica::config::{DiskReserve, HistoryRetention, Retain};
+use replica::config::{DiskReserve, HistoryRetention};
 use seams::Peer;
 use security::config::SecurityConfig;
 use security::tls::IdentityFiles;
@@ -157,14 +157,7 @@ impl Config {
         ];
         let numbers = numbers.into_iter().filter(|(_, own, usual)| own != usual);
         let numbers = numbers.map(|(flag, own, _)| (flag, own.to_string()));
-        let HistoryRetention { all, ephemeral } = self.retention;
-        let kept = [
-            ("history-retention", all),
-            ("ephemeral-history-retention", ephemeral),
-        ];
-        let kept = kept
-            .into_iter()
-            .filter(|(_, retain)| *retain != Retain::default());
+        let kept = self.retention.given();
         let kept = kept.map(|(flag, retain)| (flag, retain.to_string()));
         let archive = self.archive.clone().map(|url| ("archive", url));
         let expiry = self

@@ -53,6 +53,7 @@ impl Collector for ServerCollector {
         log(&mut page, replica)?;
         queue(&mut page, replica)?;
         history(&mut page, replica)?;
+        retention(&mut page, replica)?;
         objects(&mut page, replica, &self.catalogs)?;
         comparison(&mut page, replica)?;
         scrub(&mut page, replica)?;
@@ -255,6 +256,41 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
         "outcome",
         &[("accepted", status.accepted), ("rejected", status.rejected)],
     )
+}
+
+fn retention(page: &mut Page, replica: &Replica) -> fmt::Result {
+    let (view, state) = (replica.view(), replica.retention());
+    page.counter(
+        "reckon_history_throttled_writes",
+        "Writes refused because their namespace was over its history budget",
+        state.budgets.refused(),
+    )?;
+    let size = state.size();
+    for (name, help, value) in [
+        (
+            "reckon_history_max_bytes",
+            "Size bound of history; absent if there is none",
+            view.settings.policy.as_ref().and_then(|it| it.max_bytes),
+        ),
+        (
+            "reckon_history_retained_bytes",
+            "Estimated size of history, without what is pruned and not yet freed",
+            size.map(|size| size.bytes),
+        ),
+        (
+            "reckon_history_growth_bytes_per_day",
+            "Estimated history added in the last day",
+            size.map(|size| size.growth_bytes_per_day),
+        ),
+        (
+            "reckon_history_reach_seconds",
+            "How far back history will reach at the present growth; absent if nothing limits it",
+            size.and_then(|size| size.reach_s),
+        ),
+    ] {
+        value.map_or(Ok(()), |value| page.gauge(name, help, value))?;
+    }
+    Ok(())
 }
 
 /// The store remembers every resource that ever had an object, so those of deleted definitions are left out. Hidden ones have no kind.

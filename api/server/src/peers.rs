@@ -12,6 +12,7 @@ use replica::hash_check::{self, METHOD_DIGEST};
 use replica::log_version::{self, METHOD_LOG_VERSION};
 use replica::pins::{self, METHOD_PIN};
 use replica::rebuild::health::{self, METHOD_HEALTH};
+use replica::retention::peers::{self as retention, METHOD_RETENTION};
 use replica::{
     METHOD_PROPOSE, METHOD_PROPOSE_ALL, METHOD_PROPOSE_ONCE, METHOD_REPLICATION_STATUS,
     METHOD_TRANSFER_LEADERSHIP, Replica,
@@ -47,6 +48,7 @@ impl Peers {
             METHOD_HEALTH,
             METHOD_DISK_USAGE,
             METHOD_PIN,
+            METHOD_RETENTION,
             METHOD_ARCHIVED,
             METHOD_BUILD,
             METHOD_WALL_CLOCKS,
@@ -74,6 +76,7 @@ impl Handler for Peers {
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
+            METHOD_RETENTION => Ok(retention::answer(hub.replica())),
             METHOD_ARCHIVED => archive::serve_status(hub.replica(), &self.archiving),
             METHOD_DISK_USAGE => Ok(disk_check::answer(hub.replica(), &body)),
             METHOD_HEALTH => Ok(health::answer(hub.replica())),

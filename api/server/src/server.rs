@@ -22,6 +22,7 @@ use raft_storage::FileDirectory;
 use replica::damage::recovery_advice;
 use replica::membership::reconcile;
 use replica::rebuild::{self, handover};
+use replica::retention::budget;
 use replica::{
     METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, StartError, Tamper, compaction, disk_check,
     hash_check, log_version,
@@ -306,6 +307,7 @@ impl Parts {
         }
         let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::initial_status(config.archive.as_deref());
+        history::retention::configure(&replica, config.retention, archiving.clone());
         Peers::listen(&replica, &hub, archiving.clone());
         // A server that is asked to remove itself learns from the list of members that it is done.
         replica
@@ -384,10 +386,8 @@ impl Parts {
             tasks::spawn("membership", reconcile::run(replica.clone())),
             tasks::spawn("clock", replica::clock::run(replica.clone())),
             tasks::spawn("log-level", log_version::run(replica.clone())),
-            tasks::spawn(
-                "retention",
-                compaction::run(replica.clone(), config.retention),
-            ),
+            tasks::spawn("retention", compaction::run(replica.clone())),
+            tasks::spawn("namespace-budgets", budget::run(replica.clone())),
             tasks::spawn("pruning", compaction::prune(replica.clone())),
             tasks::spawn("packing", replica::packing::run(replica.clone())),
             tasks::spawn("digest-check", hash_check::run(replica.clone())),

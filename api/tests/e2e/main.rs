@@ -72,6 +72,7 @@ mod released_upgrade;
 mod replay;
 mod restore;
 mod retention;
+mod retention_policy;
 mod rollout;
 mod scenarios;
 mod script;

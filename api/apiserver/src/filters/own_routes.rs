@@ -71,6 +71,10 @@ pub const ROUTES: &[Route] = &[
     route("GET", "backup/recovery", Cluster("get", "backups")),
     // The holder of that key gets the CA's key from any backup.
     route("POST", "recovery-key", Administrator),
+    route("GET", "retention", Cluster("get", "retention")),
+    route("POST", "retention", Cluster("update", "retention")),
+    // It names every namespace and user.
+    route("GET", "usage", Cluster("get", ALL_HISTORY)),
     route("GET", "holds", Cluster("list", "holds")),
     route("POST", "holds", Cluster("create", "holds")),
     route("DELETE", "holds/*", Cluster("delete", "holds")),

@@ -4,6 +4,7 @@
 
 mod admit;
 mod answers;
+pub(crate) mod budget;
 mod configured;
 mod dispatch;
 pub mod former_nodes;

@@ -132,6 +132,10 @@ impl Registry {
             };
             let may_queue = !std::mem::take(&mut has_queued) && turn.is_none();
             let draft = attempt.as_ref().ok().and_then(|made| made.draft.as_ref());
+            if let Some(draft) = draft {
+                super::budget::check(replica, &view, &writer.request.actor, draft)
+                    .map_err(WriteError::Refused)?;
+            }
             if let Some(draft) = draft.filter(|_| may_queue)
                 && let Some(key) = self.turns().contended(&draft.expectations)
             {

@@ -30,7 +30,7 @@ use anyhow::{Context, Result};
 use clap::{CommandFactory, Parser, Subcommand};
 use client::commands::{
     apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
-    revocation, shred, status, token, token_key, undo, version, why,
+    retention, revocation, shred, status, token, token_key, undo, usage, version, why,
 };
 use fork::{Query, WithBackup};
 
@@ -112,6 +112,10 @@ enum Command {
     Secrets(secrets::Args),
     /// Make the past versions of a Secret unreadable for good
     Shred(shred::Args),
+    /// Show and change how much history the cluster keeps
+    Retention(retention::Args),
+    /// Show the size of history by resource, namespace and writer
+    Usage(usage::Args),
     /// Create, list and release holds, which protect history from pruning
     Hold(hold::Args),
     /// Correct the cluster's time after its servers ran with wrong clocks
@@ -165,6 +169,8 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Secrets(args) => block_on(secrets::run(args)),
         Command::Shred(args) => block_on(shred::run(args)),
         Command::Clock(args) => block_on(client::commands::clock::run(args)),
+        Command::Retention(args) => block_on(retention::run(args)),
+        Command::Usage(args) => block_on(usage::run(args)),
         Command::Hold(args) => block_on(hold::run(args)),
         Command::Checkpoint(args) => block_on(checkpoint::run(args)),
         Command::Verify(args) => block_on(verify::run(args)),

@@ -23,7 +23,7 @@ Examples:
   reckon hold --list
   reckon hold incident-7 --release
 
-History is pruned only when the servers run with --history-retention or --ephemeral-history-retention.")]
+'reckon retention' shows what is pruned without a hold.")]
 pub struct Args {
     /// The name of the hold. An existing hold moves only if --at is given
     #[arg(required_unless_present = "list")]

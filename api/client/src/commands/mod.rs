@@ -16,6 +16,7 @@ pub mod kubeconfig;
 pub mod live_restore;
 pub mod member;
 pub mod resource;
+pub mod retention;
 pub mod revocation;
 mod scrub_note;
 pub mod search;
@@ -24,6 +25,7 @@ pub mod status;
 pub mod token;
 pub mod token_key;
 pub mod undo;
+pub mod usage;
 pub mod version;
 pub mod why;
 

@@ -8,6 +8,7 @@ use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Status};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
+use super::retention;
 use crate::connection::Connection;
 use crate::output::{self, table};
 use crate::rest::{RequestError, members};
@@ -219,6 +220,15 @@ fn text(summary: &Summary) -> String {
     if let Some(reach) = furthest.and_then(reach) {
         note(&reach);
     }
+    if let Some(size) = furthest.and_then(|status| status.history.as_ref()) {
+        note(&retention::outlook(size));
+    }
+    for (flag, names) in retention_flags(summary) {
+        note(&format!(
+            "{}: {flag} takes precedence over the retention policy while that server leads.",
+            names.join(", ")
+        ));
+    }
     if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
         note(&super::encryption::summary(secrets));
     }
@@ -254,11 +264,19 @@ fn text(summary: &Summary) -> String {
 
 /// How far back history can be read, if some of it was pruned.
 fn reach(status: &Status) -> Option<String> {
-    let own = status.horizons.iter();
-    let own = own.map(|(resource, at)| format!("for {resource} from revision {at}"));
-    let all = (status.horizon > 0).then(|| format!("from revision {}", status.horizon));
-    let reaches: Vec<String> = all.into_iter().chain(own).collect();
-    (!reaches.is_empty()).then(|| format!("History is kept {}.", reaches.join(", ")))
+    let kept = retention::kept_from(status.horizon, &status.horizons);
+    kept.map(|kept| format!("History is kept {kept}."))
+}
+
+/// Each retention flag, with the servers that have it.
+fn retention_flags(summary: &Summary) -> BTreeMap<&str, Vec<&str>> {
+    let mut flags: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    for status in summary.members.iter().filter_map(Report::status) {
+        for flag in &status.retention_flags {
+            flags.entry(flag).or_default().push(&status.name);
+        }
+    }
+    flags
 }
 
 fn row(member: &Report, leader: Option<&str>) -> Vec<String> {

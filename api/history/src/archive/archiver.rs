@@ -151,6 +151,7 @@ pub async fn run_every(
         });
         let source = ReplicaSource {
             keeper: keeper.clone(),
+            is_archiver: true,
             ..ReplicaSource::of(replica)
         };
         let rescan = has_gap.load(Ordering::Relaxed);
@@ -283,13 +284,23 @@ pub(super) struct ReplicaSource {
     replica: Replica,
     of: StoreSource,
     keeper: Option<Arc<Keeper>>,
+    /// The archiver moves its one pin. Other readers' pins expire.
+    is_archiver: bool,
 }
 
 impl ReplicaSource {
+    async fn pin(&self, revision: u64, reads: pins::Reads) {
+        match self.is_archiver {
+            true => self.replica.pins().move_archiver(revision, reads).await,
+            false => pins::pin(&self.replica, revision).await,
+        }
+    }
+
     pub(super) fn of(replica: &Replica) -> Self {
         Self {
             replica: replica.clone(),
             keeper: None,
+            is_archiver: false,
             of: StoreSource {
                 store: replica.store().clone(),
                 segment_bytes: SEGMENT_BYTES,
@@ -305,12 +316,13 @@ impl Source for ReplicaSource {
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {
-        pins::pin_base(&self.replica, from.as_ref()).await;
+        let revision = pins::base_revision(&self.replica, from.as_ref());
+        self.pin(revision, pins::Reads::Base).await;
         self.of.base_page(from).await
     }
 
     async fn segment_after(&self, after: u64) -> Result<Next, ArchiveError> {
-        pins::pin(&self.replica, after).await;
+        self.pin(after, pins::Reads::Events).await;
         if after > self.replica.view().revision {
             // Who led before has archived what is not folded here yet, or nobody of this cluster has.
             let deadline = Instant::now() + FOLD_TIMEOUT;

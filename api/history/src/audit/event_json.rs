@@ -271,7 +271,10 @@ fn happened(happened: &EventKind) -> String {
                 .collect();
             format!("history pruned: {}", gone.join(", "))
         }
-        EventKind::RetentionSet(_) => "retention policy set".into(),
+        EventKind::RetentionSet(policy) => {
+            let policy = crate::retention::syntax::summary(policy);
+            format!("retention policy set: {policy}")
+        }
         EventKind::RenewalsExpired { before } => {
             format!("renewals of Leases before revision {before} expired")
         }

@@ -12,6 +12,7 @@ mod publish;
 pub(crate) mod scan;
 pub(crate) mod scrub;
 pub(crate) mod status;
+mod stored_bytes;
 pub(crate) mod verify;
 pub(crate) mod wait;
 mod watches;

@@ -5,7 +5,7 @@ mod documents;
 mod plan;
 
 use crate::errors;
-use crate::registry::Answers;
+use crate::registry::{Answers, budget};
 use crate::request::RequestContext;
 use crate::request::options::WriteOptions;
 use crate::response::Reply;
@@ -50,6 +50,7 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         let mut revision = None;
         if !options.dry_run && !prepared.changes.is_empty() {
             let draft = Draft::objects(intent.clone(), prepared.expectations, prepared.changes);
+            budget::check(replica, &replica.view(), &request.actor, &draft)?;
             match replica.propose(&mut request, draft, call.deadline).await {
                 Ok(event) => revision = Some(event.envelope.last),
                 Err(ProposeError::Rejected(Rejection::Expectation { .. })) => continue,

@@ -4,3 +4,4 @@ mod compaction;
 mod disk_space;
 mod forward;
 mod propose;
+mod retention;
