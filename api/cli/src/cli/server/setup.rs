@@ -97,10 +97,10 @@ pub async fn config(args: Args) -> Result<Config> {
         pod_facing_ip: args.pod_facing_ip,
         load_balancer: !tunables.no_load_balancer,
         default_storage_class: !tunables.no_default_storage_class,
-        retention: HistoryRetention {
-            all: tunables.history_retention,
-            ephemeral: tunables.ephemeral_history_retention,
-        },
+        retention: HistoryRetention::of_flags(
+            tunables.history_retention,
+            tunables.ephemeral_history_retention,
+        ),
         snapshots: Snapshots {
             log_bytes: tunables.snapshot_log_bytes,
             keep_entries: tunables.snapshot_keep_entries,

@@ -1,5 +1,6 @@
 //! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
 
+use history::retention::syntax;
 use replica::config::{DiskReserve, Retain};
 use server::Config;
 use server::config::Snapshots;
@@ -16,12 +17,13 @@ pub struct TunableArgs {
     /// How long pods without their own toleration stay on a NotReady node before they are evicted
     #[arg(long, value_name = "DURATION", default_value_t = 300, value_parser = toleration)]
     pub default_not_ready_toleration_seconds: i64,
-    /// How much history to keep for all objects: a duration (90d), a number of revisions, or 'forever'
-    #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
-    pub history_retention: Retain,
+    /// How much history to keep for all objects: a duration (90d), a number of revisions, or 'forever'. It takes precedence over
+    /// 'reckon retention set --all' [default: the cluster's policy]
+    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = syntax::parse)]
+    pub history_retention: Option<Retain>,
     /// Like --history-retention, for Events and Leases, which are numerous and seldom read later
-    #[arg(long, value_name = "DURATION|REVISIONS", default_value = "forever", value_parser = retain)]
-    pub ephemeral_history_retention: Retain,
+    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = syntax::parse)]
+    pub ephemeral_history_retention: Option<Retain>,
     /// Continuously back up history to this URL, for point-in-time recovery: file:///DIR or s3://BUCKET/PREFIX. Credentials come from the
     /// environment (AWS_ACCESS_KEY_ID, …); see 'reckon backup create --help'
     #[arg(long, value_name = "URL")]
@@ -80,11 +82,6 @@ impl TunableArgs {
                 "--default-not-ready-toleration-seconds",
                 self.default_not_ready_toleration_seconds.to_string(),
             ),
-            ("--history-retention", self.history_retention.to_string()),
-            (
-                "--ephemeral-history-retention",
-                self.ephemeral_history_retention.to_string(),
-            ),
             ("--election-timeout", self.election_timeout.to_string()),
             ("--snapshot-log-bytes", self.snapshot_log_bytes.to_string()),
             (
@@ -98,6 +95,15 @@ impl TunableArgs {
             ("--disk-reserve", self.disk_reserve.to_string()),
             ("--scrub-rate", self.scrub_rate.to_string()),
         ];
+        for (flag, keep) in [
+            ("--history-retention", self.history_retention),
+            (
+                "--ephemeral-history-retention",
+                self.ephemeral_history_retention,
+            ),
+        ] {
+            flags.extend(keep.map(|keep| (flag, keep.to_string())));
+        }
         flags.extend(self.archive.clone().map(|url| ("--archive", url)));
         flags.extend(
             self.archive_retention
@@ -134,20 +140,6 @@ fn election_timeout(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("the timeout must be between {least}ms and {most}ms"))
 }
 
-fn retain(text: &str) -> Result<Retain, String> {
-    if text == "forever" {
-        return Ok(Retain::Forever);
-    }
-    if let Ok(revisions) = text.parse() {
-        return Ok(Retain::Revisions(revisions));
-    }
-    duration::seconds(text).map(Retain::AgeS).map_err(|_| {
-        format!(
-            "invalid retention '{text}': expected a duration (90d, 12h), a number of revisions, or 'forever'"
-        )
-    })
-}
-
 fn reserve(text: &str) -> Result<DiskReserve, String> {
     let wrong = || {
         format!(
@@ -176,25 +168,6 @@ mod tests {
         ] {
             assert_eq!(election_timeout(text).ok(), expected, "{text}");
         }
-    }
-
-    #[test]
-    fn retentions() {
-        let check = |text: &str, expected: Option<Retain>| {
-            assert_eq!(retain(text).ok(), expected, "{text}");
-            if let Some(retain_as) = expected {
-                assert_eq!(retain(&retain_as.to_string()), Ok(retain_as), "{text}");
-            }
-        };
-        check("forever", Some(Retain::Forever));
-        check("90d", Some(Retain::AgeS(90 * 86_400)));
-        check("30s", Some(Retain::AgeS(30)));
-        check("1000000", Some(Retain::Revisions(1_000_000)));
-        check("0", Some(Retain::Revisions(0)));
-        check("", None);
-        check("never", None);
-        check("-1", None);
-        check("3w", Some(Retain::AgeS(21 * 86_400)));
     }
 
     #[test]
