@@ -110,7 +110,7 @@ pub async fn config(args: Args) -> Result<Config> {
         archive_retention_s: tunables.archive_retention,
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
-        scrub_rate: Config::SCRUB_RATE,
+        scrub_rate: tunables.scrub_rate,
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
