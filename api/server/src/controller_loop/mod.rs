@@ -177,6 +177,10 @@ impl ControllerLoop {
         self.shared.broken.clear();
         self.term = None;
         let Some(number) = number else { return };
+        // Raft learns of the applied entry after the store does. Until then, the time would be estimated from this server's wall clock.
+        if replica.node().stamp_ms().await.is_none() {
+            return;
+        }
         // Only a leader writes the configuration, and apply fences earlier ones, so it stays as it is until `set_root_ca`.
         let stored = view.get(&World::config_key());
         let differs = stored.and_then(|stored| Config::read(stored)).as_ref() != Some(&self.wanted);
