@@ -1,7 +1,8 @@
 //! Dispatches the calls of other servers, apart from Raft's own: forwarded proposals, session liveness, logs, tunnels, nodes' usage, leadership,
-//! log and program versions, digests, health, disk usage, backup pins and the archive's position.
+//! reachability, log and program versions, digests, health, disk usage, backup pins and the archive's position.
 
 use crate::members::builds::{self, METHOD_BUILD};
+use crate::members::reachability::{self, METHOD_CALL_BACK};
 use async_trait::async_trait;
 use bytes::Bytes;
 use history::archive::{self, METHOD_ARCHIVED};
@@ -51,6 +52,7 @@ impl Peers {
             METHOD_RETENTION,
             METHOD_ARCHIVED,
             METHOD_BUILD,
+            METHOD_CALL_BACK,
             METHOD_WALL_CLOCKS,
         ];
         for method in methods {
@@ -74,6 +76,7 @@ impl Handler for Peers {
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
+            METHOD_CALL_BACK => reachability::answer(hub.replica(), &from.name).await,
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_RETENTION => Ok(retention::answer(hub.replica())),

@@ -4,7 +4,7 @@ use crate::controller_loop::{self, BrokenDecisions, LeaderError};
 use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
-use crate::members::{self, MemberRoutes};
+use crate::members::{self, MemberRoutes, reachability};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::webhook_client::HttpsWebhookClient;
@@ -385,6 +385,7 @@ impl Parts {
             ),
             tasks::spawn("membership", reconcile::run(replica.clone())),
             tasks::spawn("clock", replica::clock::run(replica.clone())),
+            tasks::spawn("reachability", reachability::run(replica.clone())),
             tasks::spawn("log-level", log_version::run(replica.clone())),
             tasks::spawn("retention", compaction::run(replica.clone())),
             tasks::spawn("namespace-budgets", budget::run(replica.clone())),

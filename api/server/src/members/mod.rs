@@ -6,6 +6,7 @@
 pub(crate) mod builds;
 mod certificates;
 mod join;
+pub(crate) mod reachability;
 mod revocations;
 mod settings;
 mod tokens;
