@@ -239,6 +239,16 @@ impl Host {
         assert!(was_running, "{name} had already ended on {}", self.name);
     }
 
+    /// Sends a signal (`STOP`, `CONT`) to a running process, and does not wait.
+    pub fn signal(&self, name: &str, signal: &str) {
+        assert!(self.is_running(name), "{name} has ended on {}", self.name);
+        self.daemons()[name].signal(signal);
+    }
+
+    pub fn is_running(&self, name: &str) -> bool {
+        self.daemons().get_mut(name).is_some_and(Daemon::is_running)
+    }
+
     /// Kills a process if it still runs, and never panics.
     pub fn kill(&self, name: &str) {
         if let Some(daemon) = self.daemons().get_mut(name) {

@@ -32,6 +32,7 @@ mod disks;
 mod dual_stack;
 mod eviction;
 mod faketime;
+mod faults;
 mod fenced;
 mod five_hosts;
 mod fork;
