@@ -46,6 +46,8 @@ struct State {
     /// The time of the last measurement, and the free bytes less those accepted since. A failed measurement counts as unlimited space,
     /// because writes will reveal a full disk.
     measured: Option<(Instant, u64)>,
+    /// The minimum at the last decision about entries.
+    minimum: u64,
     needed: Option<Instant>,
     /// The reason for the last refusal, and when it expires.
     refused: Option<(String, Instant)>,
@@ -81,7 +83,12 @@ impl MinFreeSpace {
     /// Decides whether to accept `bytes` of entries, and accounts for them if so.
     pub(crate) fn admit_entries(&self, bytes: u64) -> bool {
         let mut state = self.lock();
-        let (free, minimum) = (self.free(&mut state), self.bytes());
+        let minimum = self.bytes();
+        // Releasing the ballast raises both the minimum and the free space.
+        if std::mem::replace(&mut state.minimum, minimum) < minimum {
+            state.measured = None;
+        }
+        let free = self.free(&mut state);
         let is_needed = |at: Instant| at.elapsed() < NEEDED_TTL;
         let stored = bytes.saturating_mul(ENTRY_COPIES);
         let fits =
@@ -199,6 +206,9 @@ mod tests {
             snapshot_bytes: 8 << 20,
             ..MinFreeSpace::new(directory, Arc::new(AtomicU64::new(20 << 20)))
         };
+        // A measurement from before the minimum rose does not count.
+        space.lock().measured = Some((Instant::now(), 0));
+        assert!(space.admit_entries(100));
         // Free MiB, whether the quorum needs it, the entries' size, and whether they are accepted.
         for (free, needed, bytes, accepted) in [
             (20, false, 1 << 20, true),
