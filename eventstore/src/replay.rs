@@ -54,7 +54,9 @@ impl State {
         }
         let objects = self.replay_changes(&envelope.happened, bodies, excluded)?;
         if envelope.is_renewal() {
-            objects.iter().try_for_each(check_renewal)?;
+            let horizon = self.view().retention.horizon_of(LEASES);
+            let mut retained = objects.iter().filter(|change| change.revision >= horizon);
+            retained.try_for_each(check_renewal)?;
         }
         if skips_renewals {
             self.skip_renewals(envelope.first - 1);
@@ -146,6 +148,8 @@ impl State {
             let view = self.view_mut();
             let (before, after) = match (record.hash, body) {
                 (None, _) => (view.remove(&key, revision), None),
+                // A later version replaces it before the resource's horizon.
+                (Some(_), None) if revision < view.retention.horizon_of(&key.resource) => continue,
                 (Some(_), None) => return Err(ReplayError::Missing { key, revision }),
                 (Some(hash), Some((salt, body))) => {
                     let stamps = Stamps {

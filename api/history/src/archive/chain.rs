@@ -2,7 +2,7 @@
 
 use super::{Archive, ArchiveError, StoredFile, file_error};
 use eventstore::{Digest, Envelope, Text, Time, decode};
-use eventstore_disk::backup::{Base, BaseHead, Segment, SegmentHead};
+use eventstore_disk::backup::{Base, BaseHead, Omissions, Segment, SegmentHead};
 use std::collections::BTreeSet;
 use std::fmt;
 use uuid::Uuid;
@@ -17,6 +17,7 @@ pub struct BaseFiles {
     pub first: u64,
     /// Resources whose past does not reach back so far, by any page.
     pub without: BTreeSet<Text>,
+    pub omissions: Omissions,
 }
 
 impl BaseFiles {
@@ -147,6 +148,16 @@ impl Chain {
             .iter()
             .flat_map(|(_, head)| head.without.clone());
         of_base.chain(of_segments).collect()
+    }
+
+    /// From when on those resources are whole, in a load that ends at revision `last`.
+    pub fn omissions(&self, last: u64) -> Omissions {
+        let base = self.base.as_ref();
+        let mut omissions = base.map(|base| base.omissions.clone()).unwrap_or_default();
+        for (_, head) in self.segments.iter().filter(|(_, head)| head.first <= last) {
+            omissions.add(&head.omissions);
+        }
+        omissions
     }
 }
 

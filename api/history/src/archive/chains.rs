@@ -6,7 +6,7 @@ use super::chain::read_segment;
 use super::defects::{Defect, Gap};
 use super::{Archive, ArchiveError, BaseFiles, Chain, Contents, SegmentName, StoredFile, expired};
 use eventstore::{Digest, Envelope, Time, decode};
-use eventstore_disk::backup::{BaseHead, FileError, SegmentHead};
+use eventstore_disk::backup::{BaseHead, FileError, Omissions, SegmentHead};
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use std::cmp::Reverse;
@@ -333,7 +333,10 @@ damaged: false });
             None if !one_moment => "the pages of the base have different digests".to_owned(),
             None if whole => match decode::<Envelope>(&last.event) {
                 Ok(event) if event.last == revision => {
+                    let mut omissions = Omissions::default();
+                    heads.iter().for_each(|head| omissions.add(&head.omissions));
                     return Some(BaseFiles {
+                        omissions,
                         without: heads.into_iter().flat_map(|head| head.without).collect(),
                         first: event.first,
                         pages,

@@ -5,7 +5,9 @@ use super::{Archive, ArchiveError, Chain, Chains, Progress, READS, Step, StoredF
 use bytes::Bytes;
 use eventstore::View;
 use eventstore_disk::StoreConfig;
-use eventstore_disk::backup::{Base, FileError, Loader, Segment, SegmentHead};
+use eventstore_disk::backup::{
+    Base, FileError, LoadError, Loader, Omissions, Segment, SegmentHead,
+};
 use futures::StreamExt;
 use seams::Directory;
 use std::fmt;
@@ -53,7 +55,42 @@ pub(super) async fn load_until(
     last: u64,
     directory: &dyn Directory,
     database: &str,
-    on_progress: impl Fn(Progress),
+    mut on_progress: impl Fn(Progress),
+) -> Result<Loaded, ArchiveError> {
+    let mut omissions = chain.omissions(last);
+    loop {
+        let extent = (last, &omissions);
+        let loaded = load_once(
+            archive,
+            chain,
+            extent,
+            directory,
+            database,
+            &mut on_progress,
+        )
+        .await;
+        match &loaded {
+            // Each resource is left out once at most, which bounds the loop.
+            Err(ArchiveError::Load {
+                error: LoadError::NoBase { key, .. },
+                ..
+            }) if chain.without().contains(&key.resource) => {
+                omissions.add(&Omissions::total([key.resource.clone()]));
+                let removed = directory.remove(database);
+                removed.map_err(|error| ArchiveError::Source(error.to_string()))?;
+            }
+            _ => return loaded,
+        }
+    }
+}
+
+async fn load_once(
+    archive: &Archive,
+    chain: &Chain,
+    (last, omissions): (u64, &Omissions),
+    directory: &dyn Directory,
+    database: &str,
+    on_progress: &mut impl Fn(Progress),
 ) -> Result<Loaded, ArchiveError> {
     let mut segments = chain.segments.clone();
     segments.retain(|(_, head)| head.first <= last);
@@ -73,8 +110,8 @@ pub(super) async fn load_until(
         move |error| ArchiveError::Load { file, error }
     };
     let config = StoreConfig::default();
-    let loader = Loader::new(directory, database, &config, chain.without());
-    let mut loader = loader.map_err(of(database))?.up_to(last);
+    let loader = Loader::new(directory, database, &config, []).map_err(of(database))?;
+    let mut loader = loader.with_omissions(omissions, last).up_to(last);
     let mut begins = None;
     if let Some(base) = &chain.base {
         let reads = base.pages.iter().map(|page| read_with_retry(archive, page));

@@ -1,7 +1,7 @@
 //! A base: the objects that existed at one revision, in pages. A restore can start from it.
 
-use super::FileError;
 use super::file::{self, Builder, Format, Head, Kind};
+use super::{FileError, Omissions};
 use crate::{ReadError, Store, StoreError};
 use bytes::Bytes;
 use eventstore::{Beginning, Key, Object, Salt, Settings, Stamps, Text, decode};
@@ -24,9 +24,12 @@ pub struct BaseHead {
     /// The start of the next page; `None` on the last page.
     pub next: Option<Continue>,
     pub objects: u64,
-    /// Resources that are omitted because they were pruned past the base's revision.
+    /// Resources that lack objects, because they were pruned past the base's revision.
     pub without: Vec<Text>,
-    /// As of the base's revision. Format 2 stores them after the other fields.
+    /// From when on those are whole again. Format 2 stores this and the settings after the other fields.
+    #[serde(skip)]
+    pub omissions: Omissions,
+    /// As of the base's revision.
     #[serde(skip)]
     pub settings: Settings,
 }
@@ -34,10 +37,16 @@ pub struct BaseHead {
 impl BaseHead {
     fn decode(head: &Head) -> Result<Self, FileError> {
         if head.format == Format::One {
-            return Ok(decode(head.encoded)?);
+            let head: Self = decode(head.encoded)?;
+            let omissions = Omissions::total(head.without.clone());
+            return Ok(Self { omissions, ..head });
         }
-        let (head, settings): (Self, Settings) = decode(head.encoded)?;
-        Ok(Self { settings, ..head })
+        let (head, omissions, settings): (Self, _, _) = decode(head.encoded)?;
+        Ok(Self {
+            omissions,
+            settings,
+            ..head
+        })
     }
 }
 
@@ -136,6 +145,7 @@ impl Store {
             published.history.corrupt(what, "record is missing")
         };
         let event = self.recorded_at(at.revision)?.ok_or_else(missing)?;
+        let format = format.min(Format::of_level(published.view.level));
         let mut builder = Builder::default();
         let (mut objects, mut bytes) = (0, 0);
         let (mut next, mut without) = (None, Vec::new());
@@ -146,7 +156,11 @@ impl Store {
             }
         }
         'all: for resource in &resources {
-            if **resource < *at.resource || without.contains(resource) {
+            // Of a resource that was pruned past the base, only the versions that lasted until its horizon are left.
+            let readable = retention.horizon_of(resource).max(at.revision);
+            let is_omitted = readable > at.revision
+                && (format == Format::One || readable > published.view.revision);
+            if **resource < *at.resource || is_omitted {
                 continue;
             }
             let mut after = at.after.take().filter(|_| **resource == *at.resource);
@@ -157,8 +171,13 @@ impl Store {
                         Bound::Excluded((Text::from(&**namespace), Text::from(&**name)))
                     });
                 let range = (start, Bound::Unbounded);
-                let page = self.list_at(resource, None, at.revision, range, PAGE_OBJECTS)?;
+                let page = self.list_at(resource, None, readable, range, PAGE_OBJECTS)?;
                 for object in &page.objects {
+                    let key = &object.key;
+                    after = Some((key.namespace.to_string(), key.name.to_string()));
+                    if object.revision() > at.revision {
+                        continue;
+                    }
                     let written = StoredObject {
                         key: object.key.clone(),
                         stamps: object.stamps,
@@ -167,8 +186,6 @@ impl Store {
                     };
                     bytes += builder.add(&written);
                     objects += 1;
-                    let key = &object.key;
-                    after = Some((key.namespace.to_string(), key.name.to_string()));
                     if objects >= PAGE_OBJECTS || bytes >= PAGE_BYTES {
                         next = Some(Continue {
                             revision: at.revision,
@@ -197,14 +214,16 @@ impl Store {
             page: at.page,
             next,
             objects: objects as u64,
+            omissions: Omissions::total(without.clone()),
             without,
             settings: Settings::default(),
         };
-        let file = match format.min(Format::of_level(published.view.level)) {
+        let file = match format {
             Format::One => builder.finish(KIND, Format::One, &head),
             Format::Two => {
+                head.omissions = Omissions::up_to(&head.without, |it| retention.horizon_of(it));
                 head.settings = published.view.settings.as_of(at.revision);
-                builder.finish(KIND, Format::Two, &(&head, &head.settings))
+                builder.finish(KIND, Format::Two, &(&head, &head.omissions, &head.settings))
             }
         };
         let file = file.map_err(|error| encoding_failed(&error))?;

@@ -7,7 +7,7 @@
 use super::LoadError;
 use crate::history::delta;
 use bytes::Bytes;
-use eventstore::{Bodies, Body, ChangeRecord, Envelope, Object, View};
+use eventstore::{Bodies, Body, ChangeRecord, Envelope, Object, ReplayError, View};
 
 const MARK: u8 = 0;
 
@@ -49,15 +49,13 @@ pub(super) fn decode(
         if excluded(&record.key.resource) {
             continue;
         }
-        let invalid = |why: &str| {
-            let (key, revision) = (&record.key, record.revision);
-            LoadError::Invalid(format!("{key} at revision {revision} {why}"))
-        };
+        let (key, revision) = (record.key.clone(), record.revision);
         let replaced = view
             .get(&record.key)
             .filter(|it| it.revision() == record.before);
-        let replaced =
-            replaced.ok_or_else(|| invalid("is a delta against a version that is missing"))?;
+        let Some(replaced) = replaced else {
+            return Err(LoadError::NoBase { key, revision });
+        };
         let content = delta::decompress(&body.tail, &replaced.bytes).ok();
         let head_len = head_len
             .try_into()
@@ -66,7 +64,7 @@ pub(super) fn decode(
         let Some((content, head_len)) =
             content.zip(head_len).filter(|(all, len)| *len <= all.len())
         else {
-            return Err(invalid("does not match the hash in its event"));
+            return Err(ReplayError::Hash { key, revision }.into());
         };
         let mut tail = Bytes::from(content);
         let head = tail.split_to(head_len);

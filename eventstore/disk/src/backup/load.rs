@@ -1,7 +1,7 @@
 //! Rebuilds a database from an archive: the base, if there is one, then every event.
 //! The database is usable only after `finish`; an interrupted load must be removed and repeated.
 
-use super::{Base, Segment, deltas};
+use super::{Base, Omissions, Segment, deltas};
 use crate::history::key_sets;
 use crate::history::layout;
 use crate::history::record::{ResourceStats, seal_coded, seal_event, seal_number, seal_object};
@@ -10,7 +10,7 @@ use crate::store::write::{Writer, put_settings};
 use crate::{StoreConfig, StoreError};
 use bytes::Bytes;
 use eventstore::{
-    Applied, Beginning, Envelope, Horizons, MAX_SUPPORTED_VERSION, ReplayError, State, Text,
+    Applied, Beginning, Envelope, Horizons, Key, MAX_SUPPORTED_VERSION, ReplayError, State, Text,
     VERSION_RETENTION, View, decode,
 };
 use seams::{Batch, Directory, Synced};
@@ -26,6 +26,9 @@ pub enum LoadError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Replay(#[from] ReplayError),
+    /// The base was written after the segments that follow it, when their resource had been pruned further.
+    #[error("{key} at revision {revision} is a delta against a version that is missing")]
+    NoBase { key: Key, revision: u64 },
     #[error("{0}")]
     Invalid(String),
 }
@@ -36,6 +39,8 @@ pub struct Loader {
     state: State,
     /// Resources whose history is incomplete in the archive. They are not loaded at all.
     excluded: BTreeSet<Text>,
+    /// Resources that are incomplete only before a revision, which becomes their horizon.
+    horizons: Vec<(Text, u64)>,
     /// Events after this revision are not loaded.
     last: u64,
 }
@@ -58,6 +63,7 @@ impl Loader {
             writer: opened.writer,
             state: opened.state,
             excluded: excluded.into_iter().collect(),
+            horizons: Vec::new(),
             last: u64::MAX,
         })
     }
@@ -66,6 +72,29 @@ impl Loader {
     #[must_use]
     pub fn up_to(self, last: u64) -> Self {
         Self { last, ..self }
+    }
+
+    /// Takes the omissions of all files of a load that ends at revision `last`.
+    #[must_use]
+    pub fn with_omissions(mut self, omissions: &Omissions, last: u64) -> Self {
+        self.excluded.extend(omissions.at(last));
+        self.horizons = omissions.ended_by(last);
+        self.set_horizons(0);
+        self
+    }
+
+    fn set_horizons(&mut self, all: u64) {
+        let resources = self
+            .horizons
+            .iter()
+            .filter(|(_, horizon)| *horizon >= all)
+            .cloned()
+            .collect();
+        let retention = self
+            .view()
+            .retention
+            .with_horizons(&Horizons { all, resources });
+        self.state.set_retention(retention);
     }
 
     pub fn view(&self) -> &View {
@@ -117,14 +146,12 @@ impl Loader {
 
     /// Writes the base's key sets, and a horizon that makes earlier revisions unreadable.
     fn end_base(&mut self, batch: &mut Batch) {
-        let horizons = Horizons {
-            all: self.view().revision + 1,
-            resources: Vec::new(),
-        };
-        let retention = self.view().retention.with_horizons(&horizons);
-        batch.put(layout::RETENTION, seal_coded(layout::RETENTION, &retention));
-        self.state.set_retention(retention);
+        self.set_horizons(self.view().revision + 1);
         let view = self.state.view();
+        batch.put(
+            layout::RETENTION,
+            seal_coded(layout::RETENTION, &*view.retention),
+        );
         for resource in view.resources() {
             key_sets::write(batch, view, resource);
             let stats = ResourceStats {
@@ -220,19 +247,12 @@ impl Loader {
         if self.view().level >= VERSION_RETENTION {
             put_settings(&mut batch, self.state.view());
         }
-        if !self.excluded.is_empty() {
-            let view = self.state.view();
-            let horizons = Horizons {
-                all: view.retention.horizon(),
-                resources: self
-                    .excluded
-                    .iter()
-                    .map(|resource| (resource.clone(), view.revision + 1))
-                    .collect(),
-            };
-            let retention = view.retention.with_horizons(&horizons);
-            batch.put(layout::RETENTION, seal_coded(layout::RETENTION, &retention));
-            self.state.set_retention(retention);
+        self.horizons
+            .extend(self.excluded.iter().map(|resource| (resource.clone(), all)));
+        if !self.horizons.is_empty() {
+            self.set_horizons(self.view().retention.horizon());
+            let value = seal_coded(layout::RETENTION, &*self.view().retention);
+            batch.put(layout::RETENTION, value);
         }
         let disk = &self.writer.history.disk;
         disk.write(batch, Synced::No).map_err(StoreError::from)?;

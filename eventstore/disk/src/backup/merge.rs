@@ -1,7 +1,6 @@
 //! Merges consecutive segments into one, and leaves out the renewals that a later one replaces.
 
 use super::file::{Builder, Format};
-use super::segment::KIND;
 use super::{FileError, Segment, SegmentHead};
 use eventstore::{Archived, Envelope, Key, Text, decode, encode};
 use std::collections::{BTreeMap, BTreeSet};
@@ -48,6 +47,7 @@ impl Merge {
         self.head.level = self.head.level.max(head.level);
         (self.head.last, self.head.time, self.head.digest) = (head.last, head.time, head.digest);
         self.without.extend(head.without);
+        self.head.omissions.add(&head.omissions);
         self.take(events);
         true
     }
@@ -92,7 +92,7 @@ impl Merge {
         for (event, _) in self.events.into_iter().flatten() {
             builder.add(&event);
         }
-        let file = builder.finish(KIND, Format::of_level(head.level), &head)?;
+        let file = head.finish(builder, Format::of_level(head.level))?;
         Ok((head, file))
     }
 }

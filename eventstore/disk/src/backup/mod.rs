@@ -10,6 +10,7 @@ mod deltas;
 mod file;
 mod load;
 mod merge;
+mod omissions;
 mod segment;
 mod write_segment;
 
@@ -17,4 +18,5 @@ pub use base::{Base, BaseHead, Continue};
 pub use file::{FileError, Format};
 pub use load::{LoadError, Loader};
 pub use merge::Merge;
+pub use omissions::Omissions;
 pub use segment::{Segment, SegmentHead};

@@ -1,13 +1,13 @@
 //! A segment: consecutive events, with the bodies of the versions that they wrote.
 
-use super::FileError;
-use super::file::{self, Kind};
+use super::file::{self, Builder, Format, Head, Kind};
+use super::{FileError, Omissions};
 use eventstore::{Archived, Digest, Envelope, Text, Time, decode};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-pub(super) const KIND: &Kind = &Kind("reckon events 1\n", "reckon events 2\n");
+const KIND: &Kind = &Kind("reckon events 1\n", "reckon events 2\n");
 
 /// The header of a segment. Frozen: format 1.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +27,28 @@ pub struct SegmentHead {
     pub digest: Digest,
     /// Resources some of whose bodies were pruned before they were archived.
     pub without: Vec<Text>,
+    /// From when on those are whole again. Format 2 stores it after the other fields.
+    #[serde(skip)]
+    pub omissions: Omissions,
+}
+
+impl SegmentHead {
+    fn decode(head: &Head) -> Result<Self, FileError> {
+        let (head, omissions): (Self, _) = match head.format {
+            Format::One => (decode(head.encoded)?, None),
+            Format::Two => decode(head.encoded).map(|(head, omissions)| (head, Some(omissions)))?,
+        };
+        let omissions = omissions.unwrap_or_else(|| Omissions::total(head.without.clone()));
+        Ok(Self { omissions, ..head })
+    }
+
+    /// The file with this header and these events.
+    pub(super) fn finish(&self, events: Builder, format: Format) -> Result<Vec<u8>, FileError> {
+        match format {
+            Format::One => events.finish(KIND, format, self),
+            Format::Two => events.finish(KIND, format, &(self, &self.omissions)),
+        }
+    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +60,7 @@ pub struct Segment {
 impl Segment {
     pub fn read(bytes: &[u8]) -> Result<Self, FileError> {
         let (head, events) = file::read::<Archived>(KIND, bytes)?;
-        let head: SegmentHead = decode(head.encoded)?;
+        let head = SegmentHead::decode(&head)?;
         if head.events != events.len() as u64 {
             return Err(FileError::HeaderMismatch(format!("{} events", head.events)));
         }
@@ -57,7 +79,7 @@ impl Segment {
 
     /// Reads the header from the first few kilobytes of a file, without verifying the checksum.
     pub fn read_head(beginning: &[u8]) -> Result<SegmentHead, FileError> {
-        Ok(decode(file::head(KIND, beginning)?.0.encoded)?)
+        SegmentHead::decode(&file::head(KIND, beginning)?.0)
     }
 
     /// Each event's envelope, if this release can decode it, and the chain's digest after the event.

@@ -1,10 +1,10 @@
 //! Writes a segment from the store's history.
 
 use super::file::{Builder, Format};
-use super::segment::KIND;
-use super::{FileError, SegmentHead, deltas};
+use super::{FileError, Omissions, SegmentHead, deltas};
 use crate::history::database::{Recorded, VersionLabel};
 use crate::history::pack::unless_corrupt;
+use crate::history::past::object_of;
 use crate::history::published::Published;
 use crate::history::read_batch_size::ReadBatchSize;
 use crate::{ReadError, Store, StoreError};
@@ -41,7 +41,17 @@ impl Store {
                 return Ok(None);
             }
             let format = format.min(Format::of_level(published.view.level));
-            blocking(|| published.segment_after(format, after, max_bytes).map(Some))
+            blocking(|| {
+                let (mut head, events) = published.segment_after(format, after, max_bytes)?;
+                // Those after the read, because pruning may have gone on meanwhile.
+                let retention = self.view().retention;
+                head.omissions = match format {
+                    Format::One => Omissions::total(head.without.clone()),
+                    Format::Two => Omissions::up_to(&head.without, |it| retention.horizon_of(it)),
+                };
+                let file = head.finish(events, format);
+                Ok(Some((head, file.map_err(|error| encoding_failed(&error))?)))
+            })
         })
     }
 }
@@ -52,7 +62,7 @@ impl Published {
         format: Format,
         after: u64,
         max_bytes: usize,
-    ) -> Result<(SegmentHead, Vec<u8>), StoreError> {
+    ) -> Result<(SegmentHead, Builder), StoreError> {
         let newest = self.view.revision;
         let mut builder = Builder::default();
         let mut written = BTreeMap::new();
@@ -67,6 +77,7 @@ impl Published {
             before: self.digest_at(after)?,
             digest: Digest::default(),
             without: Vec::new(),
+            omissions: Omissions::default(),
         };
         let (mut bytes, mut batch_size) = (0, ReadBatchSize::default());
         let (mut read_up_to, mut digest) = (after, head.before);
@@ -86,7 +97,8 @@ impl Published {
                     return Err(missing(read_up_to + 1));
                 }
                 (read_up_to, digest) = (recorded.revision(), recorded.digest);
-                let Some(versions) = self.versions(&recorded, &mut prefetched, &mut without)?
+                let Some(versions) =
+                    self.versions(format, &recorded, &mut prefetched, &mut without)?
                 else {
                     continue;
                 };
@@ -103,10 +115,7 @@ impl Published {
             }
         }
         head.without = without.into_iter().collect();
-        let file = builder
-            .finish(KIND, format, &head)
-            .map_err(|error| encoding_failed(&error))?;
-        Ok((head, file))
+        Ok((head, builder))
     }
 
     fn digest_at(&self, event_end: u64) -> Result<Digest, StoreError> {
@@ -166,6 +175,7 @@ impl Published {
     /// The version that each change of an event wrote, if it is retained. `None` for a renewal that has expired since its event was read.
     fn versions(
         &self,
+        format: Format,
         recorded: &Recorded,
         prefetched: &mut Option<IntoIter<Arc<Object>>>,
         without: &mut BTreeSet<Text>,
@@ -185,7 +195,10 @@ impl Published {
         for record in written {
             if !self.is_retained(record) {
                 without.insert(record.key.resource.clone());
-                versions.push(None);
+                versions.push(match format {
+                    Format::One => None,
+                    Format::Two => self.current_at_horizon(record)?,
+                });
                 continue;
             }
             match found
@@ -202,6 +215,14 @@ impl Published {
             }
         }
         Ok(Some(versions))
+    }
+
+    /// The version of a change before its resource's horizon, if that is still the object's state there.
+    fn current_at_horizon(&self, record: &ChangeRecord) -> Result<Option<Arc<Object>>, StoreError> {
+        let horizon = self.view.retention.horizon_of(&record.key.resource);
+        let version = self.history.version_at(&record.key, horizon)?;
+        let version = version.filter(|(revision, _)| *revision == record.revision);
+        Ok(version.and_then(|(_, version)| object_of(version)))
     }
 
     /// An event's bodies, and the bytes that deltas saved. `written` has each object's last version in this segment.
@@ -223,6 +244,7 @@ impl Published {
             if format == Format::Two {
                 let known = written.insert(record.key.clone(), object.clone());
                 if deltas::may_be_delta(&recorded.envelope, record)
+                    && record.revision > self.view.retention.horizon_of(&record.key.resource)
                     && let Some(replaced) = self.replaced(record, known)?
                 {
                     let whole = body.len();

@@ -3,10 +3,9 @@
 use crate::builders::*;
 use crate::folder::{TestStore, directory, faulty};
 use eventstore::{Command, Horizons, Key, Proposal, Text};
-use eventstore_disk::backup::{Base, FileError, LoadError, Loader, Merge, Segment};
+use eventstore_disk::backup::{Base, FileError, LoadError, Loader, Merge, Omissions, Segment};
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};
 use seams::Directory;
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// The files of a backup, in order.
@@ -62,12 +61,15 @@ impl Files {
             .map(|file| Segment::read(file))
             .collect();
         let segments = segments.map_err(wrong)?;
-        let of_base = base.iter().flat_map(|page| page.head.without.clone());
-        let of_segments = segments
+        let mut omissions = Omissions::default();
+        base.iter()
+            .for_each(|page| omissions.add(&page.head.omissions));
+        segments
             .iter()
-            .flat_map(|segment| segment.head.without.clone());
-        let excluded: BTreeSet<Text> = of_base.chain(of_segments).collect();
-        let mut loader = Loader::new(&**directory, name, &config, excluded)?;
+            .for_each(|segment| omissions.add(&segment.head.omissions));
+        let last = segments.last().map_or(0, |segment| segment.head.last);
+        let mut loader =
+            Loader::new(&**directory, name, &config, [])?.with_omissions(&omissions, last);
         for page in base {
             loader.base(page)?;
         }

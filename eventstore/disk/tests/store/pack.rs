@@ -263,3 +263,45 @@ fn a_backup_has_deltas_across_its_files() {
         .unwrap();
     assert_eq!(body, written[&131].1.as_ref().unwrap().body());
 }
+
+#[test]
+fn a_backup_has_the_objects_of_a_resource_with_a_shorter_retention() {
+    // The global horizon, so that the backup begins with a base or with the first event.
+    for all in [0, 20] {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = directory(folder.path());
+        let (mut fixture, mut written) = (at_level_7(&directory), Written::new());
+        fixture.commit(objects(
+            3,
+            vec![put(&map("untouched"), "1"), put(&map("removed"), "1")],
+        ));
+        write(&mut fixture, &mut written, 0..40);
+        // These files have versions that are replaced before the horizon.
+        let mut continued = Files::of(&fixture.store, 100_000);
+        write(&mut fixture, &mut written, 40..80);
+        fixture.commit(objects(next(&fixture), vec![remove(&map("removed"))]));
+        write(&mut fixture, &mut written, 80..120);
+        prune(&mut fixture, all, &[("configmaps", 100)]);
+        settle(&fixture.store);
+        continued.extend(&fixture.store, 100_000);
+        for (name, files) in [
+            ("new", Files::of(&fixture.store, 100_000)),
+            ("continued", continued),
+        ] {
+            let store = files.load(&directory, name).unwrap();
+            assert!(
+                store.view().objects().eq(fixture.store.view().objects()),
+                "{all} {name}"
+            );
+            assert_eq!(store.view().retention.horizon_of("configmaps"), 101);
+            let list = |store: &Store| {
+                store
+                    .list_at("configmaps", None, 101, .., 10)
+                    .unwrap()
+                    .objects
+            };
+            assert_eq!(list(&store), list(&fixture.store));
+            check(&store, &written);
+        }
+    }
+}

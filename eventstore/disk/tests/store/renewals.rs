@@ -355,9 +355,9 @@ fn backups_hold_without_renewals() {
     for (number, (files, first, versions)) in [
         (files(&[], merged(None)), 4, 4),
         (files(&[], merged(Some(120))), 4, 7),
-        (files(&[], late.clone()), 4, 4),
+        (files(&[], late.clone()), 4, 5),
         (files(&[&exact_base], merged(None)), 46, 3),
-        (files(&[&late_base], late), 46, 3),
+        (files(&[&late_base], late), 46, 4),
         (files(&[&late_base], early.segments.clone()), 46, 70),
     ]
     .into_iter()

@@ -168,7 +168,13 @@ async fn restore_from_chains(
     let before = store.view();
     let nodes = known_nodes(&then, &before);
     let (steps, mut notes) = plan::from_backup(&store, at, then, asked)?;
-    notes.missing_resources = chain.without().iter().map(Text::to_string).collect();
+    let is_missing = |resource: &&Text| before.retention.horizon_of(resource) > at;
+    notes.missing_resources = chain
+        .without()
+        .iter()
+        .filter(is_missing)
+        .map(Text::to_string)
+        .collect();
     let mut writer = Writer {
         store: &store,
         outside,

@@ -445,7 +445,8 @@ async fn a_segment_with_a_long_head() {
         time: Time::default(),
         before: Digest::default(),
         digest: Digest::default(),
-        without: pruned.collect(),
+        without: pruned.clone().collect(),
+        omissions: eventstore_disk::backup::Omissions::total(pruned),
     };
     let events = Vec::new();
     let merge = Merge::begin(Segment { head, events }, None);

@@ -225,13 +225,14 @@ async fn verify_and_expire_find_a_base_whose_objects_are_of_another_revision() {
         .base_page(Some(Continue::at(late.revision)));
     let (other_head, other) = other.unwrap().unwrap();
     // A file is a type line, the header's length, the header, the objects and a checksum.
-    let objects_start = |head: &BaseHead| "reckon base 1\n".len() + 4 + encode(head).len();
+    let header = |head: &BaseHead| encode(&(head, &head.omissions, &head.settings));
+    let objects_start = |head: &BaseHead| "reckon base 2\n".len() + 4 + header(head).len();
     let mut head = Base::read_head(&sound).unwrap();
     head.objects = other_head.objects;
-    let header = encode(&head);
+    let header = header(&head);
     let length = (header.len() as u32).to_be_bytes();
     let objects = &other[objects_start(&other_head)..other.len() - 32];
-    let content = [b"reckon base 1\n", &length[..], &header, objects].concat();
+    let content = [b"reckon base 2\n", &length[..], &header, objects].concat();
     // `chain` is the SHA-256 of its two parts.
     let (start, rest) = content.split_first_chunk().unwrap();
     let sum = Digest(*start).chain(rest);
