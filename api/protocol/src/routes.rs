@@ -87,8 +87,8 @@ pub const ROUTES: &[Route] = &[
         .body(of::<RestoreRequest>).query(&[NAMESPACE, LINES]),
     route("POST", "restore/upload", "Restore objects from a backup", &[Json(of::<RestoreResult>), Lines(of::<RestoreLine>)])
         .body(of::<RestoreRequest>).query(&[LINES]),
-    route("GET", "backup/base", "Download a page of a base", &[File, Json(of::<NoFile>)]).query(&[CONTINUE]),
-    route("GET", "backup/events", "Download a segment of events", &[File, Json(of::<NoEvents>)]).query(&[AFTER]),
+    route("GET", "backup/base", "Download a page of a base", &[File, Json(of::<NoFile>)]).query(&[CONTINUE, FORMAT]),
+    route("GET", "backup/events", "Download a segment of events", &[File, Json(of::<NoEvents>)]).query(&[AFTER, FORMAT]),
     route("GET", "backup/keys", "Download the encrypted keyring", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
     route("GET", "backup/recovery", "Download the encrypted recovery bundles", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
     route("POST", "recovery-key", "Set the recovery key", &[Json(of::<NewRecoveryKey>)]).body(of::<RecoveryKeyRequest>),
@@ -183,6 +183,11 @@ const FROM: Parameter = optional(
 );
 const TO: Parameter = optional("to", Text, "The last moment. The default is now.");
 const AFTER: Parameter = optional("after", Number, "The last revision that the caller has.");
+const FORMAT: Parameter = optional(
+    "format",
+    Number,
+    "The newest file format that the caller reads. The default is 1.",
+);
 const LINES: Parameter = optional("lines", Flag, "Streams the progress.");
 
 /// A method on a path.

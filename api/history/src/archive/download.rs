@@ -38,7 +38,6 @@ pub(crate) async fn serve(
         Some(2..) => Format::Two,
         Some(_) | None => Format::One,
     };
-    let store = call.replica().store();
     match what {
         "base" => {
             let from: Option<Continue> = match call.query.text("continue") {
@@ -47,9 +46,11 @@ pub(crate) async fn serve(
                     StatusError::bad_request(format!("invalid continue token: {error}"))
                 })?),
             };
-            pins::pin_base(call.replica(), from.as_ref()).await;
             Ok(
-                match seams::blocking(|| store.base_page_for(format, from)).map_err(past_error)? {
+                match pins::base_page(call.replica(), format, from)
+                    .await
+                    .map_err(past_error)?
+                {
                     None => Reply::json(200, &NoFile { needed: false }),
                     Some((_, page)) => Reply::new(200, FILE, page),
                 },
@@ -57,8 +58,7 @@ pub(crate) async fn serve(
         }
         "events" => {
             let after = after(call)?;
-            pins::pin(call.replica(), after).await;
-            let segment = store.segment_for(format, after, SEGMENT_BYTES);
+            let segment = pins::segment_after(call.replica(), format, after, SEGMENT_BYTES).await;
             Ok(match segment.map_err(past_error)? {
                 None => Reply::json(200, &NoEvents { after, events: 0 }),
                 Some((_, file)) => Reply::new(200, FILE, file),
