@@ -200,6 +200,45 @@ tests:
   - {expr: *firing, eval_time: 3m, exp_samples: [{labels: '{alertname="ReckonKeyFileLost"}', value: 1}]}
   - {expr: *firing, eval_time: 15m, exp_samples: []}
   - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="ReckonNotRecoverable"}', value: 1}]}
+- name: the size bound leaves two days of history
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x70}
+  - {series: 'reckon_history_max_bytes{job="reckon",instance="a"}', values: 1000x70}
+  - {series: 'reckon_history_retained_bytes{job="reckon",instance="a"}', values: 950x70}
+  - {series: 'reckon_history_growth_bytes_per_day{job="reckon",instance="a"}', values: 500x70}
+  - {series: 'reckon_history_reach_seconds{job="reckon",instance="a"}', values: 172800x70}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 59m, exp_samples: []}
+  - {expr: *firing, eval_time: 60m, exp_samples: [{labels: '{alertname="ReckonHistoryShort"}', value: 1}]}
+- name: a retention of one day is no alert
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x70}
+  - {series: 'reckon_history_max_bytes{job="reckon",instance="a"}', values: 1000x70}
+  - {series: 'reckon_history_retained_bytes{job="reckon",instance="a"}', values: 500x70}
+  - {series: 'reckon_history_growth_bytes_per_day{job="reckon",instance="a"}', values: 500x70}
+  - {series: 'reckon_history_reach_seconds{job="reckon",instance="a"}', values: 86400x70}
+  - {series: 'reckon_history_throttled_writes_total{job="reckon",instance="a"}', values: 4x70}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 65m, exp_samples: []}
+- name: a hold keeps history over its bound
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x70}
+  - {series: 'reckon_history_max_bytes{job="reckon",instance="a"}', values: 1000x70}
+  - {series: 'reckon_history_retained_bytes{job="reckon",instance="a"}', values: 1200x70}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 14m, exp_samples: []}
+  - {expr: *firing, eval_time: 15m, exp_samples: [{labels: '{alertname="ReckonHistoryOverBound"}', value: 1}]}
+- name: a namespace floods history
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x70}
+  - {series: 'reckon_history_throttled_writes_total{job="reckon",instance="a"}', values: 0+1x70}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 15m, exp_samples: []}
+  - {expr: *firing, eval_time: 17m, exp_samples: [{labels: '{alertname="ReckonNamespaceThrottled"}', value: 1}]}
 - name: compaction keeps failing
   interval: 1m
   input_series:

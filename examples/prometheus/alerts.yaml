@@ -171,6 +171,30 @@ groups:
     annotations:
       summary: "{{ $labels.instance }} has lost a key file."
       description: Do not restart it. `reckon status` gives the remedy.
+  - alert: ReckonHistoryShort
+    # The second condition leaves out a reach that is short because the retention is.
+    expr: >-
+      min by (job) (reckon_history_reach_seconds < 7 * 86400
+      and reckon_history_reach_seconds * reckon_history_growth_bytes_per_day / 86400 > 0.95 * reckon_history_max_bytes)
+    for: 1h
+    labels: {severity: warning}
+    annotations:
+      summary: At its present growth, the size bound leaves only {{ $value | humanizeDuration }} of history.
+      description: "`reckon usage` shows what grows. Shorten its retention, or raise the bound."
+  - alert: ReckonHistoryOverBound
+    expr: max by (job) (reckon_history_retained_bytes / reckon_history_max_bytes) > 1.1
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: History takes {{ $value | humanizePercentage }} of its size bound.
+      description: "`reckon status` names the hold or the archive that keeps it."
+  - alert: ReckonNamespaceThrottled
+    expr: sum by (job) (rate(reckon_history_throttled_writes_total[5m])) > 0
+    for: 15m
+    labels: {severity: warning}
+    annotations:
+      summary: A namespace is over its history budget, and its writes are refused.
+      description: "`reckon usage` names the namespace and the writer."
   - alert: ReckonHistoryCompactionFailing
     expr: increase(reckon_history_prune_failures_total[15m]) > 0
     for: 30m
