@@ -42,8 +42,12 @@ fn small_steps_check_the_same_records_as_one_large_step() {
 #[test]
 fn damage_in_any_file_is_found_although_it_was_cached() {
     let folder = tempfile::tempdir().unwrap();
-    let store = filled(folder.path()).store;
-    let files = fs::read_dir(folder.path().join("state")).unwrap();
+    filled(folder.path()).store.checkpoint("copy").unwrap();
+    // Read-only, so that no compaction replaces the files.
+    let mut config = StoreConfig::default();
+    config.disk.read_only = true;
+    let store = Store::open(directory(folder.path()), "copy", config).unwrap();
+    let files = fs::read_dir(folder.path().join("copy")).unwrap();
     let mut damaged = 0;
     for path in files.map(|file| file.unwrap().path()) {
         let kind = path.extension().unwrap_or_default();
