@@ -91,7 +91,7 @@ pub async fn run(hub: Hub) {
 }
 
 impl Hub {
-    /// Tells the leader which sessions live here. False: no leader took it.
+    /// Tells the leader which sessions live here. False: no leader took it, or this server leads without a majority.
     async fn report_liveness(&self) -> bool {
         let sessions: Vec<_> = self
             .sessions()
@@ -105,7 +105,9 @@ impl Hub {
         };
         if leader.id == status.id {
             self.record_liveness(sessions);
-            return true;
+            // An isolated leader keeps its role, while the majority elects another, which hears nothing of these sessions.
+            let replication = self.replica().node().replication_status();
+            return replication.is_some_and(|replication| replication.has_majority());
         }
         let report = LivenessReport {
             server: Some(status.id),

@@ -78,3 +78,29 @@ fn losing_all_nodes_evicts_nothing() {
             .await;
     });
 }
+
+/// An isolated leader never learns that it has a successor.
+#[test]
+fn nodes_leave_an_isolated_leader() {
+    run_scenario(async {
+        let harness = Harness::from_cluster(cluster(3), NODES).await;
+        let (leader, followers) = (harness.leader().unwrap(), harness.followers());
+        let nodes = Vec::from_iter((1..=NODES).map(agents::name));
+        let others = Vec::from_iter(followers.iter().map(|it| harness.name(*it)));
+        let open_on_leader = || {
+            let view = harness.replica(followers[0]).view();
+            let open = view.sessions().filter(|(_, it)| it.lost.is_none());
+            let on_leader = Vec::from_iter(open.map(|(_, it)| *it.server == *harness.name(leader)));
+            (on_leader.len() == nodes.len()).then(|| on_leader.iter().filter(|it| **it).count())
+        };
+        harness.cluster.net.cut(&nodes, &others);
+        let moved = async || (open_on_leader() == Some(nodes.len())).then_some(());
+        harness
+            .until("the nodes to use the leader", 60, moved)
+            .await;
+        harness.cluster.net.heal();
+        harness.cut_off(leader);
+        let left = async || (open_on_leader() == Some(0)).then_some(());
+        harness.until("the nodes to leave it", 30, left).await;
+    });
+}
