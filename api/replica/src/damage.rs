@@ -2,7 +2,7 @@
 //!
 //! Nothing is repaired in place, because a disk that lost one record may have lost others. A server that cannot start or apply exits. One
 //! that finds corruption in its history fails that read and goes on, because every other record has its own checksum. It then gives up
-//! leadership and replaces its whole state ([`crate::rebuild`]).
+//! leadership and replaces its whole state (`rebuild/`).
 
 use crate::Replica;
 use raft::how_to_rebuild;

@@ -25,6 +25,7 @@ pub mod pins;
 mod propose;
 mod queue;
 pub mod rebuild;
+pub mod rebuild_status;
 mod replica;
 mod request;
 pub mod retention;

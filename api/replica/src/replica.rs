@@ -6,7 +6,7 @@ use crate::fence::Fence;
 use crate::forward::Forward;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
-use crate::rebuild::Rebuild;
+use crate::rebuild_status::Rebuild;
 use crate::retention::RetentionState;
 use crate::scrub::Scrub;
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
