@@ -29,6 +29,7 @@ pub mod rebuild_status;
 mod replica;
 mod request;
 pub mod retention;
+pub mod retention_state;
 pub mod scrub;
 mod stats;
 mod status;

@@ -7,7 +7,7 @@ use crate::forward::Forward;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild_status::Rebuild;
-use crate::retention::RetentionState;
+use crate::retention_state::RetentionState;
 use crate::scrub::Scrub;
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
 use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};

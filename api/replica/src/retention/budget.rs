@@ -5,16 +5,11 @@
 
 mod cost;
 
-use super::lock;
 use crate::{Draft, Replica};
-use eventstore::{Actor, Event, Text, Time, View};
-use std::collections::BTreeMap;
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
+use eventstore::{Actor, Event, Text, View};
 use std::time::Duration;
 use tokio::time::sleep;
 
-const HOUR_MS: f64 = 3_600_000.0;
 /// Events are charged in batches, off the write path. A namespace can exceed its budget by what it writes in one pause.
 const BATCH_EVENTS: usize = 4_096;
 const BATCH_PAUSE: Duration = Duration::from_millis(50);
@@ -22,14 +17,6 @@ const BATCH_PAUSE: Duration = Duration::from_millis(50);
 const IDLE_PAUSE: Duration = Duration::from_secs(1);
 /// A server that has fallen this many revisions behind skips them, instead of reading them from its disk.
 const LAG_REVISIONS_MAX: u64 = 50_000;
-/// Beyond this many namespaces, the half with the smaller debts is forgotten.
-const NAMESPACES_MAX: usize = 16_384;
-
-#[derive(Default)]
-pub struct Budgets {
-    debts: Mutex<BTreeMap<Text, Debt>>,
-    refused: AtomicU64,
-}
 
 /// A write was refused: HTTP 429.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,20 +25,6 @@ pub struct OverBudget {
     pub bytes_per_hour: u64,
     /// Until the namespace is within its budget again.
     pub wait_s: u64,
-}
-
-#[derive(Clone, Copy, Default)]
-struct Debt {
-    bytes: f64,
-    /// On the continuous clock.
-    at: Time,
-}
-
-impl Debt {
-    fn bytes_at(self, now: Time, per_hour: u64) -> f64 {
-        let hours = now.since_ms(self.at).max(0) as f64 / HOUR_MS;
-        (self.bytes - hours * per_hour as f64).max(0.0)
-    }
 }
 
 fn bytes_per_hour(view: &View) -> Option<u64> {
@@ -76,7 +49,7 @@ pub fn check(
         if let Some(wait_s) = budgets.wait_s(namespace, per_hour, || replica.clock())
             && cost::is_refusable(view, change, changes)
         {
-            budgets.refused.fetch_add(1, Ordering::Relaxed);
+            budgets.count_refusal();
             return Err(OverBudget {
                 namespace: namespace.clone(),
                 bytes_per_hour: per_hour,
@@ -93,7 +66,7 @@ pub async fn run(replica: Replica) {
     loop {
         let view = replica.view();
         if bytes_per_hour(&view).is_none() {
-            lock(&budgets.debts).clear();
+            budgets.clear();
         } else if let Ok(mut events) = replica.store().all_events(view.revision) {
             drop(view);
             while let Ok(batch) = events.next_batch(BATCH_EVENTS).await {
@@ -104,7 +77,7 @@ pub async fn run(replica: Replica) {
                     break;
                 };
                 for event in &batch {
-                    budgets.charge_event(&view, event, per_hour);
+                    charge_event(&replica, &view, event, per_hour);
                 }
                 let is_full = batch.len() == BATCH_EVENTS;
                 drop((view, batch));
@@ -118,76 +91,21 @@ pub async fn run(replica: Replica) {
     }
 }
 
-impl Budgets {
-    /// The writes that this server has refused since its start.
-    pub fn refused(&self) -> u64 {
-        self.refused.load(Ordering::Relaxed)
+fn charge_event(replica: &Replica, view: &View, event: &Event, per_hour: u64) {
+    let envelope = &event.envelope;
+    if !cost::applies(&envelope.actor, &envelope.intent) {
+        return;
     }
-
-    fn charge_event(&self, view: &View, event: &Event, per_hour: u64) {
-        let envelope = &event.envelope;
-        if !cost::applies(&envelope.actor, &envelope.intent) {
-            return;
+    let at = view
+        .settings
+        .calendar
+        .clock_at(envelope.last, envelope.time);
+    for change in &event.objects {
+        if let Some(bytes) = cost::of(change) {
+            replica
+                .retention()
+                .budgets
+                .charge(&change.key.namespace, bytes, at, per_hour);
         }
-        let at = view
-            .settings
-            .calendar
-            .clock_at(envelope.last, envelope.time);
-        for change in &event.objects {
-            if let Some(bytes) = cost::of(change) {
-                self.charge(&change.key.namespace, bytes, at, per_hour);
-            }
-        }
-    }
-
-    fn charge(&self, namespace: &Text, bytes: usize, at: Time, per_hour: u64) {
-        let mut debts = lock(&self.debts);
-        let debt = debts.entry(namespace.clone()).or_default();
-        let bytes = debt.bytes_at(at, per_hour) + bytes as f64;
-        *debt = Debt { bytes, at };
-        if debts.len() > NAMESPACES_MAX {
-            let owed = |debt: &Debt| debt.bytes_at(at, per_hour) as u64;
-            let mut all = Vec::from_iter(debts.values().map(owed));
-            let median = *all.select_nth_unstable(NAMESPACES_MAX / 2).1;
-            debts.retain(|_, debt| owed(debt) > median);
-        }
-    }
-
-    /// How long the namespace stays over its budget; `None` if it is within it.
-    fn wait_s(&self, namespace: &str, per_hour: u64, now: impl FnOnce() -> Time) -> Option<u64> {
-        let debt = *lock(&self.debts).get(namespace)?;
-        let budget = per_hour as f64;
-        let excess = (debt.bytes > budget).then(|| debt.bytes_at(now(), per_hour) - budget)?;
-        (excess > 0.0).then(|| (excess / budget * HOUR_MS / 1_000.0).ceil() as u64)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn debt_falls_at_the_rate_of_the_budget() {
-        let (budgets, flood) = (Budgets::default(), Text::from("flood"));
-        // The time in seconds and the bytes to charge; then the wait. The budget is a byte a second.
-        for (at_s, bytes, expected) in [
-            (0, 3_600, None),
-            (0, 900, Some(900)),
-            (450, 0, Some(450)),
-            (900, 0, None),
-            // An idle namespace saves no more than one hour's budget.
-            (90_000, 5_400, Some(1_800)),
-        ] {
-            let at = Time::from_s(at_s);
-            budgets.charge(&flood, bytes, at, 3_600);
-            assert_eq!(budgets.wait_s(&flood, 3_600, || at), expected, "{at_s}");
-            assert_eq!(budgets.wait_s("other", 3_600, || at), None);
-        }
-        let at = Time::from_s(90_000);
-        for number in 0..2 * NAMESPACES_MAX {
-            budgets.charge(&number.to_string().into(), 100, at, 3_600);
-        }
-        assert!(lock(&budgets.debts).len() <= NAMESPACES_MAX);
-        assert_eq!(budgets.wait_s(&flood, 3_600, || at), Some(1_800));
     }
 }

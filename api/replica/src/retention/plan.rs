@@ -3,7 +3,8 @@
 use super::revision_at;
 use super::rules::{Rule, Rules};
 use crate::Replica;
-use eventstore::{EventKind, Horizons, Retain, Text, Time};
+pub use crate::retention_state::Blocker;
+use eventstore::{EventKind, Horizons, Retain, Time};
 use eventstore_disk::ReadError;
 
 /// The smallest advance of a horizon by a rule, because each advance is itself an event.
@@ -22,23 +23,6 @@ pub struct Limits {
     pub pinned_renewals: Option<u64>,
     /// It limits the policy and the size bound. Renewals are not archived.
     pub archived: Option<u64>,
-}
-
-/// What keeps history that the size bound would remove.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Blocker {
-    Hold {
-        name: Text,
-        revision: u64,
-    },
-    /// The archive has history up to this revision; 0 if that is unknown.
-    Archive {
-        revision: u64,
-    },
-    /// A backup is reading from this revision on.
-    Backup {
-        revision: u64,
-    },
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -1,5 +1,6 @@
 //! Reads the stored sizes of a range of history at a bounded cost: all of a short range, and an even sample of a long one.
 
+use crate::retention_state::ledger::split;
 use eventstore_disk::{ReadError, Recorded, Store};
 use std::ops::Range;
 
@@ -86,36 +87,8 @@ fn read(store: &Store, range: &Range<u64>, limit: u64) -> Result<Vec<Recorded>, 
     }
 }
 
-/// At most `parts` ranges of about equal length, none of them empty.
-pub(super) fn split(range: Range<u64>, parts: u64) -> impl Iterator<Item = Range<u64>> {
-    let length = range.end.saturating_sub(range.start);
-    let parts = parts.max(1).min(length);
-    let at = move |part: u64| {
-        range.start + (u128::from(length) * u128::from(part) / u128::from(parts)) as u64
-    };
-    (0..parts).map(move |part| at(part)..at(part + 1))
-}
-
 /// A fixed pseudo-random offset. Evenly spaced windows could fall into step with a periodic workload.
 fn scatter(revision: u64) -> u64 {
     let mixed = revision.wrapping_mul(0x9e37_79b9_7f4a_7c15);
     (mixed ^ (mixed >> 32)).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn parts_cover_the_range() {
-        for (range, parts, expected) in [
-            (5..5, 3, "[]"),
-            (5..7, 3, "[5..6, 6..7]"),
-            (0..10, 3, "[0..3, 3..6, 6..10]"),
-            (1..10, 0, "[1..10]"),
-        ] {
-            let found = Vec::from_iter(split(range, parts));
-            assert_eq!(format!("{found:?}"), expected);
-        }
-    }
 }

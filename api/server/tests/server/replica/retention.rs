@@ -1,10 +1,14 @@
 //! The retention policy: its defaults, its route, the size bound, usage and the namespaces' budgets.
 
-use crate::harness::{MAPS, Server, Setup, cluster_of, lead, map, server, server_with};
-use eventstore::{EventKind, Retain};
+use crate::harness::{
+    MAPS, Place, Server, Setup, cluster_of, config, lead, map, server, server_with,
+};
+use eventstore::{Actor, Cause, Command, EventKind, Intent, Retain};
 use replica::compaction::advance_horizons;
 use replica::config::HistoryRetention;
-use replica::retention::{meter, sample};
+use replica::retention::{defaults, meter, sample};
+use replica::{Draft, Replica, ReplicaConfig};
+use seams::{MemoryHub, Seams};
 use serde_json::{Value, json};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -425,4 +429,65 @@ async fn a_flood_is_throttled_on_every_server_and_essential_writes_go_on() {
     .await;
     set(second, json!({"namespaceBytesPerHour": 0})).await;
     assert_eq!(probe().await.0, 201);
+}
+
+/// The log is all that a server has after a crash between the bootstrap and the defaults.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_log_alone_says_whether_the_defaults_are_due() {
+    let cluster = uuid::Uuid::from_u128(1);
+    let restored = Command::Restored {
+        cluster: uuid::Uuid::from_u128(2),
+        gap: 10,
+        at: 1,
+    };
+    for (level, then, is_due) in [
+        (7, None, true),
+        (6, Some(Command::RaiseVersion { level: 7 }), false),
+        (7, Some(restored), false),
+    ] {
+        let (folder, hub) = (tempfile::tempdir().unwrap(), MemoryHub::default());
+        let config = config(Place::first("server-1", &["server-1"], &hub), folder.path());
+        let seams = Seams {
+            directory: Arc::new(raft_storage::FileDirectory::open(folder.path()).unwrap()),
+            network: hub.plug("server-1"),
+            clock: Arc::new(seams::SystemClock),
+            runtime: Arc::new(seams::ThreadRuntime),
+            entropy: Arc::new(seams::SystemEntropy),
+            task_group: seams::TaskGroup::new(),
+        };
+        let config = ReplicaConfig {
+            name: config.name.clone(),
+            raft: config.raft("test".to_owned(), None).unwrap(),
+            store: Default::default(),
+            queue: config.queue,
+            disk_reserve: config.disk_reserve,
+            tamper: None,
+        };
+        let replica = Replica::start(config, seams).await.unwrap();
+        let deadline = tokio::time::Instant::now() + Duration::from_secs(30);
+        for command in [Command::Bootstrap { cluster, level }]
+            .into_iter()
+            .chain(then)
+        {
+            let name = "server-1".into();
+            let mut request = replica.request(Actor::Server { name }, Cause::default());
+            let draft = Draft {
+                intent: Intent::Bootstrap,
+                expectations: Vec::new(),
+                command,
+            };
+            replica
+                .propose(&mut request, draft, deadline)
+                .await
+                .unwrap();
+        }
+        let before = replica.view().revision;
+        for _ in 0..2 {
+            defaults::record(&replica, deadline).await.unwrap();
+        }
+        let view = replica.view();
+        assert_eq!(view.settings.policy.is_some(), is_due, "{level}");
+        assert_eq!(view.revision, before + u64::from(is_due));
+        replica.stop().await.unwrap();
+    }
 }

@@ -3,7 +3,6 @@
 //! New revisions are measured as they arrive, and again at growing intervals, because packing soon shrinks them, and the expiry of
 //! renewals and resources does so later.
 
-use super::sample::split;
 use std::ops::Range;
 
 /// Beyond this many spans, the smallest neighbours are merged.
@@ -36,7 +35,7 @@ impl Span {
 
 /// Adjacent spans from the horizon on, oldest first.
 #[derive(Debug, Default)]
-pub(super) struct Ledger {
+pub(crate) struct Ledger {
     spans: Vec<Span>,
     updates: u64,
 }
@@ -125,6 +124,16 @@ impl Ledger {
     }
 }
 
+/// At most `parts` ranges of about equal length, none of them empty.
+pub(crate) fn split(range: Range<u64>, parts: u64) -> impl Iterator<Item = Range<u64>> {
+    let length = range.end.saturating_sub(range.start);
+    let parts = parts.max(1).min(length);
+    let at = move |part: u64| {
+        range.start + (u128::from(length) * u128::from(part) / u128::from(parts)) as u64
+    };
+    (0..parts).map(move |part| at(part)..at(part + 1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -156,5 +165,18 @@ mod tests {
             update(&mut ledger, 505..1_400, 2.0);
         }
         assert_eq!(ledger.bytes_from(0), 40_990.0);
+    }
+
+    #[test]
+    fn parts_cover_the_range() {
+        for (range, parts, expected) in [
+            (5..5, 3, "[]"),
+            (5..7, 3, "[5..6, 6..7]"),
+            (0..10, 3, "[0..3, 3..6, 6..10]"),
+            (1..10, 0, "[1..10]"),
+        ] {
+            let found = Vec::from_iter(split(range, parts));
+            assert_eq!(format!("{found:?}"), expected);
+        }
     }
 }
