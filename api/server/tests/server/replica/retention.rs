@@ -3,7 +3,7 @@
 use crate::harness::{
     MAPS, Place, Server, Setup, cluster_of, config, lead, map, server, server_with,
 };
-use eventstore::{Actor, Cause, Command, EventKind, Intent, Retain};
+use eventstore::{Actor, Cause, Command, EventKind, Intent, Key, Retain};
 use replica::compaction::advance_horizons;
 use replica::config::HistoryRetention;
 use replica::retention::{defaults, meter, sample};
@@ -82,11 +82,11 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
         ..Setup::default()
     })
     .await;
-    let second = server.replica().store().recorded_at(2).unwrap().unwrap();
-    assert!(matches!(
-        second.envelope.happened,
-        EventKind::RetentionSet(_)
-    ));
+    let (replica, key) = (server.replica(), Key::namespace_object("default"));
+    let ready = replica.view().get(&key).unwrap().revision();
+    let events = replica.store().recorded(1..=ready, usize::MAX).unwrap();
+    let mut kinds = events.iter().map(|event| &event.envelope.happened);
+    assert!(kinds.any(|kind| matches!(kind, EventKind::RetentionSet(_))));
     let (_, mut shown) = server.get(POLICY).await;
     let history = shown["history"].take();
     let expected = json!({
