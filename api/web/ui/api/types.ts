@@ -984,6 +984,32 @@ export interface HistoryPage {
 }
 
 /**
+ * Estimates of one server's history.
+ */
+export interface HistorySize {
+  /**
+   * Its size, without what is pruned and not yet freed.
+   */
+  bytes: number;
+  /**
+   * The size bound.
+   */
+  maxBytes: number | null;
+  /**
+   * The average over the last day.
+   */
+  growthBytesPerDay: number;
+  /**
+   * The age in seconds of the oldest retained event.
+   */
+  ageS: number;
+  /**
+   * How many seconds back it will reach at this growth. Null if nothing limits it.
+   */
+  reachS: number | null;
+}
+
+/**
  * A hold.
  */
 export interface Hold {
@@ -2253,6 +2279,110 @@ export interface RestoreTarget {
 }
 
 /**
+ * The effect of a change to the policy.
+ */
+export interface RetentionChange {
+  /**
+   * The event that records it. Null in a dry run.
+   */
+  revision: number | null;
+  /**
+   * An estimate of the space that each server frees. Null if history could not be read.
+   */
+  freedBytes: number | null;
+  /**
+   * The oldest revision that stays; 0 if nothing is pruned.
+   */
+  horizon: number;
+  /**
+   * The same for the resources whose own horizon moves.
+   */
+  horizons: {
+    [k: string]: number;
+  };
+}
+
+/**
+ * The retention policy.
+ */
+export interface RetentionReport {
+  /**
+   * False if the cluster has no policy, and so keeps everything.
+   */
+  recorded: boolean;
+  /**
+   * The retention of all history.
+   */
+  all: string;
+  /**
+   * The resources that have a retention of their own.
+   */
+  resources: {
+    [k: string]: string;
+  };
+  /**
+   * The retention of the plain renewals of Leases.
+   */
+  renewals: string;
+  /**
+   * The size bound.
+   */
+  maxBytes: number | null;
+  /**
+   * Each namespace's budget.
+   */
+  namespaceBytesPerHour: number | null;
+  /**
+   * The history on the server that answers, before any change.
+   */
+  history: HistorySize | null;
+  /**
+   * The flags that replace parts of the policy, and settings that have no effect.
+   */
+  warnings: string[];
+  /**
+   * Present in the answer to a change.
+   */
+  change?: RetentionChange | null;
+}
+
+/**
+ * Changes to the policy. A retention is a duration (`90d`), a number of revisions, or `forever`. What is left out stays as it is.
+ */
+export interface RetentionRequest {
+  /**
+   * Starts from a new cluster's policy instead of the present one.
+   */
+  defaults?: boolean;
+  /**
+   * The retention of all history.
+   */
+  all?: string | null;
+  /**
+   * The retention of resources, by plural, kind or short name. `forever` removes a resource's own retention.
+   */
+  resources?: {
+    [k: string]: string;
+  };
+  /**
+   * The retention of the plain renewals of Leases.
+   */
+  renewals?: string | null;
+  /**
+   * The size bound; 0 for none.
+   */
+  maxBytes?: number | null;
+  /**
+   * Each namespace's budget; 0 for none.
+   */
+  namespaceBytesPerHour?: number | null;
+  /**
+   * Changes nothing, and only reports the effect.
+   */
+  dryRun?: boolean;
+}
+
+/**
  * The cluster's position.
  */
 export interface Revision {
@@ -2526,6 +2656,14 @@ export interface Status {
   horizons: {
     [k: string]: number;
   };
+  /**
+   * The size and growth of its history. Absent just after its start, and before 0.3.
+   */
+  history?: HistorySize | null;
+  /**
+   * Its flags that replace parts of the retention policy while it leads.
+   */
+  retentionFlags?: string[];
   /**
    * The log format version.
    */
@@ -2808,6 +2946,58 @@ export interface UploadedObject {
    * The object as it was stored.
    */
   object: unknown;
+}
+
+/**
+ * What takes the space of retained history. Each list has the largest shares first.
+ */
+export interface UsageReport {
+  /**
+   * The oldest retained revision.
+   */
+  from: number;
+  /**
+   * The newest revision.
+   */
+  to: number;
+  /**
+   * Whether the figures are extrapolated from a sample of the events.
+   */
+  sampled: boolean;
+  /**
+   * The total, including the shares that are not listed.
+   */
+  bytes: number;
+  /**
+   * By resource. Events that change no object have an empty name.
+   */
+  resources: UsageShare[];
+  /**
+   * By namespace. All that is in none has an empty name.
+   */
+  namespaces: UsageShare[];
+  /**
+   * By writer, named `user/NAME`, `controller/NAME`, `node/NAME` or `server/NAME`.
+   */
+  writers: UsageShare[];
+}
+
+/**
+ * A part of history.
+ */
+export interface UsageShare {
+  /**
+   * The resource, namespace or writer.
+   */
+  name: string;
+  /**
+   * The space that its changes take.
+   */
+  bytes: number;
+  /**
+   * The number of its changes.
+   */
+  changes: number;
 }
 
 /**
