@@ -98,7 +98,7 @@ fn check_true_time(cluster: &Cluster) -> String {
 }
 
 #[test]
-fn start_400_days_ahead_is_corrected_and_prunes_nothing() {
+fn full_start_400_days_ahead_is_corrected_and_prunes_nothing() {
     let (mut cluster, clock) = start(0, &["--history-retention=90d"]);
     let (early, _) = create(&cluster, "early");
     let backup = format!("file://{}", cluster.path("backup").display());
