@@ -102,7 +102,7 @@ fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
 fn renewals_expire_and_checkpoints_and_backups_hold() {
     let (cluster, mut written) = (start(), Written::default());
     let url = format!("file://{}", cluster.path("backups").display());
-    written.write(&cluster, 80);
+    written.write(&cluster, 20);
     // The checkpoint and the backup end at a renewal, which then expires.
     let checkpoint = cluster.path("checkpoint.json");
     std::fs::write(&checkpoint, succeed(&cluster, &["checkpoint"])).unwrap();
@@ -114,15 +114,23 @@ fn renewals_expire_and_checkpoints_and_backups_hold() {
         .map(|(at, holder)| (*at, holder.clone()))
         .unwrap();
     let renewal = json!({"spec": {"renewTime": "2030-01-02T00:00:00.000000Z"}}).to_string();
-    cluster.kubectl(&["patch", "lease", "lock", "--type=merge", "-p", &renewal]);
-    written.write(&cluster, 160);
+    let renewed = cluster.api(1).send(
+        Method::PATCH,
+        LEASE,
+        "application/merge-patch+json",
+        renewal.into(),
+        30,
+    );
+    assert_eq!(renewed.unwrap().code, 200);
+    written.write(&cluster, 120);
+    let (taken_over, _) = written.holders.range(end + 1..).next().unwrap();
 
     let history = "/reckon/v1/history?resource=coordination.k8s.io/leases&namespace=default&name=lock&limit=500";
     for server in 1..=3 {
         wait::until("the renewals to expire", 60, || {
             let page = cluster
                 .api(server)
-                .get(&format!("{history}&before={}", end + 3))
+                .get(&format!("{history}&before={}", taken_over + 1))
                 .body;
             // Its creation, the first holder, that holder's last renewal, and the second holder.
             let versions = page["items"].as_array().map(Vec::len);
