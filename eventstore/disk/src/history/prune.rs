@@ -54,7 +54,10 @@ pub(crate) fn step(published: &Published, limit: usize) -> Result<(Batch, Pruned
         progress,
         ..
     } = step;
-    renewals::expire(published, limit, &mut batch, &mut pruned)?;
+    let expired = renewals::expire(published, limit, &mut batch)?;
+    pruned.events += expired.events;
+    pruned.records += expired.records;
+    pruned.more |= expired.more;
     if progress != Progress::default() || pruned.records > 0 {
         published.history.disk.reclaim()?;
     }

@@ -5,31 +5,38 @@
 use crate::StoreError;
 use crate::history::database::{History, Recorded};
 use crate::history::layout;
-use crate::history::prune::Pruned;
 use crate::history::published::Published;
 use crate::history::record::seal_number;
 use eventstore::{Key, LEASES, encode};
 use seams::{Batch, Order};
 use std::sync::atomic::Ordering;
 
+#[derive(Default)]
+pub(crate) struct Expired {
+    /// The number of events scanned.
+    pub events: u64,
+    pub records: u64,
+    pub more: bool,
+}
+
 /// Plans one step over about `limit` changes. The caller writes the batch.
 pub(crate) fn expire(
     published: &Published,
     limit: usize,
     batch: &mut Batch,
-    pruned: &mut Pruned,
-) -> Result<(), StoreError> {
+) -> Result<Expired, StoreError> {
     let (history, retention) = (&published.history, &published.view.retention);
     let to = retention.renewals_horizon().saturating_sub(1);
     let to = to.min(published.view.revision);
     if to == 0 {
-        return Ok(());
+        return Ok(Expired::default());
     }
     let from = (expired_up_to(history)? + 1).max(retention.horizon());
     if from > to {
-        return Ok(());
+        return Ok(Expired::default());
     }
     let events = history.next_events(from, to, limit)?;
+    let mut records = 0;
     let leases = retention.horizon_of(LEASES);
     for event in events.iter().filter(|event| event.envelope.is_renewal()) {
         for record in event.envelope.happened.changes() {
@@ -44,16 +51,18 @@ pub(crate) fn expire(
             {
                 batch.delete(disk_key);
                 batch.delete(layout::version(&record.key, record.before));
-                pruned.records += 2;
+                records += 2;
             }
         }
     }
     let reached = events.last().map_or(to, Recorded::revision);
     let value = seal_number(layout::EXPIRED_UP_TO, reached);
     batch.put(layout::EXPIRED_UP_TO, value);
-    pruned.events += events.len() as u64;
-    pruned.more |= reached < to;
-    Ok(())
+    Ok(Expired {
+        events: events.len() as u64,
+        records,
+        more: reached < to,
+    })
 }
 
 /// The last revision that expiry has visited.
