@@ -37,9 +37,8 @@ impl Store {
         if !batch.is_empty() {
             self.write_outside_apply(&published, batch)?;
         }
-        if packing.versions > 0 {
-            published.history.disk.reclaim()?;
-        }
+        // Also when nothing was packed, because the database postpones costly work.
+        published.history.disk.reclaim()?;
         Ok(packing)
     }
 
