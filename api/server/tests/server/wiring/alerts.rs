@@ -34,6 +34,8 @@ async fn alerts_and_the_dashboard_name_only_metrics_that_exist() {
     // The families of requests appear with their first sample.
     let (code, _) = server.get("/api/v1/namespaces").await;
     assert_eq!(code, 200);
+    // The estimates of history appear with their first measurement, which this request makes.
+    assert_eq!(server.get("/reckon/v1/retention").await.0, 200);
     let request = Request::get("/metrics").body(Full::default()).unwrap();
     let (_, _, page) = server.ask(request, caller()).await;
     let served = series(page.as_str().unwrap());
