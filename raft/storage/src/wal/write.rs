@@ -7,6 +7,7 @@ use seams::{Batch, DiskError, Operation, Synced};
 
 use super::segment::{SEGMENT_BYTES, Segment, Spare};
 use super::{Wal, Writer, lock, record};
+use crate::filesystem::capacity;
 use crate::sizes::spare_segment_bytes;
 
 /// If the oldest segments together have at most this much live data, it is rewritten so that they can be retired.
@@ -14,6 +15,8 @@ const CARRIED_BYTES: u64 = SEGMENT_BYTES / 16;
 /// The most spare files kept. It covers what one purge frees and the log refills before the next: 64 MiB of entries, plus those that arrive
 /// during the snapshot. A new file would have to be zeroed first, or cost a metadata update at every sync.
 pub(super) const SPARES: usize = 16;
+/// With less free space no spare is prepared, because a flush may need the space first.
+const FILL_FREE_BYTES_MIN: u64 = 4 * SEGMENT_BYTES;
 
 /// The most spare files on a disk of `total` bytes.
 pub(super) fn spares_max(total: u64) -> usize {
@@ -143,7 +146,7 @@ impl Wal {
         Ok(())
     }
 
-    /// Prepares a spare file in the background, unless one is ready.
+    /// Prepares a spare file in the background, unless one is ready or the disk is nearly full.
     pub(super) fn fill_spare(&self) {
         let mut filler = lock(&self.filler);
         let filling = filler.as_ref().is_some_and(|filler| !filler.is_finished());
@@ -152,6 +155,9 @@ impl Wal {
         }
         let (spares, folder) = (self.spares.clone(), self.folder.clone());
         let fill = move || {
+            if capacity(&folder).is_ok_and(|disk| disk.free < FILL_FREE_BYTES_MIN) {
+                return;
+            }
             let stop = || spares.stop.load(Ordering::Relaxed) || !lock(&spares.ready).is_empty();
             match Spare::fill(&folder, false, stop) {
                 Ok(spare) => lock(&spares.ready).extend(spare),
