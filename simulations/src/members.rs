@@ -7,7 +7,7 @@ use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::Violation;
 use crate::workload::Answer;
-use crate::workload::requester::Requester;
+use crate::workload::requester::{OPERATOR, Requester};
 use http::{Method, StatusCode};
 use serde_json::{Value, json};
 use server::config::Joined;
@@ -246,6 +246,3 @@ impl Requester {
         matches!(answer, Answer::Done(_))
     }
 }
-
-/// The user name of operator requests.
-pub const OPERATOR: &str = "operator";

@@ -6,10 +6,9 @@
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::{Violation, held, restored};
-use crate::members::OPERATOR;
 use crate::objects::HOLD;
 use crate::workload::Answer;
-use crate::workload::requester::Requester;
+use crate::workload::requester::{OPERATOR, Requester};
 use eventstore_disk::Store;
 use http::{Method, StatusCode};
 use serde_json::{Value, json};

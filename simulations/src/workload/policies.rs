@@ -2,12 +2,11 @@
 //!
 //! `invariants::retained` and `invariants::complete` judge what is pruned.
 
-use super::requester::Requester;
+use super::requester::{OPERATOR, Requester};
 use super::{Answer, ClientLog};
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::Violation;
-use crate::members::OPERATOR;
 use eventstore::Retain;
 use http::{Method, StatusCode};
 use serde_json::{Map, Value, json};

@@ -8,6 +8,8 @@ use serde_json::Value;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
+/// The user name of operator requests.
+pub const OPERATOR: &str = "operator";
 /// The pause between two attempts.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Bounded, because some refusals last: a removal is refused for as long as it would leave no majority.
