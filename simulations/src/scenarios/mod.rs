@@ -5,6 +5,7 @@ mod commits;
 mod disk_full;
 mod diverged;
 mod early_ack;
+mod failed_reads;
 mod first_round;
 mod forwarded;
 mod high_latency;

@@ -189,7 +189,10 @@ impl<'a> Step<'a> {
     /// Removes the version that a change replaced, with its bases, unless the change's own version is a delta against it.
     fn remove_chain(&mut self, record: &ChangeRecord) -> Result<(), StoreError> {
         let key = &record.key;
-        if record.hash.is_some() && self.base_of(key, record.revision)?.is_some() {
+        // A version that fails to read may be a delta, and the failure may pass.
+        if record.hash.is_some()
+            && unless_corrupt(self.base_of(key, record.revision))? != Some(None)
+        {
             return Ok(());
         }
         let history = &self.published.history;
@@ -201,16 +204,17 @@ impl<'a> Step<'a> {
             next = last.and_then(|(disk_key, _)| layout::last_number(&disk_key));
         }
         while let Some(revision) = next {
-            next = self.base_of(key, revision)?.filter(|base| *base < revision);
+            let base = unless_corrupt(self.base_of(key, revision))?.flatten();
+            next = base.filter(|base| *base < revision);
             self.remove(layout::version(key, revision));
         }
         Ok(())
     }
 
-    /// The base of a delta. A version that is missing or damaged needs none.
+    /// The base of a delta. A version that is missing, or whose stored bytes are damaged, needs none.
     fn base_of(&self, key: &Key, revision: u64) -> Result<Option<u64>, StoreError> {
-        let record = unless_corrupt(self.published.history.version_record(key, revision))?;
-        Ok(record.and_then(|(disk_key, value)| unseal_packed(&disk_key, &value?).ok()??.base))
+        let (disk_key, value) = self.published.history.version_record(key, revision)?;
+        Ok(value.and_then(|value| unseal_packed(&disk_key, &value).ok()??.base))
     }
 
     /// Removes the key sets and key changes that precede the newest key set at or before the horizon. Reads need only that set
