@@ -21,12 +21,15 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 ANSWERS = API / "tests/data/released/242065c4.answers.jsonl"
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards"}
+NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags"}
 NEW_ROUTES = {
     "GET /reckon/v1/openapi.json",
     "GET /reckon/v1/backup/recovery",
     "POST /reckon/v1/recovery-key",
     "POST /reckon/v1/clock",
+    "GET /reckon/v1/retention",
+    "POST /reckon/v1/retention",
+    "GET /reckon/v1/usage",
 }
 
 
