@@ -22,8 +22,7 @@ Examples:
   reckon clock correct --dry-run             show the step
   reckon clock correct
 
-Correct the servers' own clocks first. A cluster that is behind steps forward by itself.
-Time-outs and retentions are not affected, and existing objects keep their timestamps.")]
+Correct the servers' own clocks first. A cluster that is behind steps forward by itself. Time-outs and retentions are not affected, and existing objects keep their timestamps.")]
     Correct {
         /// Show the step without taking it
         #[arg(long)]

@@ -99,8 +99,8 @@ async fn no_first_page_is_empty_while_a_match_exists() {
         )
         .await;
         assert_eq!(
-            (&page["folded"]["statusUpdates"], page.get("continue")),
-            (&json!(expected), None),
+            (&page["folded"]["statusUpdates"], &page["continue"]),
+            (&json!(expected), &json!(null)),
             "{query}"
         );
     }
