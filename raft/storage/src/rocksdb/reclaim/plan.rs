@@ -18,6 +18,8 @@ const GARBAGE_MIN_FAMILY_DIVISOR: u64 = 4;
 const OVERWRITE_DIVISOR: u64 = 32;
 /// One in this many bytes of new blobs is assumed to be overwritten, because history is packed soon after it is written.
 const NEW_BLOB_DIVISOR: u64 = 8;
+/// The free space that Raft needs for a snapshot. Without a new one, the last snapshot keeps all replaced files.
+const SNAPSHOT_WRITE_BUFFERS: u64 = 2;
 
 /// The disk space that reclaiming may use.
 #[derive(Debug, Clone, Copy)]
@@ -67,7 +69,9 @@ impl Budget {
             Some(spare) => spare.max(self.sizes.compaction),
             None => (self.free / 2).max(2 * self.sizes.compaction),
         };
-        wanted.min(self.free / 4 * 3)
+        let for_snapshot = SNAPSHOT_WRITE_BUFFERS * self.sizes.write_buffer;
+        let left = (self.free / 4).max(for_snapshot);
+        wanted.min(self.free.saturating_sub(left))
     }
 
     /// The most live blobs to rewrite in one cycle. Their old files go only at its end, so the tables need the rest of the room.
