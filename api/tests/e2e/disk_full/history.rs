@@ -163,6 +163,13 @@ fn full_a_stopped_server_is_rescued_on_a_disk_without_a_free_block() {
             let mut shell = std::process::Command::new("sh");
             let removed = shell.args(["-c", remove]).current_dir(&data).status();
             assert!(removed.unwrap().success());
+            // The caches may have been empty, so the other program returns the documented minimum.
+            let filler = std::fs::File::options()
+                .write(true)
+                .open(data.join("filler"));
+            let filler = filler.unwrap();
+            let len = filler.metadata().unwrap().len();
+            filler.set_len(len - (256 << 20) / 32).unwrap();
         }
         small.cluster.up();
         check_reads(&small, written[0]);
