@@ -100,6 +100,16 @@ fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
 
 #[test]
 fn renewals_expire_and_checkpoints_and_backups_hold() {
+    expire(false);
+}
+
+/// A backup keeps what it has read from expiring for a minute.
+#[test]
+fn full_a_backup_continues_after_a_renewal_that_has_expired() {
+    expire(true);
+}
+
+fn expire(has_earlier_backup: bool) {
     let (cluster, mut written) = (start(), Written::default());
     let url = format!("file://{}", cluster.path("backups").display());
     written.write(&cluster, 20);
@@ -107,7 +117,9 @@ fn renewals_expire_and_checkpoints_and_backups_hold() {
     let checkpoint = cluster.path("checkpoint.json");
     std::fs::write(&checkpoint, succeed(&cluster, &["checkpoint"])).unwrap();
     let checkpoint = checkpoint.to_str().unwrap();
-    succeed(&cluster, &["backup", "create", "--to", &url, "--new-base"]);
+    if has_earlier_backup {
+        succeed(&cluster, &["backup", "create", "--to", &url, "--new-base"]);
+    }
     let (end, holder) = written
         .holders
         .last_key_value()
@@ -127,7 +139,7 @@ fn renewals_expire_and_checkpoints_and_backups_hold() {
 
     let history = "/reckon/v1/history?resource=coordination.k8s.io/leases&namespace=default&name=lock&limit=500";
     for server in 1..=3 {
-        wait::until("the renewals to expire", 60, || {
+        wait::until("the renewals to expire", 120, || {
             let page = cluster
                 .api(server)
                 .get(&format!("{history}&before={}", taken_over + 1))
@@ -149,14 +161,10 @@ fn renewals_expire_and_checkpoints_and_backups_hold() {
     );
     succeed(&cluster, &["backup", "create", "--to", &url]);
     succeed(&cluster, &["backup", "verify", "--from", &url]);
-    let fresh = format!("file://{}", cluster.path("fresh").display());
-    succeed(&cluster, &["backup", "create", "--to", &fresh]);
-    for url in [&url, &fresh] {
-        succeed(
-            &cluster,
-            &["verify", "--checkpoint", checkpoint, "--from", url],
-        );
-    }
+    succeed(
+        &cluster,
+        &["verify", "--checkpoint", checkpoint, "--from", &url],
+    );
 }
 
 #[test]

@@ -14,7 +14,7 @@ use crate::wait;
 use crate::writes::Writes;
 
 /// The highest log level of this program.
-const LEVEL: u64 = 6;
+const LEVEL: u64 = 7;
 /// Every 5 s the leader looks whether all can read the next level, and asks each for 2 s at the most.
 const LOOK: Duration = Duration::from_secs(8);
 
