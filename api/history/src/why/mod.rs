@@ -29,6 +29,17 @@ const VERSIONS: usize = 256;
 
 /// `?resource=&namespace=&name=[&revision=][&state=true][&showSecrets=true]`
 pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
+    let retention = call.replica().view().retention;
+    let answer = explain(call, viewer).await;
+    // A horizon may have passed the change at which the answer began. Horizons move seconds apart, so once more is enough.
+    if answer.is_ok() || call.replica().view().retention == retention {
+        return answer;
+    }
+    drop(answer);
+    explain(call, viewer).await
+}
+
+async fn explain(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
     let view = call
         .replica()
         .linearizable(call.deadline)
