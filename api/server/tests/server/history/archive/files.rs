@@ -318,7 +318,8 @@ async fn a_base_that_was_stopped_is_no_base_until_it_is_written_on() {
             .filter(|secret| secret.key.name.starts_with('s'))
             .count();
         assert_eq!(secrets, 20, "{at:?}");
-        assert_eq!(view.list("events", None).count(), 0);
+        // Their history is pruned, but they still exist.
+        assert_eq!(view.list("events", None).count(), 50, "{at:?}");
         store
             .verify(store.horizon().max(1)..=u64::MAX, |_| {})
             .unwrap();
