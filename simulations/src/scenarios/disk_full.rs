@@ -75,8 +75,8 @@ fn low_space_on_the_leader_or_a_majority_rejects_only_user_writes() {
         )
         .await;
 
-        // No session is lost, long after the node grace period: sessions, agents' reports and reconcilers can still write on full disks.
-        set_free_gib(&harness, &[(0, 0), (1, 0), (2, 0)]).await;
+        // No session is lost, long after the node grace period: sessions, agents' reports and reconcilers can still write above the floor.
+        set_free_gib(&harness, &[(0, 2), (1, 2), (2, 2)]).await;
         sleep(Duration::from_secs(3 * NODE_GRACE_S)).await;
         check_writes(false, &["only 0 of 3 servers have enough space"]).await;
         let view = harness.replica(leader).view();
@@ -158,19 +158,21 @@ fn full_follower_lags_and_full_leader_transfers_leadership() {
         set_free_gib(&harness, &[]).await;
         wait_until_in_sync().await;
 
-        // If all disks are full, the log still accepts entries, because freeing space needs a commit.
+        // If all disks are at the floor, not even a session is recorded until space is freed.
         set_free_gib(&harness, &[(0, 0), (1, 0), (2, 0)]).await;
         let before = revision(next);
         harness
             .cluster
             .net
             .break_connections(&crate::agents::name(1));
+        sleep(Duration::from_secs(20)).await;
+        assert_eq!(revision(next), before);
+        set_free_gib(&harness, &[]).await;
         harness
             .until("the agent to reconnect", 20, async || {
                 (revision(next) > before).then_some(())
             })
             .await;
-        set_free_gib(&harness, &[]).await;
         wait_until_in_sync().await;
     });
 }
