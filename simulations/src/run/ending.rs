@@ -130,12 +130,13 @@ pub(super) async fn check_restores(
     for at in [at, end] {
         let then = restored::desired_at(&store, secrets, at)?;
         let body = json!({"at": at.to_string()});
-        post(cluster, &name, "/reckon/v1/restore", &body).await?;
+        let result = post(cluster, &name, "/reckon/v1/restore", &body).await?;
         let view = converge(cluster, faults, checker).await?;
-        restored::check_equal(
-            &then,
-            &restored::desired_at(&store, secrets, view.revision)?,
-        )?;
+        let now = restored::desired_at(&store, secrets, view.revision)?;
+        restored::check_equal(&then, &now).map_err(|violation| {
+            let (detail, left) = (violation.detail, &result["liveState"]);
+            failed(format!("{detail}; it left as live state: {left}"))
+        })?;
     }
     Ok(())
 }
@@ -146,11 +147,11 @@ async fn post(
     server: &str,
     path: &str,
     body: &Value,
-) -> Result<(), Violation> {
+) -> Result<Value, Violation> {
     let (frontends, net) = (&cluster.frontends, &cluster.net);
     let body = Some(body);
     match call(frontends, net, "operator", server, Method::POST, path, body).await {
-        Answer::Done(_) => Ok(()),
+        Answer::Done(result) => Ok(result),
         answer => Err(Violation::new(
             "restore matches history",
             format!("{path}: {answer}"),
