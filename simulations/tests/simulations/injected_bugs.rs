@@ -85,12 +85,12 @@ fn a_skipped_revision_is_caught() {
 
 #[test]
 fn a_stale_read_is_caught() {
-    check(InjectedBug::StaleRead, 1, &["linearizable"]);
+    check(InjectedBug::StaleRead, 2, &["linearizable"]);
 }
 
 #[test]
 fn a_rejection_from_stale_state_is_caught() {
-    check(InjectedBug::HastyRefusal, 1, &["linearizable"]);
+    check(InjectedBug::HastyRefusal, 5, &["linearizable"]);
 }
 
 #[test]
