@@ -186,7 +186,7 @@ fn full_kill_9_during_packing_pruning_and_expiry_loses_nothing() {
     let newest = *written.holders.last_key_value().unwrap().0;
     wait::until("history to be pruned", 60, || {
         let status = cluster.status();
-        (status["horizon"].as_u64() > Some(1_000))
+        (status["members"][0]["horizon"].as_u64() > Some(1_000))
             .then_some(())
             .ok_or(status)
     });
