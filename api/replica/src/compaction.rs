@@ -6,10 +6,9 @@ use crate::config::HistoryRetention;
 use crate::retention::plan::{Limits, Plan, plan};
 use crate::retention::rules::Rules;
 use crate::retention::{meter, peers};
-use crate::{Draft, Replica, pins};
+use crate::{Draft, Replica, pins, store_worker};
 use eventstore::{Actor, Cause, Command, Horizons, Intent};
-use eventstore_disk::{Pruned, ReadError};
-use seams::Worker;
+use eventstore_disk::ReadError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -102,7 +101,10 @@ pub async fn prune(replica: Replica) {
     let mut retry = PRUNE_RETRY;
     loop {
         let began = Instant::now();
-        let pause = match prune_step(&replica, &mut worker).await {
+        let step = store_worker::step(&replica, "prune", &mut worker, |store| {
+            store.prune(PRUNE_EVENTS)
+        });
+        let pause = match step.await {
             Ok(pruned) => {
                 replica.pruning().removed(pruned);
                 retry = PRUNE_RETRY;
@@ -127,25 +129,6 @@ pub async fn prune(replica: Replica) {
 /// The pause after a step of this duration.
 fn pause_after(took: Duration) -> Duration {
     (PRUNE_PAUSE_FACTOR * took).clamp(PRUNE_PAUSE_MIN, PRUNE_PAUSE_MAX)
-}
-
-/// Runs one step on the worker thread. If the thread has died, the next call starts a new one.
-async fn prune_step(
-    replica: &Replica,
-    worker: &mut Option<Box<dyn Worker>>,
-) -> Result<Pruned, String> {
-    let thread = match worker.take() {
-        Some(thread) => thread,
-        None => {
-            let started = replica.seams().runtime.worker("prune");
-            started.map_err(|error| error.to_string())?
-        }
-    };
-    let store = replica.store().clone();
-    let pruned = seams::run(&*thread, move || store.prune(PRUNE_EVENTS)).await;
-    let pruned = pruned.map_err(|error| error.to_string())?;
-    *worker = Some(thread);
-    pruned.map_err(|error| error.to_string())
 }
 
 /// Proposes these horizons. A failure is only logged, because the next check retries.

@@ -33,6 +33,7 @@ pub mod retention_state;
 pub mod scrub;
 mod stats;
 mod status;
+mod store_worker;
 
 pub use audit_id::{AUDIT_ID, proposal_id_ranges};
 pub use fence::{lower_fence, why_fenced};

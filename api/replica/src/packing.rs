@@ -1,8 +1,7 @@
 //! Packs and indexes this server's history in small steps, on a thread of its own. Each server does so on its own schedule.
 
-use crate::Replica;
+use crate::{Replica, store_worker};
 use eventstore_disk::Packing;
-use seams::Worker;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -25,7 +24,10 @@ pub async fn run(replica: Replica) {
         let pause = if usage.is_some_and(|usage| usage.is_below_floor()) {
             PAUSE_MAX
         } else {
-            match step(&replica, &mut worker).await {
+            let step = store_worker::step(&replica, "pack", &mut worker, |store| {
+                store.pack(STEP_CHANGES)
+            });
+            match step.await {
                 Ok(Packing { more: true, .. }) => {
                     (PAUSE_FACTOR * began.elapsed()).clamp(PAUSE_MIN, PAUSE_MAX)
                 }
@@ -38,20 +40,4 @@ pub async fn run(replica: Replica) {
         };
         sleep(pause).await;
     }
-}
-
-/// Runs one step on the worker thread. If the thread has died, the next call starts a new one.
-async fn step(replica: &Replica, worker: &mut Option<Box<dyn Worker>>) -> Result<Packing, String> {
-    let thread = match worker.take() {
-        Some(thread) => thread,
-        None => {
-            let started = replica.seams().runtime.worker("pack");
-            started.map_err(|error| error.to_string())?
-        }
-    };
-    let store = replica.store().clone();
-    let packing = seams::run(&*thread, move || store.pack(STEP_CHANGES)).await;
-    let packing = packing.map_err(|error| error.to_string())?;
-    *worker = Some(thread);
-    packing.map_err(|error| error.to_string())
 }
