@@ -59,7 +59,7 @@ impl State {
                 | Command::Hold { .. }
                 | Command::Release { .. }
                 | Command::Restored { .. }
-                | Command::SetRetention(_)
+                | Command::SetRetention { .. }
                 | Command::ExpireRenewals { .. }
                 | Command::StepClock { .. } => None,
             });
@@ -324,7 +324,10 @@ fn execute(view: &mut View, proposal: &Proposal) -> Result<(EventKind, Vec<Folde
             view.end_sessions();
             happened
         }
-        Command::SetRetention(policy) => {
+        Command::SetRetention { expected, policy } => {
+            if view.settings.policy.as_ref() != expected.as_deref() {
+                return not_now("the retention policy has changed");
+            }
             policy.check()?;
             Arc::make_mut(&mut view.settings).policy = Some(policy.clone());
             EventKind::RetentionSet(policy.clone())

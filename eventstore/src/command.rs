@@ -53,8 +53,11 @@ pub enum Command {
     },
     /// Opens a round, and records what its reconcilers decided. It replaces `Round` from level 4 on.
     DigestedRound(Round, RoundDigest),
-    /// Replaces the retention policy.
-    SetRetention(RetentionPolicy),
+    /// Replaces the retention policy if it is still `expected`, so that concurrent changes cannot overwrite each other.
+    SetRetention {
+        expected: Option<Box<RetentionPolicy>>,
+        policy: RetentionPolicy,
+    },
     /// Allows the removal of each renewal that another renewal replaced before this revision.
     ExpireRenewals {
         before: u64,
@@ -80,7 +83,7 @@ impl Command {
             | Self::Release { .. }
             | Self::Restored { .. }
             | Self::DigestedRound(..)
-            | Self::SetRetention(_)
+            | Self::SetRetention { .. }
             | Self::ExpireRenewals { .. }
             | Self::StepClock { .. } => &[],
         }
@@ -108,7 +111,7 @@ impl Command {
             | Self::RaiseVersion { .. } => 1,
             Self::Prune(_) | Self::Hold { .. } | Self::Release { .. } | Self::Restored { .. } => 2,
             Self::DigestedRound(..) => VERSION_ROUND_DIGEST,
-            Self::SetRetention(_) | Self::ExpireRenewals { .. } | Self::StepClock { .. } => {
+            Self::SetRetention { .. } | Self::ExpireRenewals { .. } | Self::StepClock { .. } => {
                 VERSION_RETENTION
             }
         }

@@ -6,6 +6,7 @@
 
 mod apply;
 mod body;
+mod bytesize;
 mod calendar;
 mod codec;
 mod command;
@@ -28,6 +29,7 @@ mod time;
 
 pub use apply::{Applied, MAX_GAP, UnsupportedVersion, namespace_of};
 pub use body::{Body, BodyError};
+pub use bytesize::Bytesize;
 pub use calendar::{AmbiguousTime, Calendar, ClockStep, Period};
 pub use codec::{CodecError, DECODE_LIMIT, decode, decode_shared, encode, encode_large};
 pub use command::{Change, Command, DecisionRecord, Mutation, Round, RoundDigest};

@@ -7,7 +7,6 @@
 #![warn(missing_docs)]
 
 mod apply;
-mod bytesize;
 mod causes;
 mod clock;
 mod compare;
@@ -32,13 +31,13 @@ mod tests;
 mod verify;
 
 pub use apply::*;
-pub use bytesize::Bytesize;
 pub use causes::*;
 pub use clock::*;
 pub use compare::*;
 pub use credentials::*;
 pub use encryption::*;
 pub use event::*;
+pub use eventstore::Bytesize;
 pub use history::*;
 pub use join::*;
 pub use json::{Received, to_json, to_line};

@@ -6,7 +6,7 @@
 
 use crate::config::DiskReserve;
 use crate::keys;
-use eventstore::{Actor, Command, Proposal};
+use eventstore::{Actor, Bytesize, Command, Proposal};
 use seams::{Directory, DiskCapacity};
 use serde::{Deserialize, Serialize};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -107,21 +107,6 @@ impl std::fmt::Display for DiskUsage {
             Bytesize(*total),
             Bytesize(*reserve)
         )
-    }
-}
-
-/// Displays a byte count in binary units.
-struct Bytesize(u64);
-
-impl std::fmt::Display for Bytesize {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let units = [("TiB", 40), ("GiB", 30), ("MiB", 20), ("KiB", 10)];
-        match units.iter().find(|(_, shift)| self.0 >> shift >= 1) {
-            Some((unit, shift)) => {
-                write!(f, "{:.1} {unit}", self.0 as f64 / (1_u64 << shift) as f64)
-            }
-            None => write!(f, "{} bytes", self.0),
-        }
     }
 }
 
@@ -290,7 +275,7 @@ fn stops_at(proposal: &Proposal) -> Option<Limit> {
         }
         Command::Prune(_)
         | Command::ExpireRenewals { .. }
-        | Command::SetRetention(_)
+        | Command::SetRetention { .. }
         | Command::Release { .. }
         | Command::StepClock { .. }
         // Retention needs a level.

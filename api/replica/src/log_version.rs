@@ -13,6 +13,10 @@ use tokio::time::{Instant, sleep, timeout};
 /// The peer RPC that returns the highest level that a server supports: four bytes, little endian.
 pub const METHOD_LOG_VERSION: &str = "level";
 
+/// The intent of a bootstrap at the first level because a member was unreachable. It tells such a cluster from one that an earlier release
+/// created, and is a text so that every release can decode it. Frozen.
+pub const PARTIAL_BOOTSTRAP: &str = "Bootstrap the cluster while a member is unreachable";
+
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -39,8 +43,9 @@ pub async fn run(replica: Replica) {
     }
 }
 
-/// The level at which this server, as the leader, bootstraps a new cluster.
-pub async fn bootstrap_level(replica: &Replica) -> u32 {
+/// The first event of a cluster that this server, as the leader, creates.
+pub async fn bootstrap(replica: &Replica) -> Draft {
+    let cluster = replica.ids().uuid();
     let all_reported = async {
         loop {
             if let Some(level) = common(supported_levels(replica).await) {
@@ -49,13 +54,22 @@ pub async fn bootstrap_level(replica: &Replica) -> u32 {
             sleep(RETRY_INTERVAL).await;
         }
     };
-    timeout(BOOTSTRAP_WAIT, all_reported).await.unwrap_or_else(|_| {
-        tracing::info!(
-            level = FIRST_LEVEL,
-            "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
-        );
-        FIRST_LEVEL
-    })
+    let (intent, level) = match timeout(BOOTSTRAP_WAIT, all_reported).await {
+        Ok(level) => (Intent::Bootstrap, level),
+        Err(_) => {
+            tracing::info!(
+                level = FIRST_LEVEL,
+                "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
+            );
+            let what = PARTIAL_BOOTSTRAP.into();
+            (Intent::Reconcile { what }, FIRST_LEVEL)
+        }
+    };
+    Draft {
+        intent,
+        expectations: Vec::new(),
+        command: Command::Bootstrap { cluster, level },
+    }
 }
 
 /// Handles the level RPC.

@@ -13,10 +13,10 @@ use admission::write::claims;
 use apiserver::ReadinessCheck;
 use apiserver::registry::{Plan, Registry, WriteError};
 use apiserver::server_write;
-use eventstore::{Command, Intent, Key, Rejection, View};
+use eventstore::{Intent, Key, Rejection, View};
 use kinds::resources::core::namespace::SYSTEM_NAMESPACES;
 use replica::retention::defaults;
-use replica::{Draft, ProposeError, Replica, log_version};
+use replica::{ProposeError, Replica, log_version};
 use roles::Scope;
 use security::encryption;
 use serde_json::{Value, json};
@@ -91,14 +91,7 @@ async fn bootstrap(
 ) -> Result<(), WriteError> {
     let replica = registry.replica();
     if replica.view().level == 0 {
-        let draft = Draft {
-            intent: Intent::Bootstrap,
-            expectations: Vec::new(),
-            command: Command::Bootstrap {
-                cluster: replica.ids().uuid(),
-                level: log_version::bootstrap_level(replica).await,
-            },
-        };
+        let draft = log_version::bootstrap(replica).await;
         match replica
             .propose(
                 &mut server_write::request(replica),

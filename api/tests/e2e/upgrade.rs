@@ -91,20 +91,7 @@ fn server_by_server_to_the_next_level() {
 /// A new cluster of old and new servers: a new one founds it, and not so that the old one can't take part.
 #[test]
 fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
-    let mut cluster = Cluster::start(Options {
-        agents: 0,
-        simulated_nodes: 0,
-        flags: &["--no-restart"],
-    });
-    let commands: Vec<_> = (1..=3).map(|number| stop(&cluster, number)).collect();
-    // Its certificates are all that is left of it.
-    for number in 1..=3 {
-        fs::remove_dir_all(cluster.path(&format!("server-{number}"))).unwrap();
-    }
-    let mut servers: Vec<_> = commands[..2]
-        .iter()
-        .map(|command| Server::start(command))
-        .collect();
+    let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
     let leader = cluster.leader();
     let old = ["--max-level", "1"].map(str::to_owned);
     servers.push(Server::start(&[&commands[2][..], &old].concat()));
@@ -125,6 +112,53 @@ fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
         server.end();
     }
     cluster.stop();
+}
+
+#[test]
+fn a_new_cluster_with_a_late_member_gets_the_default_retention() {
+    let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
+    let policy = || {
+        let output = cluster.reckon(&["retention", "-o", "json"]);
+        serde_json::from_slice::<Value>(&output.stdout).unwrap_or_default()
+    };
+    cluster.wait_until_serving(1);
+    cluster.kubectl(&["create", "configmap", "early"]);
+    assert_eq!(policy()["recorded"], false);
+
+    // Only the log can tell the next leader that the cluster is new.
+    for server in servers {
+        server.end();
+    }
+    servers = Vec::from_iter(commands.iter().map(|command| Server::start(command)));
+    let recorded = wait::until("the default retention", 60, || match policy() {
+        policy if policy["recorded"] == true => Ok(policy),
+        policy => Err(policy),
+    });
+    assert_eq!(recorded["renewals"], "1h");
+    assert!(recorded["maxBytes"].is_u64(), "{recorded}");
+    for server in servers {
+        server.end();
+    }
+    cluster.stop();
+}
+
+/// Also returns the start commands of all three servers.
+fn two_of_three_on_empty_disks() -> (Cluster, Vec<Vec<String>>, Vec<Server>) {
+    let cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--no-restart"],
+    });
+    let commands: Vec<_> = (1..=3).map(|number| stop(&cluster, number)).collect();
+    // Its certificates are all that is left of it.
+    for number in 1..=3 {
+        fs::remove_dir_all(cluster.path(&format!("server-{number}"))).unwrap();
+    }
+    let servers: Vec<_> = commands[..2]
+        .iter()
+        .map(|command| Server::start(command))
+        .collect();
+    (cluster, commands, servers)
 }
 
 fn rises(cluster: &Cluster) {

@@ -7,6 +7,7 @@ use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, Propo
 use eventstore_disk::{Store, StoreError};
 use protocol::{ActorKind, Cause, Change, ChangeType, LogEvent, RestoreLink};
 use reconcilers::scheduler;
+use replica::log_version::PARTIAL_BOOTSTRAP;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -225,6 +226,7 @@ fn intent(intent: &Intent) -> (&'static str, String) {
             ("Restore", what.to_string())
         }
         Intent::Reconcile { what } if what.starts_with(UNDO) => ("Undo", what.to_string()),
+        Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP => ("Found", what.to_string()),
         Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),

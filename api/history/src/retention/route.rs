@@ -3,20 +3,17 @@
 use super::edit::Edit;
 use super::{freed, status, syntax};
 use apiserver::request::RequestContext;
-use apiserver::response::{Reply, past_error, propose_error, unavailable};
-use eventstore::{Command, EventKind, Intent, Retain, RetentionPolicy, VERSION_RETENTION, View};
+use apiserver::response::{Reply, propose_error, unavailable};
+use eventstore::{Command, Intent, Retain, RetentionPolicy, VERSION_RETENTION, View};
 use protocol::{RetentionChange, RetentionReport, RetentionRequest};
 use replica::config::HistoryRetention;
 use replica::retention::plan::{Limits, plan};
 use replica::retention::rules::Rules;
 use replica::retention::{meter, peers};
-use replica::{Draft, Replica};
+use replica::{Draft, ProposeError, Replica};
 use serde_json::Value;
+use tokio::time::Instant;
 use types::error::StatusError;
-
-/// The attempts to merge a change with those of concurrent requests, and the events that are searched for these.
-const ATTEMPTS_MAX: usize = 8;
-const CONCURRENT_EVENTS_MAX: usize = 100_000;
 
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let report = match call.info.verb {
@@ -62,35 +59,26 @@ async fn set(call: &RequestContext) -> Result<RetentionReport, StatusError> {
     Ok(report)
 }
 
-/// The command replaces the whole policy. If another one came between the read and the write, the edit is repeated on top of that.
+/// Repeats the edit on top of each concurrent change, until the request's deadline.
 async fn record(call: &RequestContext, edit: &Edit) -> Result<u64, StatusError> {
     let (replica, mut request) = (call.replica(), call.request());
-    let view = latest(call).await?;
-    let (mut read, mut base) = (view.revision, view.settings.policy.clone());
-    for _ in 0..ATTEMPTS_MAX {
+    loop {
+        let present = latest(call).await?.settings.policy.clone();
         let draft = Draft {
             intent: Intent::SetRetention,
             expectations: Vec::new(),
-            command: Command::SetRetention(edit.apply(base.as_ref())?),
+            command: Command::SetRetention {
+                policy: edit.apply(present.as_ref())?,
+                expected: present.map(Box::new),
+            },
         };
         let proposed = replica.propose(&mut request, draft, call.deadline).await;
         call.put_request(request.clone());
-        let event = proposed.map_err(propose_error)?;
-        let between = (read + 1).max(replica.store().horizon())..=event.revision() - 1;
-        let between = replica.store().recorded(between, CONCURRENT_EVENTS_MAX);
-        let mut between = between.map_err(past_error)?.into_iter().rev();
-        base = between.find_map(|event| match event.envelope.happened {
-            EventKind::RetentionSet(policy) => Some(policy),
-            _ => None,
-        });
-        if base.is_none() {
-            return Ok(event.revision());
+        match proposed {
+            Err(ProposeError::Rejected(_)) if Instant::now() < call.deadline => {}
+            proposed => return Ok(proposed.map_err(propose_error)?.revision()),
         }
-        read = event.revision();
-        request.follow(&event, replica);
     }
-    let why = "other requests keep changing the retention policy: check it with 'reckon retention'";
-    Err(StatusError::new(409, "Conflict", why, Value::Null))
 }
 
 /// What the leader would prune under these rules. Pins are left out, because they soon expire.

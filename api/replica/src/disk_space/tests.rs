@@ -69,7 +69,14 @@ fn users_stop_at_the_reserve_and_all_but_pruning_and_membership_at_the_floor() {
         (server(), Command::Prune(Horizons::default()), None),
         (server(), Command::ExpireRenewals { before: 1 }, None),
         (user(&[]), objects(&[keys::MEMBERS]), None),
-        (user(&[]), Command::SetRetention(Default::default()), None),
+        (
+            user(&[]),
+            Command::SetRetention {
+                expected: None,
+                policy: Default::default(),
+            },
+            None,
+        ),
         (user(&[]), Command::Release { name: "a".into() }, None),
     ] {
         let proposal = proposal(actor, command);

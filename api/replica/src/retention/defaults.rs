@@ -1,5 +1,6 @@
 //! The retention policy that a cluster records when it is created empty.
 
+use crate::log_version::PARTIAL_BOOTSTRAP;
 use crate::{Draft, ProposeError, Replica};
 use eventstore::{
     Actor, Cause, Command, EventKind, Intent, Key, Retain, RetentionPolicy, VERSION_RETENTION,
@@ -10,24 +11,27 @@ const RENEWALS_S: u64 = 3_600;
 const EVENTS_S: u64 = 30 * 86_400;
 /// The rest of the disk is for the Raft log, for snapshots, and for pruned data that is not freed yet.
 const DISK_DIVISOR: u64 = 2;
-/// About a hundred times what a whole medium cluster writes.
-const NAMESPACE_BYTES_PER_HOUR: u64 = 8 << 30;
+/// One namespace needs this long to replace all history, so that an operator can act on the alert even after a weekend.
+const FLOOD_HOURS: u64 = 72;
+/// Several times what a whole medium cluster writes, so that a small disk throttles no routine work.
+const NAMESPACE_BYTES_PER_HOUR_MIN: u64 = 256 << 20;
 
 /// The defaults for this server's disk.
 pub fn policy(replica: &Replica) -> Result<RetentionPolicy, String> {
     let disk = replica.seams().directory.capacity();
     let disk = disk.map_err(|error| format!("failed to measure the disk: {error}"))?;
+    let max_bytes = disk.total / DISK_DIVISOR;
     Ok(RetentionPolicy {
         all: Retain::Forever,
         resources: [("events".into(), Retain::AgeS(EVENTS_S))].into(),
         renewals: Retain::AgeS(RENEWALS_S),
-        max_bytes: Some(disk.total / DISK_DIVISOR).filter(|bytes| *bytes > 0),
-        namespace_bytes_per_hour: Some(NAMESPACE_BYTES_PER_HOUR),
+        max_bytes: Some(max_bytes).filter(|bytes| *bytes > 0),
+        namespace_bytes_per_hour: Some((max_bytes / FLOOD_HOURS).max(NAMESPACE_BYTES_PER_HOUR_MIN)),
     })
 }
 
-/// Records the defaults if the cluster is new. The leader must succeed in this before it creates the namespaces, so that the next
-/// leader can tell from the log alone whether it is still to do.
+/// Records the defaults if the cluster was created empty, has no policy, and is at a level that allows one. The log alone says so, so any
+/// leader can do it.
 pub async fn record(replica: &Replica, deadline: Instant) -> Result<(), ProposeError> {
     if !is_due(replica)? {
         return Ok(());
@@ -44,7 +48,10 @@ pub async fn record(replica: &Replica, deadline: Instant) -> Result<(), ProposeE
     let draft = Draft {
         intent: Intent::SetRetention,
         expectations: Vec::new(),
-        command: Command::SetRetention(policy.map_err(ProposeError::Unavailable)?),
+        command: Command::SetRetention {
+            expected: None,
+            policy: policy.map_err(ProposeError::Unavailable)?,
+        },
     };
     let name = replica.name().into();
     let mut request = replica.request(Actor::Server { name }, Cause::default());
@@ -52,18 +59,27 @@ pub async fn record(replica: &Replica, deadline: Instant) -> Result<(), ProposeE
     proposed.map(drop)
 }
 
-/// An upgraded cluster was bootstrapped at a lower level, and a recovered or forked one under another id.
+/// An upgraded cluster was bootstrapped at a lower level with the ordinary intent, and a recovered or forked one under another id.
 fn is_due(replica: &Replica) -> Result<bool, ProposeError> {
     let view = replica.view();
-    let has_started = view.get(&Key::namespace_object("default")).is_some();
-    if has_started || view.settings.policy.is_some() || view.retention.horizon() > 0 {
+    if view.level < VERSION_RETENTION
+        || view.settings.policy.is_some()
+        || view.retention.horizon() > 0
+    {
         return Ok(false);
     }
-    let first = replica.store().recorded_at(1);
-    let first = first.map_err(|error| ProposeError::Unavailable(error.to_string()))?;
+    let has_started = view.get(&Key::namespace_object("default")).is_some();
+    let first = match replica.store().recorded_at(1) {
+        Ok(Some(first)) => first.envelope,
+        Err(error) if !has_started => return Err(ProposeError::Unavailable(error.to_string())),
+        // Damage in old history must not keep the leader from repairing the system objects.
+        Ok(None) | Err(_) => return Ok(false),
+    };
+    let is_partial =
+        matches!(&first.intent, Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP);
     Ok(matches!(
-        first.map(|event| event.envelope.happened),
-        Some(EventKind::Bootstrapped { cluster, level })
-            if cluster == view.cluster && level >= VERSION_RETENTION
+        first.happened,
+        EventKind::Bootstrapped { cluster, level }
+            if cluster == view.cluster && (level >= VERSION_RETENTION || is_partial)
     ))
 }

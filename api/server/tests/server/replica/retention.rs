@@ -91,7 +91,7 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
     let history = shown["history"].take();
     let expected = json!({
         "recorded": true, "all": "forever", "resources": {"events": "30d"}, "renewals": "1h", "maxBytes": 2_048 * MIB,
-        "namespaceBytesPerHour": 8_192 * MIB, "history": null, "warnings": [],
+        "namespaceBytesPerHour": 256 * MIB, "history": null, "warnings": [],
     });
     assert_eq!(shown, expected);
     let (growth, reach_s) = (
@@ -120,6 +120,51 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
     );
     let again = set(&server, json!({"defaults": true})).await;
     assert_eq!(again["maxBytes"], expected["maxBytes"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_default_budget_follows_the_size_bound() {
+    let server = server_with(Setup {
+        disk: Some(Arc::new(AtomicU64::new(144 << 30))),
+        ..Setup::default()
+    })
+    .await;
+    let (_, shown) = server.get(POLICY).await;
+    assert_eq!(number(&shown["maxBytes"]), 72 << 30);
+    assert_eq!(number(&shown["namespaceBytesPerHour"]), 1 << 30);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn concurrent_changes_through_all_servers_take_one_event_each() {
+    let servers = cluster_of(vec![Setup::default(); 3]).await;
+    let names = [
+        "configmaps",
+        "endpoints",
+        "nodes",
+        "pods",
+        "secrets",
+        "services",
+    ];
+    let changes = names.iter().zip(servers.iter().cycle());
+    let changes = changes.map(|(name, server)| set(server, json!({"resources": {*name: "7d"}})));
+    futures::future::join_all(changes).await;
+    let (_, shown) = servers[0].get(POLICY).await;
+    for name in names {
+        assert_eq!(shown["resources"][name], "7d", "{shown}");
+    }
+    // The leader prunes by every recorded policy, so none may lack an earlier change.
+    let replica = servers[0].replica();
+    let events = replica
+        .store()
+        .recorded(1..=replica.view().revision, usize::MAX);
+    let sizes = events
+        .unwrap()
+        .into_iter()
+        .filter_map(|event| match event.envelope.happened {
+            EventKind::RetentionSet(policy) => Some(policy.resources.len()),
+            _ => None,
+        });
+    assert_eq!(Vec::from_iter(sizes), [1, 2, 3, 4, 5, 6, 7]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
