@@ -26,8 +26,8 @@ pub enum LoadError {
     Store(#[from] StoreError),
     #[error(transparent)]
     Replay(#[from] ReplayError),
-    /// The base was written after the segments that follow it, when their resource had been pruned further.
-    #[error("{key} at revision {revision} is a delta against a version that is missing")]
+    /// A delta or a renewal follows a version that was omitted, because the files were written when its resource had different horizons.
+    #[error("{key} at revision {revision} builds on a version that is missing")]
     NoBase { key: Key, revision: u64 },
     #[error("{0}")]
     Invalid(String),
@@ -195,6 +195,7 @@ impl Loader {
             if self.view().revision >= self.last {
                 break;
             }
+            let mut follows_omission = false;
             // The replay reports an envelope that cannot be decoded.
             if head.level >= VERSION_RETENTION
                 && let Ok(event) = decode::<Envelope>(&archived.envelope)
@@ -205,13 +206,20 @@ impl Loader {
                 }
                 let excluded = |resource: &str| self.excluded.contains(resource);
                 deltas::decode(&event, &mut archived.bodies, self.view(), excluded)?;
+                follows_omission = self.may_follow_omission(&event);
             }
             added += 1;
             let event = self
                 .state
                 .replay(&archived.envelope, archived.bodies, |resource| {
                     self.excluded.contains(resource)
-                })?;
+                });
+            let event = event.map_err(|error| match error {
+                ReplayError::NotARenewal { key, revision } if follows_omission => {
+                    LoadError::NoBase { key, revision }
+                }
+                error => error.into(),
+            })?;
             group.push((Arc::new(event), archived.envelope));
             if group.len() == GROUP_EVENTS {
                 self.write(std::mem::take(&mut group))?;
@@ -219,6 +227,18 @@ impl Loader {
         }
         self.write(group)?;
         Ok(added)
+    }
+
+    /// Whether an event changes an object of which the load has no version since its resource became whole.
+    fn may_follow_omission(&self, event: &Envelope) -> bool {
+        self.horizons.iter().any(|(resource, horizon)| {
+            let keys = event.happened.changes().iter().map(|record| &record.key);
+            keys.filter(|key| key.resource == *resource).any(|key| {
+                self.view()
+                    .get(key)
+                    .is_none_or(|it| it.revision() < *horizon)
+            })
+        })
     }
 
     fn write(&mut self, events: Vec<(Arc<eventstore::Event>, Bytes)>) -> Result<(), LoadError> {

@@ -2,7 +2,7 @@
 
 use super::file::{Builder, Format};
 use super::{FileError, Segment, SegmentHead};
-use eventstore::{Archived, Envelope, Key, Text, decode, encode};
+use eventstore::{Archived, Envelope, Key, LEASES, Text, decode, encode};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// It reads the segments and not the store, which may have pruned their events since.
@@ -55,7 +55,8 @@ impl Merge {
     fn take(&mut self, events: Vec<Archived>) {
         for event in events {
             if let Ok(envelope) = decode::<Envelope>(&event.envelope) {
-                self.drop_replaced(&envelope);
+                let is_state = self.may_be_state_at_horizon(&envelope, &event);
+                self.drop_replaced(&envelope, is_state);
             }
             let bytes = encode(&event).len();
             self.bytes += bytes;
@@ -63,14 +64,21 @@ impl Merge {
         }
     }
 
+    /// If Leases were pruned before they were archived, a renewal can be the only version that names the holder at their horizon.
+    fn may_be_state_at_horizon(&self, envelope: &Envelope, event: &Archived) -> bool {
+        self.head.omissions.lacks(LEASES, envelope.last) && event.bodies.iter().any(Option::is_some)
+    }
+
     /// An ordinary change keeps the renewal that it replaces, as a server does.
-    fn drop_replaced(&mut self, event: &Envelope) {
+    fn drop_replaced(&mut self, event: &Envelope, is_state: bool) {
         for record in event.happened.changes() {
             let replaced = self.renewals.remove(&record.key);
             if !event.is_renewal() || event.last >= self.held_from {
                 continue;
             }
-            self.renewals.insert(record.key.clone(), self.events.len());
+            if !is_state {
+                self.renewals.insert(record.key.clone(), self.events.len());
+            }
             if let Some((_, bytes)) = replaced.and_then(|index| self.events[index].take()) {
                 self.bytes -= bytes;
                 self.head.events -= 1;

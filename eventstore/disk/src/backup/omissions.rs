@@ -42,6 +42,13 @@ impl Omissions {
         }
     }
 
+    /// Whether a resource lacks objects at a revision.
+    pub(super) fn lacks(&self, resource: &str, revision: u64) -> bool {
+        self.0
+            .get(resource)
+            .is_some_and(|whole_from| revision < *whole_from)
+    }
+
     /// The resources that lack objects at a revision.
     pub fn at(&self, revision: u64) -> BTreeSet<Text> {
         let lacking = self

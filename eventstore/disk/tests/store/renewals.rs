@@ -8,7 +8,7 @@ use eventstore::{
     Body, Change, Command, Envelope, Expected, Intent, Key, LEASES, Mutation, Proposal, RenewedBy,
     Retain, RetentionPolicy, Time, decode, encode,
 };
-use eventstore_disk::backup::{Base, Continue, Loader, Merge, Segment};
+use eventstore_disk::backup::{Base, Continue, LoadError, Loader, Merge, Segment};
 use eventstore_disk::{ReadError, Store, StoreConfig, WatchRequest};
 use seams::{Batch, Directory, Synced};
 use serde_json::{Value, json};
@@ -53,7 +53,13 @@ fn expiring(directory: &Arc<dyn Directory>) -> TestStore {
         renewals: Retain::AgeS(3_600),
         ..RetentionPolicy::default()
     };
-    fixture.commit(proposal(3, Command::SetRetention(policy)));
+    fixture.commit(proposal(
+        3,
+        Command::SetRetention {
+            expected: None,
+            policy,
+        },
+    ));
     fixture
 }
 
@@ -135,10 +141,14 @@ fn only_a_change_of_the_times_is_a_renewal() {
     other.intent = Intent::Renew(RenewedBy::Update);
     assert!(fixture.apply(vec![vec![other]])[0].events.is_empty());
 
-    fixture.commit(proposal(
-        1_000,
-        Command::SetRetention(RetentionPolicy::default()),
-    ));
+    let keep_all = |expected| Command::SetRetention {
+        expected,
+        policy: RetentionPolicy::default(),
+    };
+    let stale = proposal(999, keep_all(None));
+    assert!(fixture.apply(vec![vec![stale]])[0].events.is_empty());
+    let present = fixture.store.view().settings.policy.clone();
+    fixture.commit(proposal(1_000, keep_all(present.map(Box::new))));
     first["spec"]["renewTime"] = json!("2030-01-01T00:00:00.000000Z");
     assert_eq!(
         update(&fixture, &first).intent,
@@ -316,6 +326,47 @@ fn a_renewal_that_changes_the_holder_is_found() {
     }
 }
 
+fn merge(files: &[Vec<u8>], hold: Option<u64>) -> Vec<Vec<u8>> {
+    let mut segments = files.iter().map(|file| Segment::read(file).unwrap());
+    let mut merge = Merge::begin(segments.next().unwrap(), hold);
+    assert!(segments.all(|segment| merge.add(segment)));
+    vec![merge.finish().unwrap().1]
+}
+
+#[test]
+fn a_merge_keeps_the_holder_at_the_horizon_of_leases() {
+    // At a renewal of each holder, at a ConfigMap's change, and at the change of holder.
+    for horizon in [35, 75, 80, 64] {
+        let folder = tempfile::tempdir().unwrap();
+        let directory = directory(folder.path());
+        let mut fixture = renewed(&directory);
+        prune(&mut fixture, 0, &[(LEASES, horizon)]);
+        settle(&fixture.store);
+        let mut files = Files::of(&fixture.store, 1_500);
+        files.segments = merge(&files.segments, None);
+        let store = files.load(&directory, "loaded").unwrap();
+        check_holders(&store, horizon + 1..=123);
+    }
+}
+
+/// The caller then loads everything but the Leases.
+#[test]
+fn a_renewal_of_an_omitted_version_is_not_taken_for_a_forgery() {
+    let folder = tempfile::tempdir().unwrap();
+    let directory = directory(folder.path());
+    let mut fixture = renewed(&directory);
+    let segments = merge(&Files::of(&fixture.store, 1_500).segments, None);
+    prune(&mut fixture, 0, &[(LEASES, 95)]);
+    settle(&fixture.store);
+    let base = fixture.store.base_page(Some(Continue::at(70)));
+    let base = vec![base.unwrap().unwrap().1];
+    let error = Files { base, segments }.load(&directory, "loaded").err();
+    assert!(
+        matches!(error, Some(LoadError::NoBase { revision: 123, .. })),
+        "{error:?}"
+    );
+}
+
 #[test]
 fn backups_hold_without_renewals() {
     let folder = tempfile::tempdir().unwrap();
@@ -327,15 +378,7 @@ fn backups_hold_without_renewals() {
         .base_page(Some(Continue::at(45)))
         .unwrap()
         .unwrap();
-    let merged = |hold| {
-        let mut segments = early
-            .segments
-            .iter()
-            .map(|file| Segment::read(file).unwrap());
-        let mut merge = Merge::begin(segments.next().unwrap(), hold);
-        assert!(segments.all(|segment| merge.add(segment)));
-        vec![merge.finish().unwrap().1]
-    };
+    let merged = |hold| merge(&early.segments, hold);
     expire(&mut fixture, 124);
     let (_, late_base) = fixture
         .store
