@@ -18,6 +18,7 @@ const SLEW_DIVISOR: i64 = 100;
 const READING_MAX_AGE_US: u64 = 30_000_000;
 
 /// If a term's clock was initialised from wall clocks, a member whose first reading arrives within this window can still step it forward.
+/// A log that records steps has no such window: it steps calendar time instead, so that no time-out or retention ends early.
 const INITIAL_WINDOW_US: u64 = 30_000_000;
 
 /// A reading counts towards a step of calendar time until it is this old.
@@ -165,10 +166,12 @@ impl LogClock {
         let (us, initial_window) = match same_term {
             Some(leading) => {
                 let us = slew(leading.clock, at, last.clock_for(median));
-                match leading.initial_window.filter(|(until, _)| at < *until) {
+                let is_open =
+                    |(until, _): &(Monotonic, usize)| at < *until && last.offset_ms.is_none();
+                match leading.initial_window.filter(is_open) {
                     // The median of two clocks is the lower one, which may be the wrong one. A third clock decides.
                     Some((until, counted)) if clocks > counted => {
-                        (us.max(last.resume(median)), Some((until, clocks)))
+                        (us.max(median), Some((until, clocks)))
                     }
                     initial_window => (us, initial_window),
                 }
@@ -448,6 +451,22 @@ mod tests {
         check(-hour, 2, T + 2_000);
         // After the initial window the clock only slews.
         check(-hour, 30, T - HOUR_MS + 30_300);
+    }
+
+    #[test]
+    fn third_wall_clock_steps_calendar_time_and_not_a_running_clock() {
+        let last = LastEntry {
+            clock_ms: T,
+            offset_ms: Some(0),
+        };
+        let (mut clock, wall) = (LogClock::default(), T + 300_000);
+        clock.record_wall_clock(2, T - HOUR_MS, 0);
+        assert_eq!(clock.advance_as_leader(7, 0, wall, last), T);
+        let (at, wall) = (seconds(10), wall + 10_000);
+        clock.record_wall_clock(3, wall, at);
+        assert_eq!(clock.advance_as_leader(7, at, wall, last), T + 10_100);
+        let offset = clock.majority_offset(at, (1, wall), &[1, 2, 3]);
+        assert_eq!(offset.unwrap().due(0), Some(299_900));
     }
 
     #[test]
