@@ -4,10 +4,11 @@
 //! every object is compared.
 
 use super::Violation;
+use super::complete::without_times;
 use crate::fakes::{SimClock, SimDisks, SimRng};
 use crate::objects::{AUTOSCALED, DEFINITIONS, WIDGETS};
 use apiserver::secrets::Secrets;
-use eventstore::{Key, Object};
+use eventstore::{Key, LEASES, Object};
 use eventstore_disk::{Store, StoreConfig};
 use history::archive::{Archive, StoreSource, merge, write};
 use history::restore::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
@@ -17,12 +18,7 @@ use std::collections::BTreeMap;
 
 const NAME: &str = "restore matches history";
 /// Resources that hold observed state. Their observers recreate them, so a live restore leaves them alone.
-const OBSERVED: [&str; 4] = [
-    "coordination.k8s.io/leases",
-    "discovery.k8s.io/endpointslices",
-    "events",
-    "nodes",
-];
+const OBSERVED: [&str; 4] = [LEASES, "discovery.k8s.io/endpointslices", "events", "nodes"];
 /// Objects that the cluster recreates if a restore removes them: (resource, name), where `None` matches any name.
 const RECREATED: [(&str, Option<&str>); 5] = [
     // Recreated by their StatefulSet.
@@ -153,6 +149,12 @@ fn check_exact(store: &Store, at: u64, restored: &Store, notes: &Notes) -> Resul
             None => "did not exist at the restored revision",
             Some(then) if then.at_revision(object.revision()).stamps != object.stamps => {
                 "has another uid or timestamp"
+            }
+            // The archive keeps only the last of consecutive renewals, and the store's may have expired.
+            Some(then)
+                if key.resource == LEASES && without_times(&then) == without_times(object) =>
+            {
+                continue;
             }
             Some(then) if !may_differ && then.body() != object.body() => {
                 "differs from its past version"
@@ -410,6 +412,24 @@ mod tests {
                 valid,
                 "{resource} {object}, old uid {old_uid}: {reported:?}"
             );
+        }
+    }
+
+    #[test]
+    fn a_lease_may_differ_only_in_its_renewal() {
+        let lease = |holder: &str, renewed: &str| {
+            let spec = json!({"holderIdentity": holder, "renewTime": renewed});
+            store(
+                1,
+                LEASES,
+                &json!({"metadata": {"name": "one"}, "spec": spec}),
+            )
+        };
+        let before = lease("a", "2");
+        for (holder, renewed, valid) in [("a", "1", true), ("b", "2", false)] {
+            let at = before.view().revision;
+            let result = check_exact(&before, at, &lease(holder, renewed), &Notes::default());
+            assert_eq!(result.is_ok(), valid, "{result:?}");
         }
     }
 

@@ -8,7 +8,7 @@ use crate::objects::{config_map, config_map_path};
 use crate::workload::requester::Requester;
 use crate::workload::{ANSWER_TIMEOUT, Answer, call};
 use eventstore::VERSION_RETENTION;
-use http::Method;
+use http::{Method, StatusCode};
 use seams::Clock;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
@@ -74,7 +74,14 @@ impl Simulation {
         }
         let (frontends, net) = (&self.cluster.frontends, &self.cluster.net);
         let path = config_map_path("");
+        // A follower that needs a snapshot cannot catch up without space for it, and must refuse reads. A majority must serve them.
+        let mut may_lag = if writes { 0 } else { (spared.len() - 1) / 2 };
         for (_, server) in spared {
+            let refusal = server
+                .parts
+                .as_ref()
+                .and_then(|parts| parts.replica.node().low_disk_reason());
+            let lacks_snapshot = refusal.is_some_and(|why| why.starts_with("a snapshot"));
             let name = format!("progress-{}", self.started.elapsed().as_micros());
             let object = writes.then(|| config_map(&name, ""));
             let method = if writes { Method::POST } else { Method::GET };
@@ -93,6 +100,11 @@ impl Simulation {
                 .unwrap_or(Answer::Unknown)
             {
                 Answer::Done(_) => {}
+                Answer::Refused(StatusCode::SERVICE_UNAVAILABLE, _)
+                    if lacks_snapshot && may_lag > 0 =>
+                {
+                    may_lag -= 1
+                }
                 answer => return Some(format!("{server} answers {answer}")),
             }
         }
