@@ -9,7 +9,7 @@ pub(crate) async fn step<T: Send + 'static>(
     replica: &Replica,
     name: &'static str,
     worker: &mut Option<Box<dyn Worker>>,
-    work: fn(&Store) -> Result<T, StoreError>,
+    work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
 ) -> Result<T, String> {
     let thread = match worker.take() {
         Some(thread) => thread,

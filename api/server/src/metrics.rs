@@ -287,6 +287,11 @@ fn retention(page: &mut Page, replica: &Replica) -> fmt::Result {
             "How far back history will reach at the present growth; absent if nothing limits it",
             size.and_then(|size| size.reach_s),
         ),
+        (
+            "reckon_history_unpacked_revisions",
+            "Revisions that background packing has yet to visit",
+            replica.store().unpacked_revisions().ok(),
+        ),
     ] {
         value.map_or(Ok(()), |value| page.gauge(name, help, value))?;
     }

@@ -42,8 +42,7 @@ pub(crate) fn step(
     batch: &mut Batch,
 ) -> Result<Packing, StoreError> {
     let (history, view) = (&published.history, &published.view);
-    let done = history.number(layout::PACKED_UP_TO, "packing progress")?;
-    let from = (done + 1).max(view.retention.horizon());
+    let from = next_revision(published)?;
     if from > view.revision {
         return Ok(Packing::default());
     }
@@ -74,6 +73,14 @@ pub(crate) fn step(
         packing.more = reached < view.revision;
     }
     Ok(packing)
+}
+
+/// The first revision that packing has not visited.
+pub(crate) fn next_revision(published: &Published) -> Result<u64, StoreError> {
+    let done = published
+        .history
+        .number(layout::PACKED_UP_TO, "packing progress")?;
+    Ok((done + 1).max(published.view.retention.horizon()))
 }
 
 /// Damage is counted where it is found, and must not stop the work on all later history.

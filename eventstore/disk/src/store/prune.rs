@@ -42,6 +42,15 @@ impl Store {
         Ok(packing)
     }
 
+    /// The number of revisions that packing has yet to visit; 0 below level 7.
+    pub fn unpacked_revisions(&self) -> Result<u64, StoreError> {
+        let published = self.published();
+        if published.view.level < VERSION_RETENTION {
+            return Ok(0);
+        }
+        Ok((published.view.revision + 1).saturating_sub(pack::next_revision(&published)?))
+    }
+
     /// Pruning could otherwise remove a base while packing writes a delta against it.
     fn background_turn(&self) -> MutexGuard<'_, ()> {
         self.0

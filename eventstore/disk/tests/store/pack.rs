@@ -305,3 +305,16 @@ fn a_backup_has_the_objects_of_a_resource_with_a_shorter_retention() {
         }
     }
 }
+
+#[test]
+fn the_backlog_counts_the_revisions_left_to_pack() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut fixture = at_level_7(&faulty(folder.path()).1);
+    settle(&fixture.store);
+    write(&mut fixture, &mut Written::new(), 0..30);
+    assert_eq!(fixture.store.unpacked_revisions().unwrap(), 30);
+    fixture.store.pack(10).unwrap();
+    assert_eq!(fixture.store.unpacked_revisions().unwrap(), 20);
+    settle(&fixture.store);
+    assert_eq!(fixture.store.unpacked_revisions().unwrap(), 0);
+}
