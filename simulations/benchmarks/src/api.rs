@@ -2,6 +2,7 @@
 //! the servers.
 
 use crate::cluster::Cluster;
+use crate::report;
 use anyhow::{Context, Result, bail};
 use bytes::Bytes;
 use http::{Method, Request, StatusCode, header};
@@ -15,10 +16,12 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 use std::sync::Arc;
+use std::time::Duration;
 
 /// The namespace of all benchmark objects.
 pub const NAMESPACE: &str = "bench";
 pub const CONFIG_MAPS: &str = "/api/v1/namespaces/bench/configmaps";
+const PACKING_POLL: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct Api {
@@ -112,13 +115,38 @@ impl Api {
         self.call(number, Method::GET, path, Bytes::new()).await
     }
 
+    /// Also raises the namespaces' budget of history out of reach. It stays on, so that its cost is measured.
     pub async fn create_namespace(&self) -> Result<()> {
+        let budget = json!({"namespaceBytesPerHour": 1_u64 << 50}).to_string();
+        // A cluster below level 7 refuses this, and has no budget.
+        let _ = self
+            .open(0, Method::POST, "/reckon/v1/retention", budget.into())
+            .await?;
         let body =
             json!({"kind": "Namespace", "apiVersion": "v1", "metadata": {"name": NAMESPACE}});
         let body = body.to_string().into();
         self.call(0, Method::POST, "/api/v1/namespaces", body)
             .await
             .map(drop)
+    }
+
+    /// Waits until no server has history left to pack, so that reads meet it as old history is stored.
+    pub async fn wait_until_packed(&self) -> Result<()> {
+        for number in 0..self.connections.len() {
+            loop {
+                let page = self.get(number, "/metrics").await?;
+                let page = String::from_utf8_lossy(&page);
+                let left = page
+                    .lines()
+                    .find_map(|line| line.strip_prefix("reckon_history_unpacked_revisions "));
+                match left {
+                    None | Some("0") => break,
+                    Some(left) => report::progress(&format!("{left} revisions left to pack")),
+                }
+                tokio::time::sleep(PACKING_POLL).await;
+            }
+        }
+        Ok(())
     }
 
     /// The newest revision that the first server has.

@@ -1,4 +1,4 @@
-//! What audit and debugging cost over a long history: searches, a list of the past, replay and export.
+//! What audit and debugging cost over a long history: searches, reads of the past, replay and export.
 
 use crate::api::{Api, CONFIG_MAPS, NAMESPACE};
 use crate::cluster::{Cluster, Paths};
@@ -14,6 +14,7 @@ use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::ops::RangeInclusive;
 use std::process::Stdio;
 use tokio::io::AsyncReadExt;
 use tokio::process::Command;
@@ -21,6 +22,8 @@ use tokio::time::Instant;
 
 const DEPLOYMENTS: u64 = 100;
 const VALUE_BYTES: usize = 512;
+/// Single objects are read this many times as often as lists, because they are cheap.
+const OBJECT_READS_FACTOR: u64 = 20;
 const MIB: f64 = (1 << 20) as f64;
 /// Memory is sampled each time that an export has written this much.
 const SAMPLE_BYTES: usize = 1 << 20;
@@ -59,6 +62,7 @@ pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
     let updates = args.events.saturating_sub(args.objects + args.scalings);
     fill::update(&api, args.objects, updates, &text).await?;
     let now = api.revision().await?;
+    api.wait_until_packed().await?;
 
     let mut rows = vec![Row {
         what: "revisions".into(),
@@ -74,19 +78,11 @@ pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
         "resource=apps/deployments&field=spec.replicas".into(),
         "labelSelector=app%3Dweb-0".into(),
         "user=nobody".into(),
+        "resource=namespaces".into(),
     ] {
         rows.push(search(&api, &filter, args.reads).await?);
     }
-    let mut random = StdRng::seed_from_u64(5);
-    let (p50, p99) = fill::timed(args.reads, async |number| {
-        let path = format!("/at/{}{CONFIG_MAPS}", random.random_range(created..=now));
-        api.get(number as usize, &path).await.map(drop)
-    })
-    .await?;
-    rows.push(Row {
-        what: format!("list of {} at a past revision", args.objects),
-        result: format!("p50 {p50:.0} ms, p99 {p99:.0} ms"),
-    });
+    rows.extend(past_reads(&api, args, created..=now).await?);
     rows.push(replay(&api, created, scaled).await?);
     for format in ["jsonl", "parquet"] {
         rows.push(export(&cluster, paths, format, now).await?);
@@ -98,6 +94,35 @@ pub async fn run(args: &Args, paths: &Paths) -> Result<Vec<Row>> {
         table.add_row([&row.what, &row.result]);
     }
     println!("\nAudit and debugging\n{table}");
+    Ok(rows)
+}
+
+/// One object, a page and the whole list, each at random revisions.
+async fn past_reads(api: &Api, args: &Args, revisions: RangeInclusive<u64>) -> Result<Vec<Row>> {
+    let (mut random, mut rows) = (StdRng::seed_from_u64(5), Vec::new());
+    for (what, query, reads) in [
+        (
+            "an object".to_owned(),
+            None,
+            OBJECT_READS_FACTOR * args.reads,
+        ),
+        ("page of 500".to_owned(), Some("?limit=500"), args.reads),
+        (format!("list of {}", args.objects), Some(""), args.reads),
+    ] {
+        let (p50, p99) = fill::timed(reads, async |number| {
+            let object = format!("/{}", fill::name(random.random_range(0..args.objects)));
+            let revision = random.random_range(revisions.clone());
+            let path = format!("/at/{revision}{CONFIG_MAPS}{}", query.unwrap_or(&object));
+            api.get(number as usize, &path).await.map(drop)
+        })
+        .await?;
+        let row = Row {
+            what: format!("{what} at a past revision"),
+            result: format!("p50 {p50:.1} ms, p99 {p99:.1} ms"),
+        };
+        report::progress(&format!("{}: {}", row.what, row.result));
+        rows.push(row);
+    }
     Ok(rows)
 }
 

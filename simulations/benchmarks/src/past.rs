@@ -97,6 +97,7 @@ async fn read(
     events: u64,
     samples: &[Sample],
 ) -> Result<Vec<Row>> {
+    api.wait_until_packed().await?;
     report::progress(&format!("past: reading ({shape})"));
     let mut random = StdRng::seed_from_u64(4);
     let mut draw = || samples[random.random_range(0..samples.len())].clone();
