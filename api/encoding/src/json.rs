@@ -1,9 +1,10 @@
 //! Reads JSON text as kube-apiserver's decoder does: the same texts for what is malformed, and repeated keys reported by path.
 //!
 //! serde_json drops a repeated key silently and says errors in words of its own; both are seen by clients, hence a parser here.
-//! Depth and errors are bounded; the input's size is the caller's to bound. Use this parser for all JSON that a client wrote,
+//! Depth, weight and errors are bounded. Use this parser for all JSON that a client wrote,
 //! also inside strings: serde_json's depth limit can be bypassed through its raw-value key.
 
+use crate::weight::{self, Budget};
 use serde_json::{Map, Number, Value};
 use std::collections::BTreeMap;
 
@@ -19,8 +20,17 @@ pub const MAX_DEPTH: usize = 500;
 /// As many strict errors as Kubernetes gathers.
 pub const MAX_STRICT_ERRORS: usize = 100;
 
+/// As much of a path as a strict error shows. Each error below a long key repeats that key.
+pub fn reported_path(path: &str) -> &str {
+    const MAX_BYTES: usize = 2 << 10;
+    &path[..path.floor_char_boundary(MAX_BYTES)]
+}
+
 /// The error is Go's text: `invalid character 'n' looking for beginning of object key string`.
 pub fn parse(text: &[u8]) -> Result<Parsed, String> {
+    if text.len() > weight::MAX / (weight::COLLECTION + weight::ITEM) {
+        Budget::default().charge(weight::of_json(text))?;
+    }
     let mut reader = Reader::new(text);
     reader.space();
     let value = reader.value()?;
@@ -163,8 +173,9 @@ impl<'a> Reader<'a> {
             }
             if map.contains_key(&key) && self.repeats < MAX_STRICT_ERRORS {
                 self.repeats += 1;
-                if !self.duplicates.contains(&self.path) {
-                    self.duplicates.push(self.path.clone());
+                let path = reported_path(&self.path).to_owned();
+                if !self.duplicates.contains(&path) {
+                    self.duplicates.push(path);
                 }
             }
             self.space();

@@ -7,4 +7,5 @@ pub mod go;
 pub mod json;
 pub mod pattern;
 pub mod uri;
+pub mod weight;
 pub mod yaml;

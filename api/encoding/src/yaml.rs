@@ -3,6 +3,7 @@
 //! Kubernetes' parser follows YAML 1.1 and is more lenient than the YAML 1.2 parsers of Rust, so the parser is here: `on` is true, `010`
 //! is 8, a quoted string may continue at any indentation, and only the first document counts. Errors have Kubernetes' texts.
 
+mod budget;
 mod cursor;
 mod deserializer;
 mod emit;
@@ -14,8 +15,9 @@ mod scalars;
 #[cfg(test)]
 mod tests;
 
+pub use budget::Budget;
 pub use emit::{to_string, to_string_unsorted};
-pub use parser::{MAX_ALIAS_BYTES, MAX_DEPTH};
+pub use parser::MAX_DEPTH;
 
 use super::json;
 use serde_json::Value;
@@ -34,7 +36,13 @@ enum Dialect {
 
 /// The value, and a line for each key that came twice; the last one counts.
 pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
+    parse_within(text, &Budget::default())
+}
+
+/// Like [`parse`], for one of several documents that share a budget.
+pub fn parse_within(text: &[u8], budget: &Budget) -> Result<(Value, Vec<String>), String> {
     if let Some(value) = as_json(text, Dialect::Request) {
+        budget.charge(crate::weight::of(&value))?;
         return Ok((value, Vec::new()));
     }
     let text = decode_text(text).map_err(|_| "yaml: invalid Unicode character")?;
@@ -42,7 +50,8 @@ pub fn parse(text: &[u8]) -> Result<(Value, Vec<String>), String> {
     if text.contains(|c: char| c.is_control() && !matches!(c, '\n' | '\t')) {
         return Err("yaml: control characters are not allowed".to_owned());
     }
-    parser::parse(&text)
+    budget.charge(text.len())?;
+    parser::parse(&text, budget)
 }
 
 /// Most of what is sent as YAML is JSON, such as kubectl's server-side apply.

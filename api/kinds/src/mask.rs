@@ -9,12 +9,8 @@ use serde_json::Value;
 use types::json::below;
 
 const MASK: &str = "***";
-/// `kubectl apply` keeps a copy of the whole object here.
-const LAST_APPLIED: [&str; 3] = [
-    "metadata",
-    "annotations",
-    "kubectl.kubernetes.io/last-applied-configuration",
-];
+/// kubectl, kapp and other tools keep a copy of the whole object in an annotation.
+const ANNOTATIONS: [&str; 2] = ["metadata", "annotations"];
 
 /// Masks a whole object.
 pub fn object(kind: &Kind, object: &mut Value) {
@@ -79,7 +75,7 @@ fn sensitive_paths(kind: &Kind) -> Vec<Vec<&str>> {
     let fields = kind.strategy.sensitive_fields();
     let mut paths: Vec<Vec<&str>> = fields.iter().map(|field| vec![*field]).collect();
     if !paths.is_empty() {
-        paths.push(LAST_APPLIED.to_vec());
+        paths.push(ANNOTATIONS.to_vec());
     }
     paths
 }
@@ -123,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_diff_line_is_masked_at_any_depth() {
-        let applied = LAST_APPLIED[2];
+        let applied = "kapp.k14s.io/original";
         let annotation = below("metadata.annotations", applied);
         for (path, value, expected) in [
             ("data.password", json!("eA=="), json!("***")),
@@ -133,7 +129,7 @@ mod tests {
             (
                 "metadata",
                 json!({"name": "s", "annotations": {applied: "{}", "a": "b"}}),
-                json!({"name": "s", "annotations": {applied: "***", "a": "b"}}),
+                json!({"name": "s", "annotations": {applied: "***", "a": "***"}}),
             ),
             (
                 "",

@@ -5,7 +5,8 @@
 use super::decode::Converted;
 use super::{Field, Fields, Schema, SchemaSet, Shape, Type, scalars};
 use encoding::go::go_quote;
-use encoding::json::MAX_STRICT_ERRORS;
+use encoding::json::{MAX_STRICT_ERRORS, reported_path};
+use encoding::weight::{self, Budget};
 use serde_json::{Map, Value, json};
 use std::sync::LazyLock;
 use types::quantity::Quantity;
@@ -76,6 +77,8 @@ struct Walk<'a> {
     saved: Option<String>,
     strict: Vec<String>,
     words: Words,
+    /// For the zero values that are added.
+    budget: Budget,
 }
 
 impl<'a> Walk<'a> {
@@ -99,9 +102,10 @@ impl<'a> Walk<'a> {
                 None if schema.preserves_unknown => {
                     unknown.insert(key, value);
                 }
-                None if self.strict.len() < MAX_STRICT_ERRORS => self
-                    .strict
-                    .push(format!("unknown field {}", go_quote(&self.path))),
+                None if self.strict.len() < MAX_STRICT_ERRORS => self.strict.push(format!(
+                    "unknown field {}",
+                    go_quote(reported_path(&self.path))
+                )),
                 None => {}
                 Some(_) if value.is_null() => {}
                 Some(index) => {
@@ -114,20 +118,30 @@ impl<'a> Walk<'a> {
             self.path.truncate(length);
         }
         self.owner = outer;
-        let mut object = Map::with_capacity(fields.list.len().min(8));
+        let kept = fields.list.iter().zip(&slots).filter(|(field, slot)| {
+            field.always || slot.as_ref().is_some_and(|it| !is_omitted(field, it))
+        });
+        let mut object = Map::with_capacity(kept.count());
         for (field, slot) in fields.list.iter().zip(slots) {
             match slot {
                 Some(value) if !is_omitted(field, &value) => {
                     object.insert(field.name.clone(), value)
                 }
-                _ if field.always => object.insert(
-                    field.name.clone(),
-                    if field.pointer {
+                _ if field.always => {
+                    let unset = if field.pointer {
                         Value::Null
                     } else {
                         zero(&field.ty)
-                    },
-                ),
+                    };
+                    let first = if object.is_empty() {
+                        weight::COLLECTION
+                    } else {
+                        0
+                    };
+                    self.budget
+                        .charge(first + weight::ITEM + weight::of(&unset))?;
+                    object.insert(field.name.clone(), unset)
+                }
                 _ => None,
             };
         }
@@ -191,7 +205,7 @@ impl<'a> Walk<'a> {
             self.path.push(']');
             let item = self.value(element, go, item)?;
             self.path.truncate(length);
-            list.push(item.unwrap_or_else(|| zero(element)));
+            list.push(self.or_zero(item, element)?);
         }
         Ok(Value::Array(list))
     }
@@ -208,7 +222,7 @@ impl<'a> Walk<'a> {
             let length = self.enter_key(&key);
             let value = self.value(element, go, value)?;
             self.path.truncate(length);
-            sorted.insert(key, value.unwrap_or_else(|| zero(element)));
+            sorted.insert(key, self.or_zero(value, element)?);
         }
         sorted.sort_keys();
         Ok(Value::Object(sorted))
@@ -286,6 +300,16 @@ impl<'a> Walk<'a> {
         };
         self.strict.truncate(reported);
         Ok(value)
+    }
+
+    fn or_zero(&self, value: Option<Value>, ty: &Type) -> Result<Value, String> {
+        value.map_or_else(
+            || {
+                let zero = zero(ty);
+                self.budget.charge(weight::of(&zero)).map(|()| zero)
+            },
+            Ok,
+        )
     }
 
     fn enter_key(&mut self, key: &str) -> usize {

@@ -10,8 +10,11 @@ use crate::selector::SelectorError;
 use serde_json::{Value, json};
 use std::fmt;
 
-pub use crate::field_error::{FieldError, FieldErrorKind};
+pub use crate::field_error::{FieldError, FieldErrorKind, MAX_FIELD_ERRORS, shortened};
 use encoding::go::go_quote;
+
+/// The text of the field errors that one answer lists.
+const MAX_LISTED_BYTES: usize = 1 << 20;
 
 /// A refusal, typed: becomes one HTTP status and one `Status` object.
 #[derive(Clone, Debug, PartialEq)]
@@ -119,7 +122,13 @@ impl StatusError {
 
     /// 422 with the causes. `kind` is the kind (`Deployment`), or the plural where Kubernetes says that.
     pub fn invalid(group: &str, kind: &str, name: &str, errors: impl AsRef<[FieldError]>) -> Self {
-        let errors = errors.as_ref();
+        let (all, mut bytes) = (errors.as_ref(), 0);
+        let listed = all.iter().take(MAX_FIELD_ERRORS).take_while(|error| {
+            let fits = bytes < MAX_LISTED_BYTES;
+            bytes += error.to_string().len();
+            fits
+        });
+        let errors = &all[..listed.count()];
         let mut seen = std::collections::BTreeSet::new();
         let texts = errors.iter().map(FieldError::to_string);
         let texts: Vec<String> = texts.filter(|text| seen.insert(text.clone())).collect();
@@ -128,6 +137,9 @@ impl StatusError {
             [] => {}
             [one] => message.push_str(&format!(": {one}")),
             several => message.push_str(&format!(": [{}]", several.join(", "))),
+        }
+        if errors.len() < all.len() {
+            message.push_str(", and more errors that are not listed");
         }
         let mut details = details(group, kind, name);
         if !errors.is_empty() {

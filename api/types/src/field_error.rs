@@ -4,6 +4,13 @@ use encoding::go::{go_json, go_quote};
 use serde_json::{Value, json};
 use std::fmt;
 
+/// Validation collects about this many errors, and an answer lists no more.
+pub const MAX_FIELD_ERRORS: usize = 500;
+/// A longer path, value or detail is cut, because many errors may repeat it.
+const MAX_TEXT_BYTES: usize = 16 << 10;
+/// A heavier value is kept as text.
+const MAX_VALUE_WEIGHT: usize = 64 << 10;
+
 /// A validation error of one field (Kubernetes: `field.Error`). Its text is `path: Kind: …`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FieldError {
@@ -81,11 +88,18 @@ impl FieldError {
         value: Option<Value>,
         detail: impl Into<String>,
     ) -> Self {
+        let value = value.map(|value| match value {
+            Value::String(text) => shortened(text).into(),
+            large if encoding::weight::of(&large) > MAX_VALUE_WEIGHT => {
+                shortened(go_json(&large)).into()
+            }
+            small => small,
+        });
         Self {
-            path: path.into(),
+            path: shortened(path.into()),
             kind,
             value,
-            detail: detail.into(),
+            detail: shortened(detail.into()),
         }
     }
 
@@ -207,6 +221,16 @@ impl FieldError {
         }
         cause
     }
+}
+
+/// Cuts the middle out of a long text for an error message. The cause is often at its end.
+pub fn shortened(text: String) -> String {
+    if text.len() <= MAX_TEXT_BYTES {
+        return text;
+    }
+    let half = MAX_TEXT_BYTES / 2;
+    let [head, tail] = [half, text.len() - half].map(|at| text.floor_char_boundary(at));
+    format!("{}…{}", &text[..head], &text[tail..])
 }
 
 impl fmt::Display for FieldError {

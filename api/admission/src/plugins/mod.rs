@@ -17,6 +17,7 @@ mod param_access;
 pub mod pod_references;
 mod pod_resize;
 mod pod_security;
+mod pod_size;
 mod pod_topology_labels;
 mod policy_version;
 mod priority;
@@ -52,6 +53,7 @@ impl Chain {
         Self(vec![
             Arc::new(namespace_lifecycle::NamespaceLifecycle),
             Arc::new(rbac_escalation::RbacEscalation),
+            Arc::new(pod_size::PodSize),
             Arc::new(limit_ranger::LimitRanger),
             Arc::new(default_toleration_seconds::DefaultTolerationSeconds(
                 toleration_s,

@@ -122,6 +122,20 @@ impl Policy {
         })
     }
 
+    /// Whether any rule, in any namespace, grants the user this verb.
+    pub fn grants_anywhere(&self, user: &User, verb: &str) -> bool {
+        let grants = self
+            .scopes
+            .keys()
+            .flat_map(|namespace| self.grants(user, namespace));
+        let rules = grants
+            .filter_map(|grant| self.roles.get(&grant.binding.role))
+            .flatten();
+        rules
+            .flat_map(|rule| &rule.verbs)
+            .any(|own| own == verb || own == "*")
+    }
+
     /// The rules that apply in a namespace, or at the cluster scope for `""`.
     pub fn rules_for(&self, user: &User, namespace: &str) -> HeldRules {
         let (mut held, mut seen) = (HeldRules::default(), BTreeSet::new());

@@ -197,8 +197,8 @@ impl Pending {
             body,
             delete_grace_s,
         };
-        let has_chosen_uid = self.kind.strategy.needs_uid()
-            || (env.origin.is_restore() && self.object["metadata"]["uid"].is_string());
+        let has_chosen_uid =
+            self.kind.strategy.needs_uid() || self.object["metadata"]["uid"].is_string();
         Ok(match effect {
             Effect::Unchanged => Vec::new(),
             Effect::Stored if self.stored.is_none() && has_chosen_uid => {

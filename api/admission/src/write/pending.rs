@@ -3,6 +3,7 @@
 use super::mutations::Mutation;
 use super::{Environment, Refusal, RequestOptions, Stage, Write, preconditions};
 use crate::{Attributes, Effects, Origin, Overlay, Verb};
+use encoding::weight;
 use eventstore::{Key, Object};
 use kinds::kind::{Checked, Kind};
 use kinds::patch::managed;
@@ -79,6 +80,7 @@ impl Pending {
         preconditions::check(&pending, is_patch)
             .map_err(|error| Stage::Precondition.refuses(error))?;
         if let Some(manager) = manager {
+            pending.check_weight(env)?;
             let old = pending.stored.as_ref().map(|stored| &stored.value);
             let now = env.now.to_string();
             managed::update(
@@ -91,7 +93,27 @@ impl Pending {
             );
         }
         pending.mutate(env, cluster)?;
+        pending.check_weight(env)?;
         Ok(pending)
+    }
+
+    /// Refuses an object that takes too much memory. One that is already stored can still get its status, shrink, and be restored.
+    pub(super) fn check_weight(&self, env: &Environment) -> Result<(), Refusal> {
+        let is_limited =
+            env.origin == Origin::Client || (self.step == Step::Create && !env.origin.is_restore());
+        if !is_limited {
+            return Ok(());
+        }
+        let own = weight::of(&self.object);
+        let grows = |stored: &Stored| own > weight::of(&stored.value);
+        let checked = match (weight::Budget::default().charge(own), &env.requester) {
+            (Err(why), _) if self.stored.as_ref().is_none_or(grows) => Err(StatusError::too_large(
+                &format!("{} {:?} has {why}", self.kind.kind, self.key.name),
+            )),
+            (_, Some(requester)) => requester.hold(own),
+            (_, None) => Ok(()),
+        };
+        checked.map_err(|error| Stage::Validation.refuses(error))
     }
 
     /// Runs the mutating plugins.

@@ -2,8 +2,9 @@
 
 use super::{Effect, Environment, Pending, Refusal, Write, Written, charges, mutations};
 use crate::{Effects, Overlay};
-use eventstore::{Body, Change, Expectation, Key, Mutation, Object};
+use eventstore::{Body, Change, Expectation, Key, Mutation, Object, Proposal};
 use std::sync::Arc;
+use types::error::StatusError;
 use types::quota::QUOTAS;
 
 pub struct Transaction<'a> {
@@ -101,6 +102,28 @@ impl<'a> Transaction<'a> {
             effect,
             warnings: pending.warnings,
         })
+    }
+
+    /// The objects that the writes so far store.
+    fn bodies(&self) -> impl Iterator<Item = &Body> {
+        self.effects
+            .changes
+            .iter()
+            .filter_map(|change| match &change.what {
+                Mutation::Put { body, .. } | Mutation::Create { body, .. } => Some(body),
+                Mutation::Remove => None,
+            })
+    }
+
+    /// Fails once the writes no longer fit one proposal.
+    pub fn check_size(&self) -> Result<(), StatusError> {
+        match self.bodies().map(Body::len).sum::<usize>() <= Proposal::MAX_BYTES {
+            true => Ok(()),
+            false => Err(StatusError::too_large(&format!(
+                "the objects of one write may have {} bytes together",
+                Proposal::MAX_BYTES
+            ))),
+        }
     }
 
     pub fn finish(self) -> Prepared {

@@ -19,6 +19,9 @@ type Update = fn(&Kind, &Value, &mut Value, &Context) -> Checked<Vec<String>>;
 
 impl Pending {
     pub(super) fn validate(&mut self, env: &Environment, cluster: &Overlay) -> Result<(), Refusal> {
+        if !self.mutations.is_empty() {
+            self.check_weight(env)?;
+        }
         let warnings = self
             .prepare(env, cluster)
             .map_err(|error| Stage::Validation.refuses(error))?;
@@ -58,6 +61,16 @@ impl Pending {
             context.suffix = self.free_suffix(env, cluster);
             let warnings = self.prepare_create(env, &context)?;
             self.key.name = text(&self.object["metadata"]["name"]).into();
+            // Policies and validating webhooks see the uid that the object will have.
+            let is_reviewed = env.dynamic.has_webhooks || env.dynamic.policies.is_some();
+            let uid = &self.object["metadata"]["uid"];
+            if is_reviewed
+                && uid.is_null()
+                && !env.origin.is_restore()
+                && cluster.base().level >= eventstore::VERSION_CHOSEN_UID
+            {
+                self.object["metadata"]["uid"] = env.random.uid().to_string().into();
+            }
             return Ok(warnings);
         };
         let update: Update = match self.step {

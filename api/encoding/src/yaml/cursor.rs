@@ -35,10 +35,11 @@ impl<'a> Cursor<'a> {
         self.dialect != Dialect::Request
     }
 
-    /// At a tab where indentation is expected. In a file, a tab may precede a comment or the line's end.
+    /// At a tab where indentation is expected. After a space, or in a file, a tab may precede a comment or the line's end.
     pub fn is_at_indenting_tab(&self) -> bool {
         let mut after = *self;
-        after.blanks().starts_with('\t') && !(self.is_in_file() && after.is_at_line_end())
+        let may_be_blank = self.is_in_file() || self.column() > 0;
+        after.blanks().starts_with('\t') && !(may_be_blank && after.is_at_line_end())
     }
 
     /// At a colon that ends a key in brackets. In a file it needs no space before a comma or a bracket.
@@ -80,7 +81,15 @@ impl<'a> Cursor<'a> {
     }
 
     pub fn is_at_document_end(&self) -> bool {
-        self.peek() == END || self.is_at_marker()
+        self.peek() == END || self.is_at_marker() || self.is_at_directive()
+    }
+
+    /// In a request, a directive begins the next document.
+    fn is_at_directive(&self) -> bool {
+        let is_at = |name: &&str| {
+            self.text[self.at..].starts_with(name) && is_space(self.ahead(name.len()))
+        };
+        self.column() == 0 && !self.is_in_file() && ["%YAML", "%TAG"].iter().any(is_at)
     }
 
     /// Only a comment is left of the line.

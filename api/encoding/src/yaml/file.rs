@@ -8,7 +8,7 @@ mod tests;
 
 use super::deserializer::Deserializer;
 use super::parser::Parser;
-use super::{Dialect, as_json, decode_text};
+use super::{Budget, Dialect, as_json, decode_text};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
@@ -95,7 +95,8 @@ fn documents(bytes: &[u8], dialect: Dialect) -> Result<Vec<Value>, Error> {
         let message = format!("yaml: line {line}: control characters are not allowed");
         return Err(Error::Syntax { line, message });
     }
-    let mut parser = Parser::new(&text, dialect);
+    let budget = Budget::default();
+    let mut parser = Parser::new(&text, dialect, &budget);
     parser.documents().map_err(|message| Error::Syntax {
         line: parser.cursor.line + 1,
         message,

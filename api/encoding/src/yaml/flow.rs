@@ -46,6 +46,7 @@ impl Parser<'_> {
         self.cursor.at += 1;
         let mut items = Vec::new();
         while self.has_entry(b']', items.is_empty())? {
+            self.charge_item(items.len())?;
             items.push(match self.flow_entry(true)? {
                 (item, None, _) => item.into_value()?,
                 (key, Some(value), line) => {

@@ -4,14 +4,14 @@
 
 use super::cursor::{Cursor, END, at_line, is_space};
 use super::resolve::{self, Node};
-use super::{Dialect, scalars};
+use super::{Budget, Dialect, scalars};
 use crate::go::go_quote;
 use crate::json::MAX_STRICT_ERRORS;
+use crate::weight;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// How much anchors and aliases may copy in one document. Each value counts as [`NODE_BYTES`] besides its text.
-pub const MAX_ALIAS_BYTES: usize = 8 << 20;
+/// What each value of a copy counts as, besides its text.
 const NODE_BYTES: usize = 8;
 /// The deepest nesting, with aliases expanded. It is lower than for JSON, because a level takes more stack to parse.
 pub const MAX_DEPTH: usize = 128;
@@ -24,7 +24,9 @@ pub(super) struct Parser<'a> {
     pub depth: usize,
     /// None while the anchored node is being read.
     anchors: BTreeMap<&'a str, Option<Node>>,
-    copied_bytes: usize,
+    budget: &'a Budget,
+    /// The prefixes that `%TAG` directives give to handles.
+    tag_prefixes: BTreeMap<&'a str, &'a str>,
     repeated: Vec<String>,
     /// In a file, the maps that wait to be merged into the open mapping of each depth.
     merges: BTreeMap<usize, Vec<Object>>,
@@ -55,18 +57,19 @@ enum After {
     Explicit,
 }
 
-pub(super) fn parse(text: &str) -> Parsed<(Value, Vec<String>)> {
-    let mut parser = Parser::new(text, Dialect::Request);
+pub(super) fn parse(text: &str, budget: &Budget) -> Parsed<(Value, Vec<String>)> {
+    let mut parser = Parser::new(text, Dialect::Request, budget);
     Ok((parser.document()?, parser.repeated))
 }
 
 impl<'a> Parser<'a> {
-    pub fn new(text: &'a str, dialect: Dialect) -> Self {
+    pub fn new(text: &'a str, dialect: Dialect, budget: &'a Budget) -> Self {
         Self {
             cursor: Cursor::new(text, dialect),
             depth: 0,
             anchors: BTreeMap::new(),
-            copied_bytes: 0,
+            budget,
+            tag_prefixes: BTreeMap::new(),
             repeated: Vec::new(),
             merges: BTreeMap::new(),
         }
@@ -102,14 +105,18 @@ impl<'a> Parser<'a> {
         self.cursor.skip(false)?;
         while self.cursor.peek() == b'%' && self.cursor.column() == 0 {
             let mut words = self.cursor.rest_of_line().split_whitespace();
-            if words.next() == Some("%YAML")
-                && words.next() != Some("1.1")
-                && !self.cursor.is_in_file()
-            {
-                return Err(at_line(
-                    self.cursor.line,
-                    "found incompatible YAML document",
-                ));
+            match (words.next(), words.next().unwrap_or_default(), words.next()) {
+                _ if self.cursor.is_in_file() => {}
+                (Some("%YAML"), version, _) if version.split('#').next() != Some("1.1") => {
+                    return Err(at_line(
+                        self.cursor.line,
+                        "found incompatible YAML document",
+                    ));
+                }
+                (Some("%TAG"), handle, Some(prefix)) => {
+                    self.tag_prefixes.insert(handle, prefix);
+                }
+                _ => {}
             }
             self.cursor.skip(false)?;
         }
@@ -207,6 +214,7 @@ impl<'a> Parser<'a> {
         let mut items = Vec::new();
         loop {
             self.cursor.at += 1;
+            self.charge_item(items.len())?;
             items.push(self.block(column, After::Dash)?.into_value()?);
             let has_ended = self.has_ended(column)?;
             if self.is_aligned(column) && self.cursor.is_at(b'-') {
@@ -273,6 +281,7 @@ impl<'a> Parser<'a> {
 
     /// `line` is the value's. In a request, a merged key replaces an earlier one, and the first of several merged maps wins.
     pub fn insert(&mut self, map: &mut Object, key: Node, value: Node, line: usize) -> Parsed<()> {
+        self.charge_item(map.len())?;
         let value = value.into_value()?;
         if !matches!(key, Node::Merge) {
             let (key, is_string) = key.into_key()?;
@@ -294,7 +303,7 @@ impl<'a> Parser<'a> {
                     "yaml: map merge requires map or sequence of maps as the value".to_owned(),
                 );
             };
-            self.charge(source.len() * NODE_BYTES)?;
+            self.budget.charge_copy(source.len() * NODE_BYTES, 0)?;
             maps.push(source);
         }
         if self.cursor.is_in_file() {
@@ -392,9 +401,7 @@ impl<'a> Parser<'a> {
             Some(None) => return Err(format!("yaml: anchor '{name}' value contains itself")),
             Some(Some(node)) => node.clone(),
         };
-        let (bytes, height) = measure_node(&node);
-        self.charge(bytes)?;
-        self.check_depth(height)?;
+        self.check_depth(self.charge_copy(&node)?)?;
         Ok(node)
     }
 
@@ -402,27 +409,42 @@ impl<'a> Parser<'a> {
         let node = match (content, properties.tag) {
             (Content::Done(node), _) => node,
             (Content::Plain(text) | Content::Quoted(text), Some(tag)) => {
-                resolve::tagged(tag, text, self.cursor.dialect)?
+                resolve::tagged(&self.standard_tag(tag), text, self.cursor.dialect)?
             }
             (Content::Plain(text), None) => resolve::untagged(text, self.cursor.dialect),
             (Content::Quoted(text), None) => Node::Value(text.into()),
         };
         if let Some(name) = properties.anchor {
-            self.charge(measure_node(&node).0)?;
+            self.charge_copy(&node)?;
             self.anchors.insert(name, Some(node.clone()));
         }
         Ok(node)
     }
 
-    fn charge(&mut self, bytes: usize) -> Parsed<()> {
-        self.copied_bytes += bytes;
-        if self.copied_bytes > MAX_ALIAS_BYTES {
-            let limit = MAX_ALIAS_BYTES >> 20;
-            return Err(format!(
-                "yaml: document contains excessive aliasing: anchors and aliases may copy {limit} MiB"
-            ));
+    /// A tag as it would be written without `%TAG` directives. Any that is not YAML's own becomes `!`.
+    fn standard_tag(&self, tag: &str) -> String {
+        let (handle, name) = tag.split_at(tag.rfind('!').map_or(0, |at| at + 1));
+        match self.tag_prefixes.get(handle) {
+            None => tag.to_owned(),
+            Some(&"tag:yaml.org,2002:") => format!("!!{name}"),
+            Some(_) => "!".to_owned(),
         }
-        Ok(())
+    }
+
+    /// For one more item of a collection that has `count`.
+    pub fn charge_item(&self, count: usize) -> Parsed<()> {
+        let first = if count == 0 { weight::COLLECTION } else { 0 };
+        self.budget.charge(first + weight::ITEM)
+    }
+
+    /// Returns how many collections deep the node is.
+    fn charge_copy(&self, node: &Node) -> Parsed<usize> {
+        let ((bytes, height), weight) = match node {
+            Node::Value(value) => (measure(value), weight::of(value)),
+            Node::Spelled(text, _) => ((NODE_BYTES + text.len(), 0), text.len()),
+            Node::Float(_) | Node::Merge => ((NODE_BYTES, 0), 0),
+        };
+        self.budget.charge_copy(bytes, weight).map(|()| height)
     }
 }
 
@@ -436,14 +458,6 @@ impl Properties<'_> {
 }
 
 /// The cost of a copy, and how many collections deep the node is.
-fn measure_node(node: &Node) -> (usize, usize) {
-    match node {
-        Node::Value(value) => measure(value),
-        Node::Spelled(text, _) => (NODE_BYTES + text.len(), 0),
-        Node::Float(_) | Node::Merge => (NODE_BYTES, 0),
-    }
-}
-
 fn measure(value: &Value) -> (usize, usize) {
     let add = |(bytes, height): (usize, usize), key: usize, child: &Value| {
         let (more, below) = measure(child);

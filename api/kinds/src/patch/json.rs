@@ -4,6 +4,7 @@
 
 use encoding::go::go_quote;
 use encoding::json;
+use encoding::weight::{self, Budget};
 use json_patch::{AddOperation, PatchErrorKind, PatchOperation, ReplaceOperation};
 use schema::Schema;
 use schema::decode::{FieldValidation, decode_patched};
@@ -64,7 +65,7 @@ pub enum Fault {
 
 /// Applies the operations in order. The result is not checked against a schema.
 pub fn run(current: &Value, operations: Vec<Value>) -> Result<Value, Fault> {
-    let (mut patched, mut copied) = (current.clone(), 0);
+    let (mut patched, mut copied, budget) = (current.clone(), 0, Budget::default());
     for (index, operation) in operations.into_iter().enumerate() {
         let operation = read_operation(operation)
             .ok_or_else(|| Fault::Invalid(format!("operation {index} is malformed")))?;
@@ -81,6 +82,9 @@ pub fn run(current: &Value, operations: Vec<Value>) -> Result<Value, Fault> {
                 "a JSON patch may copy at most {MAX_COPIED_BYTES} bytes"
             )));
         }
+        budget
+            .charge(taken.map_or(0, weight::of))
+            .map_err(Fault::Limit)?;
         let placed = match &operation {
             PatchOperation::Add(add) => Some(&add.value),
             PatchOperation::Replace(replace) => Some(&replace.value),
@@ -194,6 +198,7 @@ fn check(patch: &Value) -> Result<Vec<String>, String> {
                         &format!("struct field jsonPatchOp.{field} of type string"),
                     ));
                 }
+                _ if unknown.len() == json::MAX_STRICT_ERRORS => {}
                 _ => unknown.push(format!(
                     "json patch unknown field {}",
                     go_quote(&format!("[{index}].{field}"))

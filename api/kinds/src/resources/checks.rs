@@ -2,7 +2,7 @@
 //! and match them. A check never stops at the first finding: a person wants all of them at once.
 
 use serde_json::Value;
-use types::error::FieldError;
+use types::error::{FieldError, MAX_FIELD_ERRORS};
 
 /// The findings of one validation, in the order in which they were made.
 #[derive(Default)]
@@ -13,8 +13,23 @@ impl Findings {
         Self::default()
     }
 
+    /// Keeps one error more than an answer lists, which tells it that the list is cut.
+    pub fn push(&mut self, error: FieldError) {
+        if !self.is_full() {
+            self.0.push(error);
+        }
+    }
+
+    pub fn extend(&mut self, errors: impl IntoIterator<Item = FieldError>) {
+        errors.into_iter().for_each(|error| self.push(error));
+    }
+
+    fn is_full(&self) -> bool {
+        self.0.len() > MAX_FIELD_ERRORS
+    }
+
     pub fn required(&mut self, path: impl Into<String>, detail: impl Into<String>) {
-        self.0.push(FieldError::required(path, detail));
+        self.push(FieldError::required(path, detail));
     }
 
     pub fn invalid(
@@ -23,28 +38,30 @@ impl Findings {
         value: impl Into<Value>,
         detail: impl Into<String>,
     ) {
-        self.0.push(FieldError::invalid(path, value, detail));
+        if !self.is_full() {
+            self.push(FieldError::invalid(path, value, detail));
+        }
     }
 
     /// For a field whose value is too large to repeat.
     pub fn invalid_without_value(&mut self, path: impl Into<String>, detail: impl Into<String>) {
         let error = FieldError::invalid(path, Value::Null, detail);
-        self.0.push(FieldError {
+        self.push(FieldError {
             value: None,
             ..error
         });
     }
 
     pub fn forbidden(&mut self, path: impl Into<String>, detail: impl Into<String>) {
-        self.0.push(FieldError::forbidden(path, detail));
+        self.push(FieldError::forbidden(path, detail));
     }
 
     pub fn duplicate(&mut self, path: impl Into<String>, value: impl Into<Value>) {
-        self.0.push(FieldError::duplicate(path, value));
+        self.push(FieldError::duplicate(path, value));
     }
 
     pub fn not_found(&mut self, path: impl Into<String>, value: impl Into<Value>) {
-        self.0.push(FieldError::not_found(path, value));
+        self.push(FieldError::not_found(path, value));
     }
 
     /// The supported values stand in the order given: Kubernetes sorts some of them and not others.
@@ -54,16 +71,15 @@ impl Findings {
         value: impl Into<Value>,
         supported: &[&str],
     ) {
-        self.0
-            .push(FieldError::not_supported(path, value, supported));
+        self.push(FieldError::not_supported(path, value, supported));
     }
 
     pub fn too_long(&mut self, path: impl Into<String>, max_bytes: usize) {
-        self.0.push(FieldError::too_long(path, max_bytes));
+        self.push(FieldError::too_long(path, max_bytes));
     }
 
     pub fn too_many(&mut self, path: impl Into<String>, count: usize, max: usize) {
-        self.0.push(FieldError::too_many(path, count, max));
+        self.push(FieldError::too_many(path, count, max));
     }
 
     /// One finding for each message about the value.

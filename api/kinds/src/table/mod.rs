@@ -103,7 +103,7 @@ fn columns(kind: &Kind) -> Value {
         .collect()
 }
 
-fn row(kind: &Kind, object: &Value, include: IncludeObject, now_ms: i64) -> Value {
+pub fn row(kind: &Kind, object: &Value, include: IncludeObject, now_ms: i64) -> Value {
     let shown = match include {
         IncludeObject::None => Value::Null,
         IncludeObject::Metadata => partial(object),

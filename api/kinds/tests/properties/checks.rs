@@ -1,4 +1,4 @@
-//! What must hold for any input of each decoder. Each check panics on a violation. The fuzz targets in `fuzz/` call them too.
+//! What must hold for any input of each decoder. Each check panics on a violation. The fuzz targets in `simulations/fuzz` call them too.
 
 use kinds::kind::Kind;
 use kinds::patch::apply::Apply;
@@ -32,7 +32,7 @@ pub fn json(input: &[u8]) {
         }
         Err(error) => {
             let is_limit =
-                error.ends_with("exceeded max depth") || error.ends_with("of type float64");
+                error.contains("exceeded max depth") || error.ends_with("of type float64");
             assert!(!is_valid || is_limit, "refused valid JSON: {error}");
         }
     }

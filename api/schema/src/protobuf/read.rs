@@ -6,20 +6,32 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};
 use encoding::json;
+use encoding::weight::{self, Budget};
 use serde_json::{Map, Value, json};
 
 /// Deeper nesting of messages is refused, because reading recurses.
 const MAX_DEPTH: usize = 100;
 
+/// Go also sends the fields that are not set, and they are dropped only after reading.
+const MAX_WEIGHT: usize = 2 * weight::MAX;
+
 type Object = Map<String, Value>;
 
+#[derive(Clone, Copy)]
+struct Place<'a> {
+    depth: usize,
+    budget: &'a Budget,
+}
+
 pub(super) fn message(message: &Message, bytes: &[u8]) -> Result<Value, String> {
-    merge(message, bytes, Value::Null, 0)
+    let budget = &Budget::new(MAX_WEIGHT);
+    merge(message, bytes, Value::Null, Place { depth: 0, budget })
 }
 
 /// `earlier` is what a previous occurrence of the same field held.
-fn merge(message: &Message, bytes: &[u8], earlier: Value, depth: usize) -> Result<Value, String> {
-    if depth > MAX_DEPTH {
+fn merge(message: &Message, bytes: &[u8], earlier: Value, at: Place<'_>) -> Result<Value, String> {
+    at.budget.charge(weight::ITEM + weight::COLLECTION)?;
+    if at.depth > MAX_DEPTH {
         return Err(format!(
             "messages are nested more than {MAX_DEPTH} levels deep"
         ));
@@ -28,7 +40,8 @@ fn merge(message: &Message, bytes: &[u8], earlier: Value, depth: usize) -> Resul
         Value::Object(object) => object,
         _ => Object::new(),
     };
-    fields(message, &[], bytes, &mut object, depth + 1)?;
+    let depth = at.depth + 1;
+    fields(message, &[], bytes, &mut object, Place { depth, ..at })?;
     Ok(Value::Object(object))
 }
 
@@ -37,7 +50,7 @@ fn fields(
     inlined: &[u32],
     bytes: &[u8],
     object: &mut Object,
-    depth: usize,
+    at: Place<'_>,
 ) -> Result<(), String> {
     for found in Reader(bytes) {
         let (number, wire) = found?;
@@ -49,37 +62,37 @@ fn fields(
             continue;
         };
         match field.inlined.get(..=inlined.len()) {
-            Some(inner) => fields(message, inner, wire.bytes()?, object, depth)?,
+            Some(inner) => fields(message, inner, wire.bytes()?, object, at)?,
             None => put(
                 field,
                 wire,
                 object.entry(field.name).or_insert(Value::Null),
-                depth,
+                at,
             )?,
         }
     }
     Ok(())
 }
 
-fn put(field: &Field, wire: Wire<'_>, slot: &mut Value, depth: usize) -> Result<(), String> {
+fn put(field: &Field, wire: Wire<'_>, slot: &mut Value, at: Place<'_>) -> Result<(), String> {
     match (field.count, field.ty, wire) {
         (Count::One, Ty::Message(index), _) => {
-            *slot = merge(Table::get().at(index), wire.bytes()?, slot.take(), depth)?;
+            *slot = merge(Table::get().at(index), wire.bytes()?, slot.take(), at)?;
         }
-        (Count::One, ty, _) => *slot = value(ty, wire, depth)?,
+        (Count::One, ty, _) => *slot = value(ty, wire, at)?,
         (Count::List, ty @ (Ty::Int32 | Ty::Int64 | Ty::Bool), Wire::Bytes(mut packed)) => {
             while !packed.is_empty() {
-                push(slot, value(ty, Wire::Varint(varint(&mut packed)?), depth)?);
+                push(slot, value(ty, Wire::Varint(varint(&mut packed)?), at)?);
             }
         }
-        (Count::List, ty, _) => push(slot, value(ty, wire, depth)?),
+        (Count::List, ty, _) => push(slot, value(ty, wire, at)?),
         (Count::Map | Count::MapOfLists, ty, _) => {
             let entry = wire.bytes()?;
             let key = last(entry, 1)?.map(Wire::text).transpose()?;
             let inner = last(entry, 2)?.unwrap_or(Wire::Bytes(&[]));
             slot[key.unwrap_or_default()] = match field.count {
-                Count::MapOfLists => repeated(inner.bytes()?, 1, &|item| value(ty, item, depth))?,
-                _ => value(ty, inner, depth)?,
+                Count::MapOfLists => repeated(inner.bytes()?, 1, &|item| value(ty, item, at))?,
+                _ => value(ty, inner, at)?,
             };
         }
     }
@@ -90,13 +103,14 @@ fn push(list: &mut Value, item: Value) {
     types::json::ensure_list(list).push(item);
 }
 
-fn value(ty: Ty, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
+fn value(ty: Ty, wire: Wire<'_>, at: Place<'_>) -> Result<Value, String> {
+    at.budget.charge(weight::ITEM)?;
     let schema = |wire: Wire<'_>| {
         merge(
             Table::get().extra(SCHEMA_PROPS),
             wire.bytes()?,
             Value::Null,
-            depth,
+            at,
         )
     };
     let inner = |number: u32| last(wire.bytes()?, number);
@@ -109,7 +123,7 @@ fn value(ty: Ty, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
         Ty::Int64 => Value::from(wire.varint()? as i64),
         Ty::Bool => Value::Bool(wire.varint()? != 0),
         Ty::Double => double(wire)?,
-        Ty::Message(index) => merge(Table::get().at(index), wire.bytes()?, Value::Null, depth)?,
+        Ty::Message(index) => merge(Table::get().at(index), wire.bytes()?, Value::Null, at)?,
         Ty::Quantity if inner(1)?.is_none() => Value::from("0"),
         Ty::Quantity => Value::String(text(1)?),
         Ty::IntOrString if integer(1)? == 1 => Value::String(text(3)?),
@@ -119,14 +133,17 @@ fn value(ty: Ty, wire: Wire<'_>, depth: usize) -> Result<Value, String> {
         Ty::MicroTime => time(integer(1)?, integer(2)?, SecondsFormat::Micros)?,
         Ty::Raw => match inner(1)?.map(Wire::bytes).transpose()? {
             None | Some([]) => Value::Null,
-            Some(text) => json::parse(text)?.value,
+            Some(text) => {
+                at.budget.charge(weight::of_json(text))?;
+                json::parse(text)?.value
+            }
         },
         Ty::Empty => json!({}),
         Ty::SchemaOrSchemas | Ty::SchemaOrStrings if inner(2)?.is_none() => {
             inner(1)?.map_or(Ok(Value::Null), schema)?
         }
         Ty::SchemaOrSchemas => repeated(wire.bytes()?, 2, &schema)?,
-        Ty::SchemaOrStrings => repeated(wire.bytes()?, 2, &|item| item.text().map(Value::String))?,
+        Ty::SchemaOrStrings => repeated(wire.bytes()?, 2, &|item| value(Ty::String, item, at))?,
         Ty::BoolOrSchema => match inner(2)? {
             Some(found) => schema(found)?,
             None => Value::Bool(integer(1)? != 0),

@@ -1,10 +1,11 @@
 //! Defaulting: fills in absent fields, and nulls where the schema is not nullable. A default gets the defaults inside it too.
 
 use super::node::Node;
+use encoding::weight;
 use serde_json::Value;
 
-/// The most that defaults add to one object. An object that reaches it is too large to be stored.
-const DEFAULTED_BYTES_MAX: usize = 9 << 20;
+/// The most weight that defaults add to one object. An object that reaches it is too large to be stored.
+const DEFAULTED_BYTES_MAX: usize = weight::MAX + 1;
 
 impl Node {
     /// Returns true if a default was set.
@@ -23,7 +24,7 @@ impl Node {
             && !self.nullable
         {
             *value = default.clone();
-            *added += bytes;
+            *added += (*bytes).max(1);
         }
         if !self.contains_defaults {
             return;
@@ -36,7 +37,7 @@ impl Node {
                         && !fields.contains_key(name)
                     {
                         fields.insert(name.clone(), default.clone());
-                        *added += name.len() + bytes;
+                        *added += weight::ITEM + name.len() + bytes;
                     }
                 }
                 if fields.len() > count {

@@ -9,7 +9,7 @@ use std::sync::OnceLock;
 use types::json::{entries, items, text};
 
 /// The most errors that one check of one object reports.
-pub const ERRORS_MAX: usize = 500;
+pub const ERRORS_MAX: usize = types::error::MAX_FIELD_ERRORS;
 
 /// The fields of a resource that its schema cannot prune.
 pub(super) const RESOURCE_FIELDS: [&str; 3] = ["apiVersion", "kind", "metadata"];
@@ -25,7 +25,7 @@ pub struct Node {
     /// This node or one below it is an embedded resource.
     pub contains_embedded: bool,
     pub(super) preserves_unknown: bool,
-    /// The default and its size as JSON.
+    /// The default and its weight.
     pub(super) default: Option<(Value, usize)>,
     /// A node below this one has a default.
     pub(super) contains_defaults: bool,
@@ -115,7 +115,7 @@ impl Node {
             is_embedded,
             contains_embedded: is_embedded || children().any(|child| child.contains_embedded),
             preserves_unknown: is_set("x-kubernetes-preserve-unknown-fields"),
-            default: default.map(|default| (canonical(default), default.to_string().len())),
+            default: default.map(|default| (canonical(default), encoding::weight::of(default))),
             contains_defaults: children()
                 .any(|child| child.default.is_some() || child.contains_defaults),
             defaulted: (properties.iter())

@@ -63,7 +63,8 @@ impl Pruned {
                 }
                 None if !is_map => {
                     if self.unknown.len() < MAX_STRICT_ERRORS {
-                        self.unknown.push(self.path.clone());
+                        self.unknown
+                            .push(encoding::json::reported_path(&self.path).to_owned());
                     }
                     false
                 }

@@ -1,6 +1,7 @@
 //! The client behind a write, as admission sees it.
 
 use super::{Access, HeldRules, User};
+use crate::error::StatusError;
 use std::pin::Pin;
 
 pub trait Requester: Send + Sync {
@@ -15,6 +16,11 @@ pub trait Requester: Send + Sync {
 
     /// Adds `Warning` headers to the response, also to a refusal.
     fn warn(&self, _warnings: Vec<String>) {}
+
+    /// Accounts for a decoded object of this weight that the request holds. Fails if the user's requests hold too much memory.
+    fn hold(&self, _weight: usize) -> Result<(), StatusError> {
+        Ok(())
+    }
 
     fn may(&self, access: &Access) -> bool {
         self.decide(self.user(), access).is_allowed()

@@ -21,6 +21,15 @@ impl User {
         self.groups.iter().any(|one| one == group)
     }
 
+    /// Whose share of a server's capacity the user's requests take. A namespace's service accounts have one together, because its team
+    /// can create any number of them.
+    pub fn share_holder(&self) -> &str {
+        match self.name.rsplit_once(':') {
+            Some((namespace, _)) if namespace.starts_with("system:serviceaccount:") => namespace,
+            _ => &self.name,
+        }
+    }
+
     /// `userInfo` of reviews.
     pub fn to_value(&self) -> Value {
         let mut info = Map::new();

@@ -3,6 +3,7 @@
 use super::Limit;
 use serde::Deserialize;
 use serde_json::Value;
+use types::error::MAX_FIELD_ERRORS;
 use types::pod::ResourceRequirements;
 use types::quantity::Quantity;
 use types::quota::PodResources;
@@ -41,6 +42,9 @@ pub(super) fn of_claim(limits: &[Limit], claim: &Value) -> Vec<String> {
 }
 
 fn check(limit: &Limit, own: &ResourceRequirements, found: &mut Vec<String>) {
+    if found.len() >= MAX_FIELD_ERRORS {
+        return;
+    }
     let scope = &limit.r#type;
     let amounts = |resource: &str| {
         let (request, limit) = (own.requests.get(resource), own.limits.get(resource));
@@ -71,7 +75,9 @@ fn check(limit: &Limit, own: &ResourceRequirements, found: &mut Vec<String>) {
 
 /// Several containers with the same violation are reported once.
 fn note(violation: Option<String>, found: &mut Vec<String>) {
-    if let Some(violation) = violation.filter(|violation| !found.contains(violation)) {
+    if let Some(violation) =
+        violation.filter(|violation| found.len() < MAX_FIELD_ERRORS && !found.contains(violation))
+    {
         found.push(violation);
     }
 }

@@ -1,6 +1,7 @@
 //! Fills in the requests and limits that a pod's containers omit, and lists them in an annotation.
 
 use super::Limit;
+use encoding::weight::{self, Budget};
 use kinds::resources::formats::items_mut;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -8,7 +9,8 @@ use types::json::{entries, text};
 
 const ANNOTATION: &str = "kubernetes.io/limit-ranger";
 
-pub(super) fn apply(limits: &[Limit], pod: &mut Value) {
+/// Each default counts against `budget` for each container.
+pub(super) fn apply(limits: &[Limit], pod: &mut Value, budget: &Budget) -> Result<(), String> {
     let (mut default_requests, mut default_limits) = (BTreeMap::new(), BTreeMap::new());
     for limit in limits.iter().filter(|limit| limit.r#type == "Container") {
         default_requests.extend(entries(&limit.default_request));
@@ -26,6 +28,7 @@ pub(super) fn apply(limits: &[Limit], pod: &mut Value) {
             ] {
                 let mut filled = Vec::new();
                 for (resource, amount) in defaults {
+                    budget.charge(weight::ITEM + 2 * resource.len() + weight::of(amount))?;
                     if container["resources"][list].get(resource).is_none() {
                         container["resources"][list][resource.as_str()] = (*amount).clone();
                         filled.push(resource.as_str());
@@ -42,4 +45,5 @@ pub(super) fn apply(limits: &[Limit], pod: &mut Value) {
         let note = format!("LimitRanger plugin set: {}", notes.join("; "));
         pod["metadata"]["annotations"][ANNOTATION] = note.into();
     }
+    Ok(())
 }

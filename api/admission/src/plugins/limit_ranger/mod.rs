@@ -5,6 +5,7 @@ mod bounds;
 mod defaults;
 
 use crate::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
+use encoding::weight::Budget;
 use kinds::kind::Checked;
 use serde::Deserialize;
 use serde_json::Value;
@@ -46,8 +47,12 @@ impl Plugin for LimitRanger {
 
     fn mutate(&self, request: &Attributes, object: &mut Value, cluster: &Overlay) -> Checked<()> {
         if request.key.resource == PODS {
+            let budget = Budget::default();
             for limits in ranges(request, cluster)? {
-                defaults::apply(&limits, object);
+                let applied = defaults::apply(&limits, object, &budget);
+                applied.map_err(|why| {
+                    request.forbidden(&format!("the LimitRanges' defaults add {why}"))
+                })?;
             }
         }
         Ok(())

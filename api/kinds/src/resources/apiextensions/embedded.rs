@@ -53,6 +53,6 @@ fn validate_resource(resource: &Value, path: &str, found: &mut Findings) {
     }
     for mut error in metadata::validate_embedded(&resource["metadata"]) {
         error.path = join(path, &error.path);
-        found.0.push(error);
+        found.push(error);
     }
 }

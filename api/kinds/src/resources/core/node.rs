@@ -242,7 +242,7 @@ fn validate_taints(taints: &Value, found: &mut Findings) {
             ),
         }
         if seen.contains(&(key, effect)) {
-            found.0.push(FieldError {
+            found.push(FieldError {
                 path,
                 kind: types::error::FieldErrorKind::Duplicate,
                 value: Some(taint.clone()),

@@ -145,7 +145,7 @@ fn validate_json(data: &Value, key: &str, found: &mut Findings) {
 fn validate_update(old: &Value, new: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     found.immutable("type", &old["type"], &new["type"]);
-    found.0.extend(immutable_once_set(old, new, &["data"]));
+    found.extend(immutable_once_set(old, new, &["data"]));
     found.0
 }
 

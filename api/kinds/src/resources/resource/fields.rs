@@ -63,9 +63,7 @@ pub(super) fn selectors(object: &Value, path: &str, found: &mut Findings) {
         } else if expression.len() > EXPRESSION_MAX_BYTES {
             found.too_long(path, EXPRESSION_MAX_BYTES);
         } else {
-            found
-                .0
-                .extend(cel::device::check_selector(expression, &path));
+            found.extend(cel::device::check_selector(expression, &path));
         }
     }
 }

@@ -30,7 +30,7 @@ pub(super) fn validate_by_rules(openapi: &Value, path: &str, found: &mut Finding
     {
         for mut error in rules.validate(None, &json!({"default": default})) {
             error.path = format!("{path}.{}", error.path);
-            found.0.push(error);
+            found.push(error);
         }
     }
     validate_by_rules(&openapi["items"], &format!("{path}.items"), found);
@@ -49,7 +49,7 @@ fn visit<'a>(node: &'a Node, trail: &Trail<'a>, path: &str, found: &mut Findings
             true => check_outside_metadata(node, default, &at),
             false => check_in_metadata(trail, default, &at),
         };
-        found.0.extend(if errors.is_empty() {
+        found.extend(if errors.is_empty() {
             node.validate(&at, None, default)
         } else {
             errors

@@ -61,7 +61,7 @@ pub(super) fn validate(openapi: &Value, has_status: bool, path: &str, all: &mut 
     if is_readable && !names_dialect {
         match structure::validate(openapi, path) {
             errors if errors.is_empty() => defaults::validate(openapi, path, &mut found),
-            errors => found.0.extend(errors),
+            errors => found.extend(errors),
         }
     }
     keywords::validate(openapi, path, &mut found);
@@ -74,7 +74,7 @@ pub(super) fn validate(openapi: &Value, has_status: bool, path: &str, all: &mut 
             match Rules::compile(openapi, path) {
                 Ok(rules) if rules.is_empty() => {}
                 Ok(_) => defaults::validate_by_rules(openapi, path, &mut found),
-                Err(errors) => found.0.extend(errors),
+                Err(errors) => found.extend(errors),
             }
         }
     }

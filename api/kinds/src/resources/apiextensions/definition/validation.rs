@@ -62,7 +62,7 @@ pub(super) fn validate(old: Option<&Value>, crd: &Value) -> Vec<FieldError> {
             found.immutable(pointer[1..].replace('/', "."), old, new);
         }
     }
-    found.0.extend(validate_status(crd));
+    found.extend(validate_status(crd));
     validate_stored_versions(crd, &mut found);
     validate_approval(old, crd, &mut found);
     if spec["preserveUnknownFields"] == true {

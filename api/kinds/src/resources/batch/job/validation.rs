@@ -118,7 +118,7 @@ pub fn spec(spec: &Value, path: &str, found: &mut Findings) {
         ),
     }
     policies::validate(spec, path, found);
-    found.0.extend(validation::template(
+    found.extend(validation::template(
         &spec["template"],
         &format!("{path}.template"),
     ));

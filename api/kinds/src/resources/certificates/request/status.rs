@@ -29,7 +29,7 @@ pub fn update_approval(
     take_from(&old["status"], &mut new["status"], "certificate");
     fill_times(old, new, context);
     let mut found = Findings(metadata::validate_update(old, new));
-    found.0.extend(metadata::validate(kind, new));
+    found.extend(metadata::validate(kind, new));
     validate_conditions(old, new, &mut found);
     match found.0.is_empty() {
         true => Ok(Vec::new()),

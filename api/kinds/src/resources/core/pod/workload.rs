@@ -82,9 +82,7 @@ pub fn validate_template(selector: &Value, template: &Value, of: &str, found: &m
         return found.required("spec.template", "");
     }
     validate_selects(selector, template, found);
-    found
-        .0
-        .extend(validation::template(template, "spec.template"));
+    found.extend(validation::template(template, "spec.template"));
     let restart = text(&template["spec"]["restartPolicy"]);
     if restart != "Always" && !restart.is_empty() {
         found.not_supported("spec.template.spec.restartPolicy", restart, &["Always"]);
