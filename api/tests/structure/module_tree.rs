@@ -64,6 +64,10 @@ impl ModuleTree {
                 module.visit_item(item);
                 continue;
             };
+            // A module with a path is another package's file, and is checked there.
+            if child.attrs.iter().any(|it| it.path().is_ident("path")) {
+                continue;
+            }
             let own = child.ident.to_string();
             let (folder, name) = (folder.join(&own), [&name[..], &[own]].concat());
             match &child.content {

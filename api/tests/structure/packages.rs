@@ -10,6 +10,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("raft-storage", "atomic-file seams"),
     ("raft-grpc", "seams"),
     ("tasks", ""),
+    ("shares", ""),
     ("raft", "seams tasks"),
     ("eventstore", ""),
     ("eventstore-disk", "eventstore seams"),
@@ -20,24 +21,24 @@ const LAYERS: &[(&str, &str)] = &[
     ("cel", "encoding schema types"),
     ("kinds", "cel encoding eventstore protocol schema types"),
     ("reconcilers", "encoding eventstore types"),
-    ("agent-protocol", ""),
+    ("agent-protocol", "shares"),
     ("agent-network", "tasks types"),
     ("agent-dns", "agent-network"),
     ("agent-streaming", "agent-protocol"),
     (
         "agent",
-        "agent-dns agent-network agent-protocol agent-streaming atomic-file encoding tasks types",
+        "agent-dns agent-network agent-protocol agent-streaming atomic-file encoding shares tasks types",
     ),
     ("replica", "eventstore eventstore-disk raft seams tasks"),
     ("admission", "cel encoding eventstore kinds schema types"),
     ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams types",
+        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares types",
     ),
     (
         "history",
-        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica schema seams types",
+        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica schema seams shares types",
     ),
     (
         "security",
@@ -45,17 +46,21 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "nodes",
-        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security tasks types",
+        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security shares tasks types",
     ),
     (
         "server",
-        "admission agent-protocol apiserver eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security tasks types",
+        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
     ),
     (
         "simulations",
         "agent apiserver eventstore eventstore-disk history nodes raft replica seams security server types",
     ),
     ("benchmarks", ""),
+    (
+        "fuzz",
+        "cel encoding eventstore eventstore-disk kinds schema seams types",
+    ),
     ("web", ""),
     ("prerequisites", ""),
     (
