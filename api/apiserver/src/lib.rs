@@ -15,6 +15,7 @@ pub(crate) mod errors;
 pub mod filters;
 mod flow_control;
 pub mod handlers;
+mod memory;
 mod metrics;
 pub mod node_streams;
 pub mod registry;

@@ -5,11 +5,11 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::Stream;
 use serde::{Deserialize, Serialize};
+use shares::Share;
 use std::collections::BTreeSet;
 use std::pin::Pin;
 use std::sync::Arc;
 use tokio::io::DuplexStream;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Opens streams to a node's agent, whichever server holds its session.
 #[async_trait]
@@ -60,6 +60,9 @@ pub struct LogsRequest {
     pub since_time: Option<String>,
     pub timestamps: bool,
     pub limit_bytes: Option<i64>,
+    /// See `User::share_holder`.
+    #[serde(default)]
+    pub holder: String,
 }
 
 /// Why a stream could not be opened, with the HTTP status it maps to.
@@ -71,6 +74,10 @@ pub struct StreamError {
 }
 
 impl StreamError {
+    pub fn too_many(message: String) -> Self {
+        Self { code: 429, message }
+    }
+
     pub fn unavailable(message: impl Into<String>) -> Self {
         Self {
             code: 503,
@@ -83,5 +90,5 @@ impl StreamError {
 pub struct Tunnel {
     pub io: DuplexStream,
     /// Counts towards the server's limit of tunnels while the tunnel is open or this is held.
-    pub permit: Arc<OwnedSemaphorePermit>,
+    pub permit: Arc<Share>,
 }

@@ -14,12 +14,13 @@ use crate::handlers::{
     aggregated, component_status, connect, create, delete, delete_collection, discovery, log,
     patch, read, resource_metrics, subresources, update, virtual_kinds, watch,
 };
+use crate::memory::ServerMemory;
 use crate::metrics::Metrics;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
 use crate::registry::read_at::Moment;
 use crate::request::headers::text;
-use crate::request::limits::{deadline, read_body};
+use crate::request::limits::{deadline, drain, read_body};
 use crate::request::request_info::{RequestInfo, ResourcePath};
 use crate::request::{Caller, OnAuthenticated, Query, RequestContext, Target};
 use crate::request_catalog;
@@ -28,7 +29,7 @@ use crate::routes::{self, Routes};
 use crate::state::{ApiState, ReadinessCheck, Security, Settings};
 use bytes::Bytes;
 use futures::future::BoxFuture;
-use http::{HeaderMap, Request, Response, header};
+use http::{HeaderMap, HeaderValue, Request, Response, Version, header};
 use kinds::catalog::Catalog;
 use kinds::kind::{ALL_VERBS, Kind, Subresource};
 use prometheus_client::collector::Collector;
@@ -58,6 +59,7 @@ pub enum LongRunning {
 struct Inner {
     state: Arc<ApiState>,
     flow_control: FlowControl,
+    memory: Arc<ServerMemory>,
     routes: Vec<Box<dyn Routes>>,
 }
 
@@ -100,6 +102,7 @@ impl Api {
         Self(Arc::new(Inner {
             state,
             flow_control,
+            memory: ServerMemory::new(),
             routes,
         }))
     }
@@ -154,7 +157,7 @@ impl Api {
     ) -> Response<Body> {
         let state = &self.0.state;
         let started = Instant::now();
-        let (mut parts, body) = request.into_parts();
+        let (mut parts, mut body) = request.into_parts();
         let query = Query::parse(parts.uri.query().unwrap_or_default());
         let info = RequestInfo::read(&parts.method, parts.uri.path(), &query);
         let gzip = text(&parts.headers, header::ACCEPT_ENCODING)
@@ -169,6 +172,7 @@ impl Api {
             authentication::identify(state, &caller, &mut parts.headers, &info, &attributes).await;
         OnAuthenticated::notify(&parts.extensions, identity.authenticated.as_ref());
         let user = identity.user;
+        let memory = self.0.memory.for_request(user.as_ref().ok());
         let annotations = Annotations::default();
         let warnings = Warnings::default();
         opened.actor = actor(user.as_ref().ok(), &parts.headers, &caller);
@@ -206,9 +210,15 @@ impl Api {
             let service = aggregated::service_of(state, &catalog, &info).await;
             let upgrades = info.connects() || log::websocket::is_asked(&info, &parts.headers);
             let (body, unread) = match upgrades || service.is_some() {
-                true => (Bytes::new(), Some(Request::from_parts(parts.clone(), body))),
+                true => (
+                    Bytes::new(),
+                    Some(Request::from_parts(
+                        parts.clone(),
+                        std::mem::take(&mut body),
+                    )),
+                ),
                 false => (
-                    read_body(&parts.method, &info.path, body, deadline).await?,
+                    read_body(&parts.method, &info.path, &mut body, &memory, deadline).await?,
                     None,
                 ),
             };
@@ -226,20 +236,25 @@ impl Api {
                     annotations: annotations.clone(),
                     questions: Default::default(),
                     warnings: warnings.clone(),
+                    memory: memory.clone(),
                 }),
                 user,
                 request: std::sync::Mutex::new(opened),
                 deadline,
             };
-            let admitted = flow_control.admit(&call, &attributes, &mut flow_headers);
+            let admitted = flow_control.admit(&call, &attributes, &memory, &mut flow_headers);
             let admitted = admitted.await?;
             Ok((call, unread, service, admitted))
         };
         let finish = |answer: Result<Reply, StatusError>| {
-            let (mut reply, error) = match answer {
+            let (reply, mut error) = match answer {
                 Ok(reply) => (reply, None),
                 Err(error) => (Reply::error_for(&accept, &error), Some(error)),
             };
+            let mut reply = if pretty { reply.indented() } else { reply };
+            if let Err(refusal) = reply.count(&memory, parts.method.is_safe()) {
+                (reply, error) = (Reply::error_for(&accept, &refusal), Some(refusal));
+            }
             let record = observed.answered(record, &mut reply, error.as_ref());
             if let Some(warning) = kind_of(&catalog, &info).and_then(Kind::deprecation_warning) {
                 reply.warnings.insert(0, warning.to_owned());
@@ -252,7 +267,6 @@ impl Api {
             state
                 .metrics
                 .answered(state.catalogs(), info.verb, resource, reply.code, took);
-            let reply = if pretty { reply.indented() } else { reply };
             let mut response = reply.into_response(&audit_id, gzip);
             if let Some(seconds) = error.as_ref().and_then(response::retry_after) {
                 response.headers_mut().insert(header::RETRY_AFTER, seconds);
@@ -269,7 +283,15 @@ impl Api {
             }
         };
         let mut response = match admission.await {
-            Err(error) => finish(Err(error)),
+            Err(error) => {
+                // Reading the body would tell a client that waits for `100 Continue` to send it.
+                if parts.version < Version::HTTP_2
+                    && (parts.headers.contains_key(header::EXPECT) || !drain(body).await)
+                {
+                    flow_headers.insert(header::CONNECTION, HeaderValue::from_static("close"));
+                }
+                finish(Err(error))
+            }
             Ok((call, unread, service, admitted)) => {
                 let respond = async {
                     finish(match (unread, service) {
@@ -374,8 +396,8 @@ async fn resource(
         namespace,
         name: path.name,
     };
-    if moment.is_some() {
-        past::check_at(call, &target).await?;
+    if let Some(moment) = &moment {
+        past::check_at(call, &target, moment.revision()).await?;
     }
     if !path.subresource.is_empty() {
         let found = kind

@@ -33,6 +33,7 @@ pub use streams::tunnel::METHOD_TUNNEL;
 pub use usage::METHOD_USAGE;
 
 use agent_protocol::proto::ServerMessage;
+use agent_protocol::stream_pools::StreamPools;
 use apiserver::registry::Registry;
 use apiserver::service_accounts::ServiceAccounts;
 use replica::Replica;
@@ -40,7 +41,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
-use tokio::sync::{Semaphore, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
@@ -67,7 +68,7 @@ struct Inner {
     liveness: Mutex<session_liveness::Liveness>,
     next_stream: AtomicU64,
     /// A permit for each tunnel of this server's own clients.
-    tunnels: Arc<Semaphore>,
+    stream_pools: StreamPools,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -98,7 +99,7 @@ impl Hub {
             router,
             liveness: Mutex::default(),
             next_stream: AtomicU64::new(1),
-            tunnels: Arc::new(Semaphore::new(streams::tunnel::TUNNELS_MAX)),
+            stream_pools: StreamPools::of_server(),
             tasks: Mutex::default(),
         }));
         let tasks = vec![

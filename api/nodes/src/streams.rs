@@ -24,7 +24,7 @@ use tokio::sync::mpsc;
 /// The peers' method that asks the holder of a session for a log.
 pub const METHOD_LOGS: &str = "logs";
 
-const CREDIT_BYTES: u64 = 512 * 1024;
+const CREDIT_BYTES: u64 = 128 * 1024;
 /// Messages of a stream that may wait: more than the credit can hold at the agent's chunk size.
 const WAITING_MAX: usize = 4_096;
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
@@ -32,7 +32,17 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 #[async_trait]
 impl NodeStreams for Hub {
     async fn logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
-        self.open_logs(request).await
+        let share = self
+            .0
+            .stream_pools
+            .log(&request.holder)
+            .map_err(StreamError::too_many)?;
+        let pieces = self.open_logs(request).await?;
+        Ok(pieces
+            .inspect(move |_| {
+                let _held = &share;
+            })
+            .boxed())
     }
 
     async fn tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
@@ -133,6 +143,7 @@ impl Hub {
                 since_time: request.since_time.clone(),
                 timestamps: request.timestamps,
                 limit_bytes: request.limit_bytes,
+                holder: request.holder.clone(),
             })),
         };
         let mut sessions = self.sessions();

@@ -105,7 +105,7 @@ impl Aggregator {
                 .header(header::CONNECTION, "close")
                 .body(Empty::<Bytes>::new())?;
             request.headers_mut().extend(identity_headers(user)?);
-            let io = TokioIo::new(self.connect(service).await?);
+            let io = TokioIo::new(self.connect(service, "system:apiserver").await?);
             let (mut sender, connection) = hyper::client::conn::http1::handshake(io).await?;
             tokio::spawn(connection);
             let (head, body) = sender.send_request(request).await?.into_parts();

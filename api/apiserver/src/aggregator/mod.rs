@@ -21,7 +21,12 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 #[async_trait]
 pub trait ServiceConnector: Send + Sync {
     /// A TLS connection to a ready endpoint, made with the front-proxy client certificate.
-    async fn connect(&self, service: &ServiceReference) -> Result<Box<dyn Connection>, String>;
+    /// `holder` is the user whose share of the tunnels it takes.
+    async fn connect(
+        &self,
+        service: &ServiceReference,
+        holder: &str,
+    ) -> Result<Box<dyn Connection>, String>;
 }
 
 pub struct Aggregator {
@@ -83,11 +88,12 @@ impl Aggregator {
     pub(crate) async fn connect(
         &self,
         service: &ApiService,
+        holder: &str,
     ) -> Result<Box<dyn Connection>, String> {
         let connector = self.connector.get();
         let connector = connector.filter(|_| self.registry.may_call_out());
         match connector.zip(service.service.as_ref()) {
-            Some((connector, service)) => connector.connect(service).await,
+            Some((connector, service)) => connector.connect(service, holder).await,
             None => Err("this server makes no outbound calls".to_owned()),
         }
     }

@@ -125,6 +125,25 @@ impl Authorizers {
         self.0.freshness.confirm(replica, Need::Current).await
     }
 
+    /// Whether it is certain that the user has this verb on no resource. Only RBAC can tell.
+    pub(crate) async fn refuses_everywhere(
+        &self,
+        replica: &Replica,
+        user: &User,
+        verb: &str,
+    ) -> bool {
+        let is_granted = || {
+            self.chain().0.iter().any(|authorizer| match authorizer {
+                Authorizer::Rbac => (self.0.stored.policy)
+                    .read(replica.store(), |policy| policy.grants_anywhere(user, verb)),
+                Authorizer::Node => admission::node_access::node_name(user).is_some(),
+                Authorizer::Webhook(_) | Authorizer::AlwaysAllow => true,
+                Authorizer::AlwaysDeny => false,
+            })
+        };
+        !is_master(user) && !is_granted() && self.catch_up(replica).await.is_ok() && !is_granted()
+    }
+
     /// What RBAC grants, whether or not it is in the chain.
     pub(crate) fn rules(&self, replica: &Replica, user: &User, namespace: &str) -> HeldRules {
         (self.0.stored.policy).read(replica.store(), |policy| policy.rules_for(user, namespace))

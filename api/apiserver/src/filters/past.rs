@@ -1,9 +1,11 @@
 //! Authorizes reads of the past through the Kubernetes API: under `/at/`, and by an old `resourceVersion`.
 //!
 //! Such a read needs the same right as a read of the present. A Secret's earlier versions also need `history/secrets`.
+//! The past of a deleted namespace whose name was used again needs those rights in the whole cluster.
 
 use super::authorization::{authorize, decide};
 use super::own_routes::{ALL_HISTORY, SECRET_HISTORY, own};
+use crate::registry::predecessors::{self, Predecessors};
 use crate::request::request_info::RequestInfo;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
@@ -16,6 +18,8 @@ use types::error::StatusError;
 
 /// The events since the start of a watch are searched up to this size: about 20,000 events.
 const MAX_SCAN_BYTES: usize = 4 << 20;
+const NAME_REUSED: &str =
+    "too old resource version: the namespace has been deleted and created again since";
 
 /// Asks the authorizers about a request. Under `/at/`, the right to all history stands in for the right to read.
 pub(crate) async fn decide_request(
@@ -50,7 +54,17 @@ pub(crate) async fn may_discover(call: &RequestContext) -> bool {
 }
 
 /// For a read under `/at/`.
-pub(crate) async fn check_at(call: &RequestContext, target: &Target) -> Result<(), StatusError> {
+pub(crate) async fn check_at(
+    call: &RequestContext,
+    target: &Target,
+    revision: u64,
+) -> Result<(), StatusError> {
+    if unreadable(call, target, revision)
+        .await
+        .held_name_at(revision)
+    {
+        return Err(predecessors::forbidden(namespace_of(target), revision));
+    }
     match secret_access(target) {
         Some(access) => authorize(&call.api, &call.user, &access).await,
         None => Ok(()),
@@ -61,8 +75,15 @@ pub(crate) async fn check_at(call: &RequestContext, target: &Target) -> Result<(
 pub(crate) async fn check_page(
     call: &RequestContext,
     target: &Target,
+    revision: u64,
     objects: &[Arc<Object>],
 ) -> Result<(), StatusError> {
+    if unreadable(call, target, revision)
+        .await
+        .held_name_at(revision)
+    {
+        return Err(StatusError::expired(NAME_REUSED));
+    }
     let Some(access) = secret_access(target) else {
         return Ok(());
     };
@@ -82,6 +103,9 @@ pub(crate) async fn check_watch(
     selection: &Selection,
     from: u64,
 ) -> Result<(), StatusError> {
+    if unreadable(call, target, from).await.held_name_after(from) {
+        return Err(StatusError::expired(NAME_REUSED));
+    }
     let Some(access) = secret_access(target) else {
         return Ok(());
     };
@@ -114,6 +138,42 @@ pub(crate) async fn check_watch(
         batch.bytes < MAX_SCAN_BYTES && !records.any(shows_past)
     });
     is_safe.then_some(()).ok_or_else(expired)
+}
+
+/// The predecessors of the target's namespace from the revision `from`, unless the caller's rights reach them.
+async fn unreadable(call: &RequestContext, target: &Target, from: u64) -> Predecessors {
+    let found = Predecessors::of(call.replica().store(), namespace_of(target), from);
+    if !found.held_name_after(from.saturating_sub(1)) {
+        return found;
+    }
+    let read = Access::to(
+        call.info.verb,
+        &target.kind.group,
+        &target.kind.plural,
+        "",
+        &target.name,
+    );
+    let is_cluster_wide = Box::pin(async {
+        let needs_secrets = match secret_access(target) {
+            Some(access) => may(call, &access).await,
+            None => false,
+        };
+        (may(call, &read).await || may(call, &own("get", ALL_HISTORY, "")).await)
+            && (!needs_secrets || may(call, &own("get", SECRET_HISTORY, "")).await)
+    });
+    if is_cluster_wide.await {
+        Predecessors::default()
+    } else {
+        found
+    }
+}
+
+/// A Namespace counts as being in itself.
+fn namespace_of(target: &Target) -> &str {
+    match target.kind.group.is_empty() && target.kind.plural == "namespaces" {
+        true => &target.name,
+        false => &target.namespace,
+    }
 }
 
 /// None for a kind that has no secret values.

@@ -1,11 +1,13 @@
 //! Gives admission the request's user, the authorizers and the audit annotations.
 
 use super::authorization;
+use crate::memory::RequestMemory;
 use crate::state::ApiState;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::access::{Access, Decision, HeldRules, Requester, User};
+use types::error::StatusError;
 
 /// The annotations of one request's audit event.
 pub(crate) type Annotations = Arc<Mutex<BTreeMap<String, String>>>;
@@ -20,6 +22,7 @@ pub(crate) struct ApiRequester {
     pub user: User,
     pub annotations: Annotations,
     pub warnings: Warnings,
+    pub memory: Arc<RequestMemory>,
     pub questions: Mutex<Questions>,
 }
 
@@ -66,6 +69,10 @@ impl Requester for ApiRequester {
     fn rules(&self, namespace: &str) -> HeldRules {
         let authorizers = &self.api.security.authorizers;
         authorizers.rules(self.api.replica(), &self.user, namespace)
+    }
+
+    fn hold(&self, weight: usize) -> Result<(), StatusError> {
+        self.memory.hold(weight)
     }
 
     fn has_webhook(&self) -> bool {

@@ -1,39 +1,78 @@
 //! Estimates a request's work before it runs.
 
+use crate::request::negotiate::Accept;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
-use eventstore::{Key, View};
+use encoding::weight;
+use eventstore::{Key, Object, View};
 
 /// A list takes one seat for this many objects, up to `MAX_SEATS`, as in Kubernetes. One that takes more than one seat is heavy.
 const OBJECTS_PER_SEAT: usize = 100;
 const MAX_SEATS: usize = 10;
 /// A write is heavy if its body or its object is larger.
 const HEAVY_BYTES: usize = 32 << 10;
+/// A list is heavy if its objects are larger together.
+const HEAVY_LIST_BYTES: usize = 1 << 20;
+/// The usual weight of a byte of YAML or protobuf.
+const WEIGHT_PER_BYTE: usize = 16;
+/// Defaults and managed fields make an object up to about this many times as heavy as it was sent.
+const GROWTH: usize = 3;
 
 pub(super) struct Cost {
     pub seats: usize,
     pub is_heavy: bool,
+    /// Of the objects that the request holds decoded while it waits.
+    pub weight: usize,
 }
 
 impl Cost {
     pub fn of(call: &RequestContext, view: &View) -> Self {
-        let seats = match call.info.verb {
+        let stored = || stored(call, view).map_or(&[][..], |object| &object.bytes);
+        let (mut seats, mut weight) = (1, 0);
+        let is_heavy = match call.info.verb {
             "list" | "deletecollection" => {
-                listed(call, view).unwrap_or(0).div_ceil(OBJECTS_PER_SEAT)
+                let (objects, bytes) = listed(call, view).unwrap_or_default();
+                seats = objects.div_ceil(OBJECTS_PER_SEAT).max(1);
+                seats > 1
+                    || bytes > HEAVY_LIST_BYTES
+                    || (bytes > HEAVY_BYTES * objects && decodes(call))
             }
-            _ => 1,
-        };
-        let bytes = match call.info.verb {
+            _ if call.info.long_running() => false,
+            "get" => stored().len() > HEAVY_BYTES && decodes(call),
             "create" | "update" | "patch" | "delete" => {
-                stored_bytes(call, view).unwrap_or(0).max(call.body.len())
+                let (body, stored) = (&call.body, stored());
+                let sent = match body.first() {
+                    Some(b'{' | b'[') if call.info.resource.is_some() => weight::of_json(body),
+                    _ => WEIGHT_PER_BYTE * body.len(),
+                };
+                weight = GROWTH * sent.max(weight::of_json(stored));
+                body.len().max(stored.len()) > HEAVY_BYTES || may_copy(call)
             }
-            _ => 0,
+            _ => false,
         };
         Self {
-            seats: seats.max(1),
-            is_heavy: seats > 1 || bytes > HEAVY_BYTES,
+            seats,
+            is_heavy,
+            weight,
         }
     }
+}
+
+/// Whether a read does more than send the stored bytes.
+fn decodes(call: &RequestContext) -> bool {
+    call.accept() != Ok(Accept::JSON)
+}
+
+/// Whether a small body may become a large object, by YAML's aliases or a JSON patch's copies.
+fn may_copy(call: &RequestContext) -> bool {
+    let (body, content_type) = (&call.body, call.content_type());
+    if content_type.contains("json-patch") {
+        return body
+            .windows(4)
+            .any(|word| word == b"copy" || word.starts_with(b"\\u00"));
+    }
+    call.info.path == "/reckon/v1/apply"
+        || (content_type.contains("yaml") && body.contains(&b'&') && body.contains(&b'*'))
 }
 
 fn target(call: &RequestContext) -> Option<Target> {
@@ -52,13 +91,15 @@ fn target(call: &RequestContext) -> Option<Target> {
     })
 }
 
-/// The objects that a list goes through, counted as far as it matters. The present stands in for the past.
-fn listed(call: &RequestContext, view: &View) -> Option<usize> {
+/// The objects that a list goes through and their bytes, counted as far as it matters. The present stands in for the past.
+fn listed(call: &RequestContext, view: &View) -> Option<(usize, usize)> {
     let target = target(call)?;
     let selection = Selection::read(&call.query, &target).ok()?;
     let namespace = Some(target.namespace.as_str()).filter(|namespace| !namespace.is_empty());
-    if selection.name().is_some() && (namespace.is_some() || !target.kind.namespaced) {
-        return Some(1);
+    if let Some(name) = selection.name()
+        && (namespace.is_some() || !target.kind.namespaced)
+    {
+        return Some((1, view.get(&target.key_of(name))?.bytes.len()));
     }
     let mut most = MAX_SEATS * OBJECTS_PER_SEAT;
     if let (true, Ok(limit @ 1..)) = (selection.is_empty(), call.query.text("limit").parse()) {
@@ -67,15 +108,17 @@ fn listed(call: &RequestContext, view: &View) -> Option<usize> {
     Some(
         view.list(&target.kind.resource(), namespace)
             .take(most)
-            .count(),
+            .fold((0, 0), |(objects, bytes), object| {
+                (objects + 1, bytes + object.bytes.len())
+            }),
     )
 }
 
-fn stored_bytes(call: &RequestContext, view: &View) -> Option<usize> {
+fn stored<'a>(call: &RequestContext, view: &'a View) -> Option<&'a Object> {
     call.info
         .resource
         .as_ref()
         .filter(|path| !path.name.is_empty())?;
     let key: Key = target(call)?.key();
-    Some(view.get(&key)?.bytes.len())
+    Some(view.get(&key)?)
 }

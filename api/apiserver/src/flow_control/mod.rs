@@ -8,8 +8,9 @@ mod cost;
 mod lane;
 mod seats;
 
+use crate::memory::RequestMemory;
 use crate::request::RequestContext;
-use crate::response::Body;
+use crate::response::{Body, holding};
 use config::Config;
 use cost::Cost;
 use eventstore::View;
@@ -18,20 +19,22 @@ use http::{HeaderMap, HeaderValue, Response};
 use http_body::Body as _;
 use lane::Lane;
 use seats::{Rejected, Seat, Seats};
+use shares::{Pool, Share};
 use std::sync::{Arc, Mutex, PoisonError};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::Instant;
 use types::access::Access;
 use types::error::StatusError;
 
-/// Heavy requests in flight on one server, exempt ones included.
-const MAX_HEAVY_REQUESTS: usize = 1_000;
+/// In flight on one server, exempt ones included. Both are shared by user.
+const MAX_HEAVY_REQUESTS: usize = 2_000;
+const MAX_WATCHES: usize = 40_000;
 const RETRY_AFTER_S: u32 = 1;
 
 pub(crate) struct FlowControl {
     config: Mutex<Arc<Config>>,
     seats: Seats,
-    heavy: Arc<Semaphore>,
+    heavy: Pool,
+    watches: Pool,
     handlers: Lane,
     /// Separate, so that one long handler does not stall the responses that are being sent.
     responses: Lane,
@@ -40,7 +43,8 @@ pub(crate) struct FlowControl {
 /// A request's right to run, until it is dropped.
 pub(crate) struct Admitted {
     _seat: Option<Seat>,
-    heavy: Option<OwnedSemaphorePermit>,
+    heavy: Option<Share>,
+    watch: Option<Share>,
     deadline: Instant,
     is_list: bool,
 }
@@ -52,7 +56,8 @@ impl FlowControl {
         Self {
             config: Mutex::new(Arc::new(config)),
             seats,
-            heavy: Arc::new(Semaphore::new(MAX_HEAVY_REQUESTS)),
+            heavy: Pool::new(MAX_HEAVY_REQUESTS),
+            watches: Pool::new(MAX_WATCHES),
             handlers: Lane::new(),
             responses: Lane::new(),
         }
@@ -63,6 +68,7 @@ impl FlowControl {
         &self,
         call: &RequestContext,
         attributes: &Access,
+        memory: &RequestMemory,
         headers: &mut HeaderMap,
     ) -> Result<Admitted, StatusError> {
         let (config, cost) = {
@@ -79,30 +85,39 @@ impl FlowControl {
                 headers.insert(name, uid);
             }
         }
+        let count = |reason| call.api.metrics().rejected(&schema.level, reason);
+        let share = |pool: &Pool, reason, what: &str| {
+            pool.try_take(call.user.share_holder(), 1).ok_or_else(|| {
+                count(reason);
+                too_many(&format!("this user has its share of the server's {what}"))
+            })
+        };
+        let is_watch = call.info.verb == "watch";
+        let watch = is_watch
+            .then(|| share(&self.watches, "watch-limit", "watches"))
+            .transpose()?;
+        let heavy = cost
+            .is_heavy
+            .then(|| share(&self.heavy, "heavy-limit", "heavy requests"))
+            .transpose()?;
+        // As in Kubernetes, a request waits for a quarter of its time at most, and logs, exec and the like take no seat.
+        let patience = call.deadline.saturating_duration_since(Instant::now()) / 4;
+        memory
+            .reserve(cost.weight, patience)
+            .await
+            .inspect_err(|_| count("memory-limit"))?;
         let mut seat = None;
-        // As in Kubernetes, logs, exec and the like are not limited, and a request waits for a quarter of its time at most.
-        if !schema.is_exempt && (!call.info.long_running() || call.info.verb == "watch") {
-            let patience = call.deadline.saturating_duration_since(Instant::now()) / 4;
+        if !schema.is_exempt && (!call.info.long_running() || is_watch) {
             let taken = self.seats.take(&schema.level, flow, cost.seats, patience);
             seat = Some(taken.await.map_err(|rejected: Rejected| {
-                call.api
-                    .metrics()
-                    .rejected(&schema.level, rejected.reason());
+                count(rejected.reason());
                 too_many(&format!("{rejected} at priority level {:?}", schema.level))
             })?);
         }
-        let heavy = cost
-            .is_heavy
-            .then(|| self.heavy.clone().try_acquire_owned());
-        let heavy = heavy.transpose().map_err(|_| {
-            call.api.metrics().rejected(&schema.level, "heavy-limit");
-            too_many(&format!(
-                "the limit of {MAX_HEAVY_REQUESTS} heavy requests in flight is reached"
-            ))
-        })?;
         Ok(Admitted {
             _seat: seat,
             heavy,
+            watch,
             deadline: call.deadline,
             is_list: call.info.verb == "list",
         })
@@ -114,6 +129,9 @@ impl FlowControl {
         admitted: Admitted,
         respond: BoxFuture<'_, Response<Body>>,
     ) -> Response<Body> {
+        if let Some(watch) = admitted.watch {
+            return respond.await.map(|body| holding(body, watch));
+        }
         if admitted.heavy.is_none() {
             return respond.await;
         }

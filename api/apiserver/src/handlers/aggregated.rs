@@ -76,7 +76,7 @@ pub(crate) async fn serve(
         let io = call
             .api
             .aggregator()
-            .connect(service)
+            .connect(service, call.user.share_holder())
             .await
             .map_err(|why| {
                 StatusError::service_unavailable(format!("error trying to reach service: {why}"))

@@ -18,7 +18,9 @@ pub(super) fn decode_body(
         Encoding::Json => decode::Body::Json(&call.body),
         Encoding::Yaml => decode::Body::Yaml(&call.body),
     };
-    decode::decode(schema, body, validation)
+    let (object, warnings) = decode::decode(schema, body, validation)?;
+    call.requester.hold(encoding::weight::of(&object))?;
+    Ok((object, warnings))
 }
 
 /// Sets the path's namespace in the object, unless the object names another.

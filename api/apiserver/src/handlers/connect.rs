@@ -189,6 +189,7 @@ fn tunnel_request(pod: &Value, to: tunnel_request::Target) -> Result<TunnelReque
         pod: text(&pod["metadata"]["name"]),
         uid: text(&pod["metadata"]["uid"]),
         target: Some(to),
+        ..TunnelRequest::default()
     };
     if request.node_name.is_empty() {
         return Err(StatusError::bad_request(format!(
@@ -200,6 +201,8 @@ fn tunnel_request(pod: &Value, to: tunnel_request::Target) -> Result<TunnelReque
 }
 
 async fn open(call: &RequestContext, request: TunnelRequest) -> Result<Tunnel, StatusError> {
+    let holder = call.user.share_holder().to_owned();
+    let request = TunnelRequest { holder, ..request };
     let opened = call.api.node_streams().tunnel(request).await;
     opened.map_err(|error| log::refusal(error.code, error.message))
 }

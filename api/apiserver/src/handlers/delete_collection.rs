@@ -4,18 +4,17 @@ use super::delete;
 use super::delete_options::DeleteRequest;
 use super::read;
 use crate::registry::read_at::Moment;
-use crate::request::negotiate::Form;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
-use crate::response::{Reply, in_form, list_value};
-use eventstore::Intent;
+use crate::response::Reply;
+use encoding::weight;
+use eventstore::{Intent, json};
 use futures::{StreamExt, TryStreamExt};
-use kinds::table;
-use serde_json::Value;
 use types::error::StatusError;
 
-/// Deletions under way at once.
+/// Deletions under way at once, and the weight of their objects.
 const AT_ONCE: usize = 32;
+const WEIGHT_AT_ONCE: usize = 4 << 20;
 
 pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Reply, StatusError> {
     let accept = call.accept()?;
@@ -37,7 +36,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             match delete::delete(&own, &one, &options, Intent::DeleteCollection).await {
                 Ok(deleted) => {
                     own.requester.warn(deleted.warnings);
-                    Ok(Some(deleted.object.to_value()))
+                    Ok(Some(deleted.object.to_value().to_string()))
                 }
                 // Somebody else was quicker: it is what was asked for.
                 Err(error) if error.code == 404 => Ok(None),
@@ -46,35 +45,31 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         }
     });
     let deletions: Vec<_> = deletions.collect();
-    // The deletions share the requester, whose open questions must belong to one write.
-    let at_once = if call.requester.has_webhook() {
-        1
-    } else {
-        AT_ONCE
+    let heaviest = objects
+        .iter()
+        .map(|object| weight::of_json(&object.bytes))
+        .max()
+        .unwrap_or(1);
+    let at_once = match call.requester.has_webhook() {
+        // The deletions share the requester, whose open questions must belong to one write.
+        true => 1,
+        false => (WEIGHT_AT_ONCE / heaviest.max(1)).clamp(1, AT_ONCE),
     };
-    let deleted: Vec<Option<Value>> = futures::stream::iter(deletions)
+    let deleted: Vec<Option<String>> = futures::stream::iter(deletions)
         .buffered(at_once)
         .try_collect()
         .await?;
-    let deleted: Vec<Value> = deleted.into_iter().flatten().collect();
+    let deleted = deleted
+        .into_iter()
+        .filter_map(|text| json::parse(text?.as_bytes(), json::MAX_DEPTH).ok());
     let metadata = read::list_metadata(call.replica().view().revision);
-    let list = match accept.form {
-        Form::Whole => list_value(&target.kind, metadata, deleted),
-        Form::Table => table::table(
-            &target.kind,
-            &deleted,
-            metadata,
-            include,
-            true,
-            call.now_ms(),
-        ),
-        Form::Partial => {
-            let partial: Vec<Value> = deleted
-                .iter()
-                .map(|object| in_form(Form::Partial, &target.kind, object, include, 0))
-                .collect();
-            table::partial_list(&partial, metadata)
-        }
-    };
-    Ok(Reply::value(accept, 200, &list).with_warnings(delete::warnings(target, &options)))
+    let reply = Reply::decoded_list(
+        accept,
+        &target.kind,
+        metadata,
+        deleted,
+        include,
+        call.now_ms(),
+    );
+    Ok(reply.with_warnings(delete::warnings(target, &options)))
 }

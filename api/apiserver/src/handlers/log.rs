@@ -67,9 +67,11 @@ async fn open(call: &RequestContext, target: &Target) -> Result<Option<LogStream
         namespace: target.namespace.clone(),
         pod: target.name.clone(),
         uid: pod.uid().to_string(),
+        holder: call.user.share_holder().to_owned(),
         container,
         ..request
     };
+    drop(value);
     let pieces = call.api.node_streams().logs(request).await;
     pieces
         .map(Some)

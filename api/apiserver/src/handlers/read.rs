@@ -108,7 +108,7 @@ pub(crate) async fn list(
     )
     .await?;
     if moment.is_past() {
-        past::check_page(call, target, &page.objects).await?;
+        past::check_page(call, target, moment.revision(), &page.objects).await?;
     }
     call.registry().secrets().open_all(&mut page.objects)?;
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});

@@ -137,7 +137,13 @@ impl Reviewer<'_> {
         let mut bytes = 0;
         let exchange = async {
             let body = webhook.body(&uid, invocation.request.clone())?;
-            let posted = client.post_with_timeout(&webhook.client, body, MAX_ANSWER_BYTES, timeout);
+            let posted = client.post_admission(
+                &webhook.client,
+                body,
+                MAX_ANSWER_BYTES,
+                timeout,
+                webhook.is_mutating,
+            );
             let answer = posted
                 .await
                 .map_err(|why| format!("failed to call webhook: {why}"))?;

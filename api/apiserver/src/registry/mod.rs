@@ -4,12 +4,14 @@
 
 mod admit;
 mod answers;
+pub mod backup_source;
 pub(crate) mod budget;
 mod configured;
 mod dispatch;
 pub mod former_nodes;
 mod handle;
 pub mod outbound;
+pub mod predecessors;
 pub mod read_at;
 mod reviewer;
 mod turns;

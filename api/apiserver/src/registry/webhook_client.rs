@@ -24,13 +24,14 @@ pub trait WebhookClient: Send + Sync {
         max_answer_bytes: usize,
     ) -> Result<Bytes, String>;
 
-    /// The same, and tells the webhook in the query parameter `timeout` how long the caller will wait.
-    async fn post_with_timeout(
+    /// The same for an admission webhook, with the credentials that are configured for it. It is told in the query parameter `timeout` how long the caller will wait.
+    async fn post_admission(
         &self,
         config: &ClientConfig,
         body: Bytes,
         max_answer_bytes: usize,
         _timeout: Duration,
+        _is_mutating: bool,
     ) -> Result<Bytes, String> {
         self.post(config, body, max_answer_bytes).await
     }

@@ -2,6 +2,7 @@
 
 use super::request_info::RequestInfo;
 use super::{Query, options};
+use crate::memory::{self, RequestMemory};
 use bytes::{Bytes, BytesMut};
 use http::Method;
 use http_body_util::BodyExt;
@@ -18,6 +19,8 @@ pub const UPLOAD_BYTES_MAX: usize = 64 << 20;
 const UPLOAD_PATH: &str = "/reckon/v1/restore/upload";
 /// What is read past of a body that is too large.
 const PASSED_BYTES_MAX: usize = 16 << 20;
+/// How long a refusal waits for the rest of its request's body.
+const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a request may take that is no watch and no log (Kubernetes: 60 s), unless its `timeout` says less.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -46,7 +49,8 @@ pub(crate) fn deadline(
 pub(crate) async fn read_body(
     method: &Method,
     path: &str,
-    mut body: UnsyncBoxBody<Bytes, io::Error>,
+    body: &mut UnsyncBoxBody<Bytes, io::Error>,
+    memory: &RequestMemory,
     deadline: Instant,
 ) -> Result<Bytes, StatusError> {
     if method == Method::GET || method == Method::HEAD {
@@ -58,7 +62,7 @@ pub(crate) async fn read_body(
     };
     let reading = async {
         let mut read = BytesMut::new();
-        let (mut over, mut passed) = (false, 0);
+        let (mut share, mut refusal, mut passed) = (memory.body_share(), None, 0);
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| {
                 StatusError::bad_request(format!("failed to read the request body: {error}"))
@@ -66,22 +70,25 @@ pub(crate) async fn read_body(
             let Ok(piece) = frame.into_data() else {
                 continue;
             };
-            over |= read.len() + piece.len() > limit;
-            if !over {
-                read.extend_from_slice(&piece);
-                continue;
+            if refusal.is_none() {
+                let bytes = read.len() + piece.len();
+                if bytes <= limit && share.try_grow_to(bytes) {
+                    read.extend_from_slice(&piece);
+                    continue;
+                }
+                refusal = Some(match bytes <= limit {
+                    true => memory::exhausted(),
+                    false => StatusError::request_entity_too_large(limit),
+                });
+                (read, share) = (BytesMut::new(), memory.body_share());
             }
             // Many clients look for an answer only once they have sent all: what is too much is read past, within bounds.
-            read.clear();
             passed += piece.len();
             if passed > PASSED_BYTES_MAX {
                 break;
             }
         }
-        if over {
-            return Err(StatusError::request_entity_too_large(limit));
-        }
-        Ok(read.freeze())
+        refusal.map_or_else(|| Ok(memory::counted(read.freeze(), share)), Err)
     };
     match tokio::time::timeout_at(deadline, reading).await {
         Ok(read) => read,
@@ -90,4 +97,20 @@ pub(crate) async fn read_body(
             0,
         )),
     }
+}
+
+/// Discards the rest of a refused request's body. False if its end was not reached, so that an HTTP/1 connection cannot be used again.
+pub(crate) async fn drain(mut body: UnsyncBoxBody<Bytes, io::Error>) -> bool {
+    let draining = async {
+        let mut bytes = 0;
+        while bytes <= BODY_BYTES_MAX {
+            match body.frame().await {
+                Some(Ok(frame)) => bytes += frame.data_ref().map_or(0, Bytes::len),
+                Some(Err(_)) => return false,
+                None => return true,
+            }
+        }
+        false
+    };
+    tokio::time::timeout(DRAIN_TIMEOUT, draining).await == Ok(true)
 }

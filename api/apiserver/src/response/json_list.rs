@@ -11,13 +11,16 @@ use std::sync::Arc;
 pub(super) const PIECE_BYTES: usize = 128 << 10;
 
 /// A list of built-in objects names no kind in its items. A list of custom resources does.
-pub(crate) fn list_value(kind: &Kind, metadata: Value, mut values: Vec<Value>) -> Value {
-    if !kind.is_custom() {
-        for map in values.iter_mut().filter_map(Value::as_object_mut) {
-            map.shift_remove("kind");
-            map.shift_remove("apiVersion");
-        }
+pub(super) fn item(kind: &Kind, mut object: Value) -> Value {
+    if let Some(map) = object.as_object_mut().filter(|_| !kind.is_custom()) {
+        map.shift_remove("kind");
+        map.shift_remove("apiVersion");
     }
+    object
+}
+
+pub(crate) fn list_value(kind: &Kind, metadata: Value, values: Vec<Value>) -> Value {
+    let values = Vec::from_iter(values.into_iter().map(|object| item(kind, object)));
     let metadata = list_metadata(kind, metadata);
     json!({"kind": kind.list_kind(), "apiVersion": kind.api_version(), "metadata": metadata, "items": values})
 }

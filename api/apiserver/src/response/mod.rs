@@ -6,6 +6,7 @@
 
 pub(crate) use crate::errors;
 mod buffered;
+mod decoded_list;
 mod json_list;
 pub(crate) mod pretty;
 mod protobuf_list;
@@ -15,6 +16,7 @@ pub use errors::{
 };
 pub(crate) use json_list::list_value;
 
+use crate::memory::RequestMemory;
 use crate::request::negotiate::{Accept, Encoding, Form};
 use bytes::Bytes;
 use encoding::yaml;
@@ -43,6 +45,10 @@ pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 const GZIP_FROM_BYTES: usize = 128 << 10;
 /// Objects that are gone through where a call runs; more of them, as a page of kubectl's has, out of other calls' way.
 const FEW: usize = 100;
+/// A smaller response is not counted against its user's share of memory.
+const COUNTED_FROM_BYTES: usize = 16 << 10;
+/// The text of all `Warning` headers. Further ones are dropped.
+const MAX_WARNING_BYTES: usize = 64 << 10;
 const TEXT: &str = "text/plain; charset=utf-8";
 
 /// What a handler answers.
@@ -216,14 +222,8 @@ impl Reply {
             );
         }
         through(objects.len(), || {
-            // Lazy, because a decoded object is many times the size of its row.
             let values = objects.iter().map(|object| object.to_value());
-            let list = match accept.form {
-                Form::Table => table::table(kind, values, metadata, include, true, now_ms),
-                Form::Partial => table::partial_list(values, metadata),
-                Form::Whole => list_value(kind, metadata, values.collect()),
-            };
-            Self::value(accept, 200, &list)
+            Self::decoded_list(accept, kind, metadata, values, include, now_ms)
         })
     }
 
@@ -248,6 +248,20 @@ impl Reply {
         self
     }
 
+    /// Counts a large body against the user's share of memory until it is sent.
+    pub(crate) fn count(
+        &mut self,
+        memory: &RequestMemory,
+        may_refuse: bool,
+    ) -> Result<(), StatusError> {
+        match &mut self.content {
+            Content::Bytes(bytes) if bytes.len() >= COUNTED_FROM_BYTES => {
+                memory.count_response(bytes, may_refuse)
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// The response, with the headers that every answer has.
     pub fn into_response(self, audit_id: &str, gzip: bool) -> Response<Body> {
         let mut headers = HeaderMap::new();
@@ -268,7 +282,12 @@ impl Reply {
         for (name, value) in &self.headers {
             insert(&mut headers, name, value);
         }
+        let mut warning_bytes = 0;
         for warning in &self.warnings {
+            warning_bytes += warning.len();
+            if warning_bytes > MAX_WARNING_BYTES {
+                break;
+            }
             let text = format!("299 - {}", encoding::go::go_quote(warning));
             if let Ok(value) = HeaderValue::from_str(&text) {
                 headers.append(header::WARNING, value);
@@ -277,7 +296,8 @@ impl Reply {
         let body = match self.content {
             Content::Bytes(bytes) if gzip && bytes.len() > GZIP_FROM_BYTES => {
                 insert(&mut headers, header::CONTENT_ENCODING.as_str(), "gzip");
-                full(compress([bytes]))
+                // The compressed body keeps the original, which is counted against its user's memory.
+                holding(full(compress([bytes.clone()])), bytes)
             }
             Content::Bytes(bytes) => full(bytes),
             Content::List(pieces) => list_body(
@@ -314,6 +334,15 @@ pub(crate) fn full(bytes: impl Into<Bytes>) -> Body {
     Full::new(bytes.into())
         .map_err(|never| match never {})
         .boxed_unsync()
+}
+
+/// A body that keeps `held` until it is dropped.
+pub(crate) fn holding(body: Body, held: impl Send + 'static) -> Body {
+    body.map_err(move |error| {
+        let _held = &held;
+        error
+    })
+    .boxed_unsync()
 }
 
 pub(crate) fn in_form(

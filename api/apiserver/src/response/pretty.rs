@@ -72,7 +72,9 @@ impl Indenter {
 
     fn line(&self, out: &mut Vec<u8>) {
         out.push(b'\n');
-        out.extend(std::iter::repeat_n(b' ', 2 * self.depth));
+        /// Deeper levels are not indented further, so that the text stays proportional to the value.
+        const MAX_DEPTH: usize = 64;
+        out.extend(std::iter::repeat_n(b' ', 2 * self.depth.min(MAX_DEPTH)));
     }
 }
 

@@ -55,6 +55,7 @@ impl KeyFile {
             Self::Text(text) => Ok(text.clone()),
         };
         text.map(Zeroizing::new)
+            .map(|text| Zeroizing::new(text.trim_start_matches('\u{feff}').to_owned()))
             .map_err(|error| format!("failed to read {self:?}: {error}"))
     }
 
@@ -132,7 +133,7 @@ mod tests {
     #[test]
     fn the_first_key_wraps_and_any_key_unwraps() {
         let [old, new] = [(); 2].map(|()| KeyFile::new_line(&SystemEntropy));
-        let both = KeyFile::Text(format!("# comment\n{new}\n{old}"));
+        let both = KeyFile::Text(format!("\u{feff}# comment\n{new}\n{old}"));
         let (old, new) = (KeyFile::Text(old), KeyFile::Text(new));
         let (by_old, by_both) = (old.wrap_now(&[7; 32]), both.wrap_now(&[8; 32]));
         let (by_old, by_both) = (by_old.unwrap(), by_both.unwrap());

@@ -85,7 +85,14 @@ impl Keyring {
         entropy: &dyn Entropy,
     ) -> Result<Self, String> {
         let (provider, file_key) = (wrappers.preferred(), SecretKey::random(entropy));
-        let wrapped = wrappers.get(provider)?.wrap(&file_key.0).await?;
+        let wrapper = wrappers.get(provider)?;
+        let (current, wrapped) = (wrapper.key_id().await?, wrapper.wrap(&file_key.0).await?);
+        if wrapped.key_id != current {
+            return Err(format!(
+                "the {provider} encrypted with the key {:?}, but its status names {current:?}",
+                wrapped.key_id
+            ));
+        }
         let (generation, tree) = (entropy.next_u64(), KeyTree::new(entropy));
         let active = Active {
             generation,

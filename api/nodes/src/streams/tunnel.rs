@@ -28,8 +28,6 @@ use apiserver::node_streams::StreamError;
 /// first is the outcome; all others are frames.
 pub const METHOD_TUNNEL: &str = "tunnel";
 
-/// Tunnels that a server's own clients may have open. Below the number of calls that one HTTP/2 connection to a peer may carry.
-pub(crate) const TUNNELS_MAX: usize = 512;
 /// Longer than the agent waits for the runtime or the pod, so that its error is the one that is reported.
 const ACCEPT_TIMEOUT: Duration = Duration::from_secs(15);
 const PEER_TIMEOUT: Duration = Duration::from_secs(20);
@@ -43,13 +41,8 @@ pub(crate) struct Pending {
 impl Hub {
     /// A tunnel, through whichever server holds the node's session.
     pub(super) async fn open_tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
-        let permit = self.0.tunnels.clone().try_acquire_owned();
-        let permit = Arc::new(permit.map_err(|_| StreamError {
-            code: 429,
-            message: format!(
-                "{TUNNELS_MAX} exec, attach, port-forward and proxy streams are already open on this server"
-            ),
-        })?);
+        let permit = self.0.stream_pools.tunnel(&request);
+        let permit = Arc::new(permit.map_err(StreamError::too_many)?);
         let (outgoing, to_agent) = mpsc::channel(FRAME_QUEUE);
         let to_agent = ReceiverStream::new(to_agent).boxed();
         let held_here = self.sessions().contains_key(&request.node_name);

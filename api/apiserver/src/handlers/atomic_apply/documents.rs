@@ -1,6 +1,7 @@
 //! Reads the files of an atomic apply into objects, in the order in which they must be admitted.
 
-use encoding::yaml;
+use crate::request::RequestContext;
+use encoding::{weight, yaml};
 use protocol::ApplyRequest;
 use schema::decode::FieldValidation;
 use serde_json::Value;
@@ -8,6 +9,10 @@ use types::error::StatusError;
 use types::json::text;
 
 pub(super) const MAX_OBJECTS: usize = 2_000;
+/// Of all documents together.
+const MAX_WEIGHT: usize = 2 * weight::MAX;
+/// The answer repeats a file's name for each object, so only the end of a longer one is kept.
+const MAX_NAME_BYTES: usize = 512;
 /// Admission of other objects looks these up, so they go first, in this order.
 const FIRST: [&str; 7] = [
     "Namespace",
@@ -25,16 +30,27 @@ pub(super) struct Document {
     pub object: Result<Value, String>,
 }
 
-pub(super) fn read(body: &[u8], validation: FieldValidation) -> Result<Vec<Document>, StatusError> {
-    let body: ApplyRequest = serde_json::from_slice(body).map_err(|error| {
+pub(super) fn read(
+    call: &RequestContext,
+    validation: FieldValidation,
+) -> Result<Vec<Document>, StatusError> {
+    let body: ApplyRequest = serde_json::from_slice(&call.body).map_err(|error| {
         StatusError::bad_request(format!(
             r#"the body must be {{"files": [{{"name": …, "text": …}}]}}: {error}"#
         ))
     })?;
-    let mut documents = Vec::new();
+    let (mut documents, budget) = (Vec::new(), yaml::Budget::new(MAX_WEIGHT));
     for file in &body.files {
+        let name = &file.name[file
+            .name
+            .ceil_char_boundary(file.name.len().saturating_sub(MAX_NAME_BYTES))..];
         for (line, text) in split(file.text.trim_start_matches('\u{feff}')) {
-            let objects = match yaml::parse(text.as_bytes()) {
+            let objects = match yaml::parse_within(text.as_bytes(), &budget) {
+                Err(error) if budget.is_exceeded() => {
+                    return Err(StatusError::too_large(&format!(
+                        "{name}:{line}: {error}, for all documents together"
+                    )));
+                }
                 Ok((_, repeated))
                     if !repeated.is_empty() && validation == FieldValidation::Strict =>
                 {
@@ -43,11 +59,16 @@ pub(super) fn read(body: &[u8], validation: FieldValidation) -> Result<Vec<Docum
                 Ok((value, _)) => flatten(value).into_iter().map(Ok).collect(),
                 Err(error) => vec![Err(error)],
             };
-            let source = format!("{}:{line}", file.name);
-            documents.extend(objects.into_iter().map(|object| Document {
-                source: source.clone(),
-                object,
-            }));
+            let source = format!("{name}:{line}");
+            documents.extend(
+                objects
+                    .into_iter()
+                    .take(MAX_OBJECTS + 1)
+                    .map(|object| Document {
+                        source: source.clone(),
+                        object,
+                    }),
+            );
             if documents.len() > MAX_OBJECTS {
                 return Err(StatusError::too_large(&format!(
                     "an atomic apply takes at most {MAX_OBJECTS} objects"
@@ -55,6 +76,7 @@ pub(super) fn read(body: &[u8], validation: FieldValidation) -> Result<Vec<Docum
             }
         }
     }
+    call.requester.hold(budget.used())?;
     if documents.is_empty() {
         return Err(StatusError::bad_request("the files contain no objects"));
     }

@@ -1,5 +1,5 @@
 //! `POST /reckon/v1/apply`: server-side apply of a set of manifests as one event. If any object is refused, nothing is written, and the
-//! response lists every refusal.
+//! response lists the refusals.
 
 mod documents;
 mod plan;
@@ -35,7 +35,19 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         return Err(StatusError::method_not_allowed());
     }
     let options = WriteOptions::read(call, "PatchOptions")?;
-    let documents = documents::read(&call.body, options.validation)?;
+    // Only the documents name their namespaces and kinds, so no more can be authorized before they are parsed.
+    let authorizers = &call.api.security.authorizers;
+    if authorizers
+        .refuses_everywhere(call.replica(), &call.user, "patch")
+        .await
+    {
+        let why = format!(
+            "User {:?} cannot patch any resource, so nothing was applied",
+            call.user.name
+        );
+        return Err(StatusError::forbidden("", "", "", &why));
+    }
+    let documents = documents::read(call, options.validation)?;
     let intent = Intent::Apply {
         manager: options.manager.as_str().into(),
         force: call.query.flag("force"),
@@ -78,7 +90,11 @@ fn refused(failures: &[Failure]) -> StatusError {
         ));
         causes.push(json!({"field": source, "reason": error.reason, "message": error.message}));
     }
-    let (code, reason) = match failures.iter().find(|failure| failure.is_unauthorized) {
+    if failures.len() == plan::MAX_FAILURES {
+        message.push_str("\n  further objects were not checked");
+    }
+    let decides_code = |failure: &&Failure| failure.is_unauthorized || failure.error.code == 413;
+    let (code, reason) = match failures.iter().find(decides_code) {
         Some(Failure { error, .. }) => (error.code, error.reason),
         None => (422, "Invalid"),
     };

@@ -19,9 +19,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use types::access::Access;
 use types::definition::DEFINITIONS;
-use types::error::StatusError;
+use types::error::{StatusError, shortened};
 use types::json::text;
 use types::write::Operation;
+
+/// Planning stops at this many refused objects.
+pub(super) const MAX_FAILURES: usize = 100;
+/// For each object in the answer.
+const MAX_WARNINGS: usize = 100;
 
 pub(super) struct Plan {
     pub prepared: Prepared,
@@ -73,13 +78,24 @@ pub(super) async fn plan(
     let (mut objects, mut failures) = (Vec::new(), Vec::new());
     for (index, document) in documents.iter().enumerate() {
         answers.begin_write(index);
-        match planner.add(document).await {
+        let added = planner.add(document).await;
+        let size = planner.transaction.check_size();
+        let is_full = size.is_err();
+        match size.and(added) {
             Ok(object) => objects.push(object),
             Err(error) => failures.push(Failure {
                 source: document.source.clone(),
-                error,
+                error: StatusError::new(
+                    error.code,
+                    error.reason,
+                    shortened(error.message),
+                    Value::Null,
+                ),
                 is_unauthorized: std::mem::take(&mut planner.is_unauthorized),
             }),
+        }
+        if is_full || failures.len() == MAX_FAILURES {
+            break;
         }
     }
     let prepared = planner.transaction.finish();
@@ -146,6 +162,7 @@ impl<'a> Planner<'a> {
             (_, Some(_)) => ApplyEffect::Configured,
         };
         warnings.extend(written.warnings);
+        warnings.truncate(MAX_WARNINGS);
         Ok(AppliedObject {
             source: document.source.clone(),
             group: target.kind.group.clone(),

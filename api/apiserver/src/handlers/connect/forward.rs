@@ -8,8 +8,8 @@ use agent_protocol::tunnel::splice;
 use http::{HeaderMap, HeaderName, HeaderValue, Request, Response, StatusCode, header};
 use http_body_util::BodyExt;
 use hyper_util::rt::TokioIo;
+use shares::Share;
 use std::sync::Arc;
-use tokio::sync::OwnedSemaphorePermit;
 use tracing::Instrument;
 use types::error::StatusError;
 
@@ -31,7 +31,7 @@ pub(crate) struct Backend {
     pub name: &'static str,
     pub io: Box<dyn Connection>,
     /// Held until an upgraded connection ends.
-    pub permit: Option<Arc<OwnedSemaphorePermit>>,
+    pub permit: Option<Arc<Share>>,
     /// Set last, so that the client can neither replace nor remove them.
     pub headers: HeaderMap,
 }

@@ -35,6 +35,8 @@ pub(super) async fn open(
     request: TunnelRequest,
 ) -> Result<Tunnel, StatusError> {
     let node = request.node_name.clone();
+    let holder = call.user.share_holder().to_owned();
+    let request = TunnelRequest { holder, ..request };
     let opened = call.api.node_streams().tunnel(request).await;
     opened.map_err(|error| match error.code {
         // An earlier release drops the target that it does not know, and looks for a pod without a name.

@@ -81,7 +81,9 @@ pub(super) fn merge_status(stored: &Value, reported: &Value) -> Value {
     }
     for condition in items(&stored["conditions"]) {
         let name = text(&condition["type"]);
-        if name == NETWORK_UNAVAILABLE || conditions::find(reported, name).is_none() {
+        let is_the_agents =
+            conditions::find(reported, name).is_some() || types::node_notices::ALL.contains(&name);
+        if name == NETWORK_UNAVAILABLE || !is_the_agents {
             conditions::put(&mut status, name, condition.clone());
         }
     }
