@@ -131,6 +131,14 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 0m, exp_samples: []}
   - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="ReckonControllerPanicked"}', value: 1}]}
+- name: an object is set aside
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_reconciler_set_aside_decisions{job="reckon",instance="a"}', values: 0 1}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 0m, exp_samples: []}
+  - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="ReckonObjectSetAside"}', value: 1}]}
 - name: audit events are dropped
   interval: 1m
   input_series:

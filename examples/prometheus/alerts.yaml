@@ -82,6 +82,12 @@ groups:
     annotations:
       summary: A controller panicked on an object, and skips it until it changes.
       description: The log of {{ $labels.instance }} names the object.
+  - alert: ReckonObjectSetAside
+    expr: max by (job) (reckon_reconciler_set_aside_decisions) > 0
+    labels: {severity: warning}
+    annotations:
+      summary: Servers repeatedly died while reconciling an object, which is now set aside.
+      description: reckon status names the object. Edit or delete it.
   - alert: ReckonAuditEventsLost
     expr: increase(reckon_audit_dropped_events_total[10m]) > 0
     labels: {severity: warning}

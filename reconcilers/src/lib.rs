@@ -21,11 +21,11 @@ pub use runtime::change;
 pub use runtime::{
     Comparison, Decided, Decision, Draft, Expansion, LOGIC, Limits, Reconciler, Reconcilers,
     Refusal, Replayed, RoundOutcome, RoundState, Triggers, Verb, Waiting, WorkQueue, confirm,
-    replay, report_refusal, run_round, waiting_for,
+    namespace_of, replay, report_refusal, run_observed_round, run_round, waiting_for,
 };
 pub use world::{
     CachedObject, Delta, HostPort, ImageCounts, ImageId, Index, Meta, Node, NodeCount, NodeImages,
     NodeReadiness, NodeTerm, NodeUse, Owner, Placements, Pod, PodPhase, PodSelector, PodTemplate,
     PodTerm, PortUse, PreferredTerm, Resources, Taint, TermKind, Toleration, Topology, TypedView,
-    World, WorldChange, resource,
+    World, WorldChange, resource, set_aside,
 };

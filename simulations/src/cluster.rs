@@ -342,6 +342,7 @@ impl SimCluster {
             &self.config(server),
             seams,
             "-- simulated --".to_owned(),
+            Default::default(),
             tamper,
         )
         .await?;

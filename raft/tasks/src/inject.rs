@@ -1,4 +1,5 @@
 //! For tests of whole processes: `RECKON_FAIL_TASKS` names a folder, and a task fails when the file `NAME.panic` or `NAME.end` appears there.
+//! The process aborts in marked work whose text contains that of the file `abort`.
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, select};
@@ -24,4 +25,13 @@ pub(crate) fn into(name: &'static str, task: BoxFuture<'static, ()>) -> BoxFutur
         }
     };
     select(task, fault.boxed()).map(drop).boxed()
+}
+
+pub(crate) fn abort_in(work: &str) {
+    let asked = FOLDER
+        .as_ref()
+        .and_then(|folder| std::fs::read_to_string(folder.join("abort")).ok());
+    if asked.is_some_and(|asked| !asked.is_empty() && work.contains(&asked)) {
+        std::process::abort();
+    }
 }

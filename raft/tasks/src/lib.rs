@@ -4,7 +4,10 @@
 //! in [`endless`] or [`finite`] before spawning it; the binary runs its work in [`supervise`]. Aborting a task is no failure.
 //! Tasks that serve one request or connection are not wrapped, so that no client can end the process.
 
+mod crash_marks;
 mod inject;
+
+pub use crash_marks::{CrashMarks, Mark};
 
 use futures::FutureExt;
 use std::panic::AssertUnwindSafe;

@@ -4,6 +4,7 @@
 
 use super::selector_index;
 use crate::runtime::Draft;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{controller_reference, expect, unchanged, update};
 use crate::world::{CachedObject, Delta, Index, TypedView, World, resource};
 use eventstore::{Expected, Intent, Key, Text};
@@ -74,7 +75,7 @@ impl Ownership {
         let matches =
             |cached: &CachedObject| selector.matches(&cached.meta.labels) && is_member(cached);
         let key = &controller.object.key;
-        let mut claim = Claim::default();
+        let (mut claim, mut budget) = (Claim::default(), Budget(budget::DECISION));
         for cached in world.controlled(controller.object.uid(), self.dependents) {
             if cached.object.key.namespace != key.namespace {
                 continue;
@@ -84,6 +85,7 @@ impl Ownership {
             } else if !controller.object.is_terminating()
                 && !cached.object.is_terminating()
                 && claim.drafts.len() < MAX_CLAIMS
+                && budget.admits(cached.weight())
             {
                 claim.drafts.push(release(controller, cached));
             }
@@ -94,7 +96,7 @@ impl Ownership {
                 .filter(|cached| matches(cached) && (self.adoptable)(cached))
                 .take(MAX_CLAIMS)
                 .map(|cached| adopt(controller, cached));
-            claim.drafts.extend(adoptions);
+            claim.drafts.extend(budget::within(adoptions));
         }
         claim
     }

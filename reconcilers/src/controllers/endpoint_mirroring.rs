@@ -2,10 +2,12 @@
 
 use super::endpoint_slice::{MANAGED_LABEL, SERVICE_LABEL, new_slice, selection};
 use super::endpoints::namesake;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{absent, create, delete, unchanged, update};
 use crate::runtime::events::record_event;
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, give_up};
 use crate::world::{CachedObject, World, resource};
+use encoding::weight;
 use eventstore::{Intent, Key, Time};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
@@ -79,7 +81,13 @@ fn mirror(world: &World, endpoints: &CachedObject, now: Time) -> Decision {
         false => Value::Null,
     };
     let (mut wanted, skipped) = wanted_slices(&source);
-    let mut changes = Vec::new();
+    let each =
+        weight::of(&source["metadata"]["labels"]) + weight::of(&source["metadata"]["annotations"]);
+    if let Err(why) = selection::check_copies(wanted.len(), each) {
+        return give_up(NAME, world, &endpoints.object.key, why, now);
+    }
+    // Each slice repeats the labels and annotations.
+    let (mut changes, mut budget) = (Vec::new(), Budget(budget::DRAFT));
     for slice in world.controlled(endpoints.object.uid(), resource::ENDPOINT_SLICES) {
         let manager = slice.meta.labels.get(MANAGED_LABEL);
         if slice.object.is_terminating() || manager.is_none_or(|manager| manager != MANAGER) {
@@ -93,6 +101,7 @@ fn mirror(world: &World, endpoints: &CachedObject, now: Time) -> Decision {
         {
             None => changes.push((unchanged(slice), delete(slice))),
             Some(after) if after == before => {}
+            Some(after) if !budget.admits(weight::of(&after)) => break,
             Some(after) => changes.push((unchanged(slice), update(slice, after))),
         }
     }
@@ -100,7 +109,11 @@ fn mirror(world: &World, endpoints: &CachedObject, now: Time) -> Decision {
     for ((address_type, _), one) in wanted.into_iter().take(MAX_WRITES) {
         let (key, mut slice) = new_slice(world, endpoints, &mut made);
         slice["addressType"] = json!(address_type);
-        changes.push((absent(&key), create(&key, filled(slice, &source, one))));
+        let slice = filled(slice, &source, one);
+        if !budget.admits(weight::of(&slice)) {
+            break;
+        }
+        changes.push((absent(&key), create(&key, slice)));
     }
     if changes.is_empty() {
         return Decision::nothing();

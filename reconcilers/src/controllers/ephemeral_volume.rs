@@ -12,7 +12,8 @@ use crate::runtime::{
 use crate::storage::Claim;
 use crate::world::{CachedObject, Delta, Index, PODS_BY_CLAIM, World, resource};
 use eventstore::{Expected, Intent, Key, Time};
-use serde_json::json;
+use serde_json::{Value, json};
+use std::cell::LazyCell;
 use types::events::{EventSpec, Severity};
 use types::json::{items, take_from};
 
@@ -47,10 +48,11 @@ impl Reconciler for EphemeralVolumes {
         if !needs_claims(cached) || !world.namespace_is_active(&key.namespace) {
             return decision;
         }
+        let stored = LazyCell::new(|| cached.object.to_value());
         for claim in pod.claims.iter().filter(|claim| claim.ephemeral) {
             let claim = claim.key(key);
             let Some(existing) = world.get(&claim) else {
-                decision.drafts.push(create_claim(cached, &claim));
+                decision.drafts.push(create_claim(cached, &stored, &claim));
                 continue;
             };
             if let Err(why) = Claim::read(existing).and_then(|claim| claim.check_owner(cached)) {
@@ -98,9 +100,9 @@ fn volume_name<'a>(pod: &Key, claim: &'a Key) -> &'a str {
     claim.name.get(pod.name.len() + 1..).unwrap_or_default()
 }
 
-fn create_claim(pod: &CachedObject, claim: &Key) -> Draft {
+fn create_claim(pod: &CachedObject, stored: &Value, claim: &Key) -> Draft {
     let key = &pod.object.key;
-    let (stored, name) = (pod.object.to_value(), volume_name(key, claim));
+    let name = volume_name(key, claim);
     let volume = items(&stored["spec"]["volumes"])
         .iter()
         .find(|volume| volume["name"] == name);

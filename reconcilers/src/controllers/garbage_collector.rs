@@ -4,6 +4,7 @@
 //! a reference that cannot be resolved keeps its dependent. Follows Kubernetes' pkg/controller/garbagecollector.
 
 use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{Write, delete, delete_with, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
 use crate::world::{CachedObject, Delta, Index, Owner, World, resource};
@@ -241,7 +242,11 @@ fn orphan(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObject>) -> Deci
     let dependents = world
         .dependents(uid)
         .filter(|cached| kinds.serves(world, cached));
-    for dependent in dependents.take(MAX_ORPHANS) {
+    let mut budget = Budget(budget::DECISION);
+    for dependent in dependents
+        .take(MAX_ORPHANS)
+        .take_while(|it| budget.admits(it.weight()))
+    {
         let held: Vec<&Owner> = dependent
             .meta
             .owners

@@ -188,6 +188,11 @@ impl History {
         self.revisions.iter().any(|(own, _)| own == id)
     }
 
+    pub fn weight(&self, id: &str) -> usize {
+        let found = self.revisions.iter().find(|(own, _)| own == id);
+        found.map_or(0, |(_, revision)| revision.weight())
+    }
+
     /// The pod template that a revision recorded.
     pub fn template(&self, id: &str) -> Option<Value> {
         let (_, revision) = self.revisions.iter().find(|(own, _)| own == id)?;

@@ -1,30 +1,35 @@
 //! One round: the queued keys are decided over one immutable world. The controller loop proposes the result.
 //!
-//! A round is bounded in keys, proposals and bytes; keys that do not fit keep their position. A panic is caught for its key, because it
+//! A round is bounded in keys, proposals and weight, and a namespace in its share of the weight; keys that do not fit keep their position. A panic is caught for its key, because it
 //! would otherwise crash each leader in turn. A round reads nothing but its arguments, so that it can be replayed.
 
 use super::digest::Digester;
+use super::fair_order::namespace_of;
 use super::refusal::truncated;
 use super::work_queue::WorkItem;
 use crate::runtime::events::record_event_once;
 use crate::runtime::{Decision, Draft, Reconciler, Reconcilers, RoundState, Waiting, WorkQueue};
 use crate::world::{World, resource};
-use eventstore::{DecisionRecord, Intent, Key, RoundDigest, Time};
-use serde_json::Value;
-use std::collections::VecDeque;
+use eventstore::{DecisionRecord, Intent, Key, RoundDigest, Text, Time};
+use std::collections::{BTreeMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use types::events::{EventSpec, Severity};
 
 /// The logic's version, which a round's event records: another one may decide otherwise. Raise it when a decision changes.
 /// `tests/scripts/DECISIONS` pins the scripts' decisions to it.
-pub const LOGIC: u32 = 11;
+pub const LOGIC: u32 = 12;
+
+/// Deciding a larger object counts against a round even if it writes nothing.
+const LARGE_OBJECT_BYTES: usize = 32 << 10;
 
 /// What one round may take. The first key past a limit is not decided.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
     pub keys: usize,
     pub proposals: usize,
+    /// The weight of the drafts, and of the large objects that were decided.
     pub bytes: usize,
+    pub namespace_bytes: usize,
 }
 
 impl Default for Limits {
@@ -32,7 +37,8 @@ impl Default for Limits {
         Self {
             keys: 10_000,
             proposals: 5_000,
-            bytes: 32 * 1024 * 1024,
+            bytes: 128 << 20,
+            namespace_bytes: 32 << 20,
         }
     }
 }
@@ -71,11 +77,23 @@ pub fn run_round(
     now: Time,
     limits: Limits,
 ) -> RoundOutcome {
+    run_observed_round(reconcilers, world, queue, now, limits, &mut |_, _| {})
+}
+
+/// `begins` is told of each decision before it is made.
+pub fn run_observed_round(
+    reconcilers: &Reconcilers,
+    world: &World,
+    queue: &mut WorkQueue,
+    now: Time,
+    limits: Limits,
+    begins: &mut dyn FnMut(&'static str, &Key),
+) -> RoundOutcome {
     queue.begin_round(reconcilers, world, now);
     let mut outcome = RoundOutcome::default();
     let mut state = RoundState::default();
     let mut digester = Digester::default();
-    let mut bytes = 0;
+    let (mut bytes, mut shares, mut postponed) = (0, BTreeMap::<Text, usize>::new(), Vec::new());
     let mut taken = VecDeque::from(in_order(
         reconcilers,
         world,
@@ -83,11 +101,21 @@ pub fn run_round(
     ));
     while outcome.drafts.len() < limits.proposals && bytes < limits.bytes {
         let Some(next) = taken.pop_front() else { break };
-        let (woken_by, (index, key)) = (next.woken_by(), next.queue_key);
-        let Some(reconciler) = reconcilers.get(index) else {
+        let Some(reconciler) = reconcilers.get(next.queue_key.0) else {
             continue;
         };
+        let share = shares
+            .entry(namespace_of(&next.queue_key.1).clone())
+            .or_default();
+        if *share >= limits.namespace_bytes && !reconciler.high_priority() {
+            postponed.push(next);
+            continue;
+        }
+        let (woken_by, (index, key)) = (next.woken_by(), next.queue_key);
+        begins(reconciler.name(), &key);
         let decision = decide(reconciler, world, &key, &mut state, now);
+        let weight = weight_of(&decision, world, &key);
+        (bytes, *share) = (bytes + weight, *share + weight);
         let digest = digester.add(&decision);
         let record = DecisionRecord { woken_by, digest };
         outcome.digest.decisions.push(record);
@@ -101,7 +129,6 @@ pub fn run_round(
                 .push((reconciler.name(), key.clone(), waiting));
         }
         for draft in decision.drafts {
-            bytes += size(&draft);
             outcome.drafts.push(Decided {
                 reconciler: reconciler.name(),
                 key: key.clone(),
@@ -112,7 +139,10 @@ pub fn run_round(
         }
     }
     outcome.digest.all = digester.finish();
-    queue.put_back(taken);
+    queue.put_back(postponed.into_iter().chain(taken));
+    shares
+        .keys()
+        .for_each(|namespace| queue.end_turn(namespace));
     outcome.next_at = queue.next_at();
     outcome
 }
@@ -147,6 +177,16 @@ pub(crate) fn decide(
     state: &mut RoundState,
     now: Time,
 ) -> Decision {
+    if let Some(until) = world.set_aside_until(reconciler.name(), key, now) {
+        return give_up(
+            reconciler.name(),
+            world,
+            key,
+            Waiting::SetAside { until },
+            now,
+        )
+        .requeue(until);
+    }
     // The world is immutable and the round's state only ever counts more than was placed, so what a panic leaves is still sound.
     catch_unwind(AssertUnwindSafe(|| {
         reconciler.decide(world, key, state, now)
@@ -159,11 +199,22 @@ pub(crate) fn decide(
         let broken = Waiting::Broken {
             why: why.unwrap_or_else(|| "a panic without a message".to_owned()),
         };
-        Decision {
-            drafts: Vec::from_iter(warning(reconciler.name(), world, key, &broken, now)),
-            ..Decision::wait(broken)
-        }
+        give_up(reconciler.name(), world, key, broken, now)
     })
+}
+
+/// The decision for an object that cannot be reconciled as it is.
+pub(crate) fn give_up(
+    component: &str,
+    world: &World,
+    key: &Key,
+    why: Waiting,
+    now: Time,
+) -> Decision {
+    Decision {
+        drafts: Vec::from_iter(warning(component, world, key, &why, now)),
+        ..Decision::wait(why)
+    }
 }
 
 /// Tells `kubectl describe` why nothing happens to an object. Once, so that deciding again decides nothing; and never of an Event, for what
@@ -181,7 +232,10 @@ fn warning(
     let event = EventSpec {
         component,
         severity: Severity::Warning,
-        reason: "FailedReconcile",
+        reason: match broken {
+            Waiting::Broken { .. } => "FailedReconcile",
+            other => other.name(),
+        },
         message: truncated(broken.to_string()),
     };
     let event = record_event_once(world, about, &event, now)?;
@@ -194,28 +248,12 @@ fn warning(
     })
 }
 
-/// An estimate of the proposal's size in bytes.
-fn size(draft: &Draft) -> usize {
-    let objects = draft
-        .writes
-        .iter()
-        .filter_map(|(_, operation)| operation.object());
-    objects.map(json_size).sum::<usize>() + 200 * (draft.writes.len() + draft.expectations.len())
-}
-
-/// About the length of the serialised value.
-fn json_size(value: &Value) -> usize {
-    match value {
-        Value::Object(map) => {
-            2 + map
-                .iter()
-                .map(|(name, value)| name.len() + 4 + json_size(value))
-                .sum::<usize>()
-        }
-        Value::Array(list) => 2 + list.iter().map(|value| 1 + json_size(value)).sum::<usize>(),
-        Value::String(text) => 2 + text.len(),
-        Value::Null | Value::Bool(_) | Value::Number(_) => 5,
-    }
+fn weight_of(decision: &Decision, world: &World, key: &Key) -> usize {
+    let large = world
+        .get(key)
+        .filter(|cached| cached.object.bytes.len() > LARGE_OBJECT_BYTES);
+    large.map_or(0, |cached| cached.weight())
+        + decision.drafts.iter().map(Draft::weight).sum::<usize>()
 }
 
 #[cfg(test)]
@@ -321,12 +359,6 @@ mod tests {
             assert_eq!(decided, *expected, "{limits:?}");
         }
         assert!(queue.is_empty());
-    }
-
-    #[test]
-    fn estimates_the_size_of_json() {
-        let value = serde_json::json!({ "data": { "text": "x".repeat(500) }, "ports": [{ "port": 8080, "name": null }, []] });
-        assert!(json_size(&value).abs_diff(value.to_string().len()) < 10);
     }
 
     #[test]

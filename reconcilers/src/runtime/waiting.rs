@@ -105,6 +105,10 @@ pub enum Waiting {
     Unreadable { why: String },
     /// The decision panicked. The key is not retried until a trigger enqueues it again.
     Broken { why: String },
+    /// Servers have repeatedly died in this decision.
+    SetAside { until: Time },
+    /// What the controller would build from the object is past a limit.
+    TooLarge { why: String },
 }
 
 impl Waiting {
@@ -157,6 +161,8 @@ impl Waiting {
             Self::Grace { .. } => "Grace",
             Self::Unreadable { .. } => "Unreadable",
             Self::Broken { .. } => "Broken",
+            Self::SetAside { .. } => types::deaths::SET_ASIDE,
+            Self::TooLarge { .. } => "TooLarge",
         }
     }
 }
@@ -267,6 +273,11 @@ impl fmt::Display for Waiting {
             Self::LocalVolume { why } | Self::Attachment { why } => f.write_str(why),
             Self::Grace { until } => write!(f, "until {until}"),
             Self::Unreadable { why } => write!(f, "failed to decode the object: {why}"),
+            Self::SetAside { until } => write!(
+                f,
+                "set aside, because servers died repeatedly while reconciling it; it is tried again when it is edited, or at {until}"
+            ),
+            Self::TooLarge { why } => write!(f, "too large to be reconciled: {why}"),
             Self::Broken { why } => write!(f, "the controller panicked: {why}"),
         }
     }

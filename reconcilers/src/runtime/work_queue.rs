@@ -3,11 +3,12 @@
 //! The leader calls `resync` when it starts to lead and `fold` for each event. A key is queued at most once and keeps its position
 //! until it is decided, so a busy key cannot starve another. The queue is bounded by the world: one entry for each key of each reconciler.
 
+use super::fair_order::{FairOrder, Position, QueueKey};
 use super::resync::Resync;
 use super::wake_cause::WakeCause;
 use super::{Expansion, Reconcilers};
 use crate::world::{Delta, World, WorldChange, resource};
-use eventstore::{Event, EventKind, Key, Time};
+use eventstore::{Event, EventKind, Key, Text, Time};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The delay after a first refusal. It doubles with each further one, up to `MAX_BACK_OFF_MS`.
@@ -16,12 +17,11 @@ const MAX_BACK_OFF_MS: i64 = 60_000;
 
 #[derive(Clone, Debug, Default)]
 pub struct WorkQueue {
-    order: BTreeMap<Position, QueueKey>,
+    order: FairOrder,
     queued: BTreeMap<QueueKey, (Position, WakeCause)>,
     timers: BTreeSet<(Time, QueueKey)>,
     /// (when the timer fires, the revision that woke the key before).
     timer_of: BTreeMap<QueueKey, (Time, u64)>,
-    last_sequence: u64,
     resync: Resync,
     parked: BTreeMap<QueueKey, Parked>,
     /// The last delay of each key that is backing off. Each has a timer, so it is decided again and leaves this map.
@@ -41,12 +41,6 @@ struct Parked {
     timer: Option<(Time, u64)>,
     back_off_ms: Option<i64>,
 }
-
-/// (the reconciler's number, its key).
-pub(super) type QueueKey = (usize, Key);
-
-/// (is of normal priority, sequence number), so that high priority sorts first.
-type Position = (bool, u64);
 
 /// A key that was taken from the queue to be decided.
 #[derive(Debug)]
@@ -181,7 +175,7 @@ impl WorkQueue {
             return;
         };
         let woken = self.queued.remove(&queue_key).map(|(position, cause)| {
-            self.order.remove(&position);
+            self.order.remove(position, key);
             cause
         });
         let parked = Parked {
@@ -228,11 +222,11 @@ impl WorkQueue {
 
     /// How many keys are queued, not counting timers.
     pub fn len(&self) -> usize {
-        self.order.len()
+        self.queued.len()
     }
 
     pub fn is_empty(&self) -> bool {
-        self.order.is_empty() && self.resync.is_done()
+        self.queued.is_empty() && self.resync.is_done()
     }
 
     /// Forgets the back-off of keys that were not refused again, and enqueues the keys whose timers have expired and a slice of the resync.
@@ -298,10 +292,19 @@ impl WorkQueue {
     /// Returns the keys that did not fit into the round to their former positions.
     pub(super) fn put_back(&mut self, left: impl IntoIterator<Item = WorkItem>) {
         for item in left {
+            // A group key may have enqueued it again.
+            if let Some((again, _)) = self.queued.get(&item.queue_key) {
+                self.order.remove(*again, &item.queue_key.1);
+            }
             self.order.insert(item.position, item.queue_key.clone());
             self.queued
                 .insert(item.queue_key, (item.position, item.cause));
         }
+    }
+
+    /// Puts the keys of a namespace that has had its share of a round behind those of the others.
+    pub(super) fn end_turn(&mut self, namespace: &Text) {
+        self.order.end_turn(namespace);
     }
 
     /// Records that a key was decided. The decision's timer replaces the key's earlier one.
@@ -358,9 +361,7 @@ impl WorkQueue {
         }
         let reconciler = reconcilers.get(queue_key.0);
         let normal_priority = reconciler.is_none_or(|reconciler| !reconciler.high_priority());
-        self.last_sequence += 1;
-        let position = (normal_priority, self.last_sequence);
-        self.order.insert(position, queue_key.clone());
+        let position = self.order.push(normal_priority, queue_key.clone());
         self.queued.insert(queue_key, (position, cause));
     }
 }

@@ -2,6 +2,7 @@
 
 use super::framework::{Placement, Preemption, Request, Unschedulable};
 use super::indexes::unschedulable_message;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{self, Write, absent, expect, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft, Waiting};
@@ -76,7 +77,9 @@ pub fn preempt(request: &Request<'_>, preemption: Preemption) -> Decision {
     let (preemptor, key) = (request.cached, &request.cached.object.key);
     let mut writes = report(request, message, Some(&node));
     let mut expectations = vec![unchanged(preemptor)];
-    for victim in &victims {
+    // The victims that do not fit are chosen again when these are gone.
+    let mut budget = Budget(budget::DRAFT);
+    for victim in victims.iter().take_while(|it| budget.admits(it.weight())) {
         let message = format!(
             "{}: preempting to accommodate a higher priority pod",
             request.pod.scheduler
@@ -94,7 +97,7 @@ pub fn preempt(request: &Request<'_>, preemption: Preemption) -> Decision {
         ));
         expectations.push(unchanged(victim));
     }
-    for pod in &displaced {
+    for pod in displaced.iter().take_while(|it| budget.admits(it.weight())) {
         writes.extend(nominate(pod, None));
         expectations.push(unchanged(pod));
     }

@@ -52,6 +52,11 @@ impl CachedObject {
         }
     }
 
+    /// What it takes in memory when decoded. Computing it reads all its bytes.
+    pub fn weight(&self) -> usize {
+        encoding::weight::of_json(&self.object.bytes)
+    }
+
     /// An owner must be cluster-scoped or in its dependent's namespace.
     pub fn may_own(&self, dependent: &Self) -> bool {
         let namespace = &self.object.key.namespace;

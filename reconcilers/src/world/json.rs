@@ -25,4 +25,6 @@ pub(super) struct ConditionJson {
     pub status: String,
     #[serde(deserialize_with = "or_default")]
     pub reason: String,
+    #[serde(deserialize_with = "or_default")]
+    pub message: String,
 }

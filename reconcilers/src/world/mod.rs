@@ -20,6 +20,7 @@ mod pod_volumes;
 mod readings;
 pub mod resource;
 pub mod selector_index;
+pub mod set_aside;
 mod topology;
 
 pub use cached_object::{CachedObject, TypedView};
@@ -77,6 +78,8 @@ pub struct World {
     config: Option<Arc<Object>>,
     /// By the uid of their autoscaler.
     readings: OrdMap<Uuid, Arc<Object>>,
+    /// By the uid of their object.
+    death_records: OrdMap<Uuid, set_aside::Record>,
     readiness: NodeReadiness,
     declared: Indexes,
 }
@@ -120,7 +123,13 @@ impl World {
     /// Whether the world keeps anything of this resource's objects. It ignores most hidden resources.
     pub fn reads(resource: &str) -> bool {
         !resource.starts_with('~')
-            || [NODE_BINDS, CONFIG_RESOURCE, readings::READINGS].contains(&resource)
+            || [
+                NODE_BINDS,
+                CONFIG_RESOURCE,
+                readings::READINGS,
+                set_aside::RESOURCE,
+            ]
+            .contains(&resource)
     }
 
     /// The key of the reconcilers' configuration, which the leader writes before its first round.
@@ -457,6 +466,7 @@ impl World {
 
     fn set_hidden(&mut self, key: &Key, object: Option<&Arc<Object>>) {
         self.set_reading(key, object);
+        self.set_death_record(key, object);
         if key.resource == CONFIG_RESOURCE {
             self.config = object.cloned();
         }

@@ -8,6 +8,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use std::net::IpAddr;
 use types::json::or_default;
+use types::node_notices;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Node {
@@ -23,6 +24,8 @@ pub struct Node {
     pub internal_ips: Vec<IpAddr>,
     pub external_ips: Vec<IpAddr>,
     pub images: NodeImages,
+    /// The ports of Services on which its host listens, like `22/TCP`.
+    pub ports_in_use: Vec<Text>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -85,6 +88,15 @@ impl Node {
     }
 
     fn of(json: NodeJson) -> Self {
+        let in_use = json
+            .status
+            .conditions
+            .iter()
+            .filter(|it| it.name == node_notices::PORTS_IN_USE && it.status == "True");
+        let ports_in_use = in_use
+            .flat_map(|it| it.message.split(node_notices::SEPARATOR))
+            .map(Text::from)
+            .collect();
         let ready = json
             .status
             .conditions
@@ -109,6 +121,7 @@ impl Node {
             internal_ips: addresses("InternalIP"),
             external_ips: addresses("ExternalIP"),
             images: NodeImages::of(&json.status.images),
+            ports_in_use,
             unschedulable: json.spec.unschedulable,
             taints: json.spec.taints,
             // The API fills allocatable from capacity; a node written before that has only one of them.

@@ -7,10 +7,11 @@
 use super::decision::{Admitted, AdmittedDraft, Answered, Decision, Source};
 use admission::write::{Environment, Origin, Overlay, Prepared, Stage, Transaction};
 use apiserver::registry::{Answers, Registry, WEBHOOKS_TIMEOUT, Webhooks};
-use eventstore::{Actor, Expectation, Expected, Key, Time};
+use encoding::weight;
+use eventstore::{Actor, Expectation, Expected, Key, Text, Time};
 use futures::FutureExt;
-use reconcilers::{Draft, Reconcilers, Refusal, Verb, World};
-use std::collections::BTreeSet;
+use reconcilers::{Draft, Reconcilers, Refusal, Verb, World, namespace_of};
+use std::collections::{BTreeMap, BTreeSet};
 use std::panic::AssertUnwindSafe;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -21,6 +22,10 @@ use types::write::Operation;
 const CALLING_TIME: Duration = Duration::from_secs(10);
 /// How long the webhooks of an Event may delay the writes beside it. After one that took so long, the decision's Events are dropped.
 const EVENT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The weight of the objects that a batch writes or deletes for one namespace. A round cannot know it, because admission adds to objects.
+/// A decision ends at the first draft past it, and its key is decided again.
+const MAX_NAMESPACE_WEIGHT: usize = 96 << 20;
 
 /// One admission of a decision.
 struct Pass<'a> {
@@ -60,6 +65,7 @@ pub(super) struct Batch {
     admitted: Vec<Admitted>,
     /// Decisions that must wait for a webhook.
     deferred: Vec<Decision>,
+    weights: BTreeMap<Text, usize>,
 }
 
 impl Batch {
@@ -71,6 +77,7 @@ impl Batch {
             term,
             admitted: Vec::new(),
             deferred: Vec::new(),
+            weights: BTreeMap::new(),
         }
     }
 
@@ -184,7 +191,7 @@ impl Batch {
             write: 0,
             drops_events: false,
         };
-        let mut writes = 0;
+        let (mut writes, namespace) = (0, namespace_of(&admitted.source.key).clone());
         for (position, draft) in drafts.into_iter().enumerate() {
             (pass.draft, pass.write) = (position, writes);
             writes += draft.writes.len();
@@ -192,6 +199,10 @@ impl Batch {
                 Mode::Call { until } if Instant::now() > until => break,
                 Mode::Resume { accepted } if accepted.contains(&position) => continue,
                 _ => {}
+            }
+            if self.weights.get(&namespace) >= Some(&MAX_NAMESPACE_WEIGHT) {
+                admitted.has_conflict = true;
+                break;
             }
             // A panic would otherwise crash each leader in turn.
             let result =
@@ -211,6 +222,7 @@ impl Batch {
                     if let (Mode::Resume { .. }, Some(previous)) = (mode, admitted.drafts.last()) {
                         draft.expectations.extend(self.created_by(previous));
                     }
+                    *self.weights.entry(namespace.clone()).or_default() += self.weight_of(&draft);
                     admitted.drafts.push(draft);
                 }
                 Err(Failure::Deferred) if mode != Mode::Round => {
@@ -228,6 +240,15 @@ impl Batch {
             }
         }
         Some(admitted)
+    }
+
+    fn weight_of(&self, draft: &AdmittedDraft) -> usize {
+        let objects = draft.changes.iter().filter_map(|change| {
+            self.overlay
+                .get(&change.key)
+                .or(self.overlay.base().get(&change.key))
+        });
+        objects.map(|object| weight::of_json(&object.bytes)).sum()
     }
 
     /// An expectation that holds only if the log accepts a draft that creates an object. The next draft of a resumed decision carries
@@ -276,6 +297,11 @@ impl Batch {
                 }
                 Err(error) => Err(Stage::Validation.refuses(error)),
             };
+            // The log would refuse the whole round.
+            if let Err(error) = transaction.check_size() {
+                let message = error.message;
+                return Err(Failure::Refused(Refusal { key, verb, message }));
+            }
             pass.drops_events |= deadline.is_some_and(|deadline| Instant::now() >= deadline);
             match result {
                 Ok(Some(_)) => {}

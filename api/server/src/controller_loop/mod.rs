@@ -6,12 +6,14 @@
 mod adapter_metrics;
 mod admission;
 mod broken;
+mod deaths;
 mod decision;
 mod propose;
 mod readings;
 mod term;
 
 pub use broken::BrokenDecisions;
+pub use deaths::DeathRecorder;
 
 use apiserver::Api;
 use eventstore::Event;
@@ -70,6 +72,7 @@ pub async fn run(
     api: Api,
     mut config: Config,
     broken: BrokenDecisions,
+    mut deaths: DeathRecorder,
     mut trust: watch::Receiver<Arc<Trust>>,
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
@@ -95,6 +98,7 @@ pub async fn run(
             registry,
             reconcilers: Arc::new(Reconcilers::new(Vec::new())),
             broken,
+            marks: deaths.marks.clone(),
         },
     };
     drop(view);
@@ -103,6 +107,7 @@ pub async fn run(
         if trust.has_changed().unwrap_or(false) {
             this.set_root_ca(&trust.borrow_and_update().ca_pem);
         }
+        deaths.record(&replica).await;
         this.follow_leadership().await;
         if let Some(term) = &mut this.term {
             collector.poll(&this.world, &this.wanted.kinds);

@@ -5,19 +5,26 @@
 use super::admission::Batch;
 use super::decision::{Admitted, Answered, Decision, Source, decisions};
 use super::propose::Proposer;
-use super::{BrokenDecisions, LeaderError, POLL_INTERVAL};
+use super::{BrokenDecisions, LeaderError, POLL_INTERVAL, deaths};
 use apiserver::registry::Registry;
 use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
-use reconcilers::{LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, run_round};
+use reconcilers::{
+    Draft, LOGIC, Limits, Reconcilers, RoundState, WorkQueue, World, namespace_of,
+    run_observed_round,
+};
+use shares::Pool;
 use std::sync::Arc;
 use std::time::Duration;
+use tasks::CrashMarks;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
 /// A key whose draft met a conflict, or could not be proposed, is decided again after this.
 const RETRY_MS: i64 = 50;
-/// Decisions that may wait for webhooks at once. Further ones back off.
-const MAX_PARKED: usize = 1_000;
+/// The weight of the decisions that wait for webhooks, shared by namespace. Further ones back off.
+const MAX_PARKED_WEIGHT: usize = 128 << 20;
+/// What a parked decision counts as at least.
+const MIN_PARKED_WEIGHT: usize = 64 << 10;
 
 /// Calendar time by the steps that the world has folded, so that it agrees with the world and the queue's timers.
 pub(super) fn now_in(world: &World, replica: &replica::Replica) -> Time {
@@ -31,6 +38,7 @@ pub(super) struct Shared {
     pub reconcilers: Arc<Reconcilers>,
     pub worker: Box<dyn seams::Worker>,
     pub broken: BrokenDecisions,
+    pub marks: CrashMarks,
 }
 
 /// Dropping it cancels the webhook calls in flight.
@@ -41,6 +49,7 @@ pub(super) struct Term {
     /// Over an older world the scheduler would not see the pods that it has placed.
     min_revision: u64,
     parked: JoinSet<Answered>,
+    parked_weight: Pool,
     resumed: Vec<Answered>,
 }
 
@@ -51,6 +60,7 @@ impl Term {
             queue: WorkQueue::default(),
             min_revision,
             parked: JoinSet::new(),
+            parked_weight: Pool::new(MAX_PARKED_WEIGHT),
             resumed: Vec::new(),
         }
     }
@@ -101,10 +111,23 @@ impl Term {
             std::mem::take(&mut self.queue),
             Batch::new(&shared.registry, self.number),
         );
+        let marks = shared.marks.clone();
         let (queue, outcome, batch) = seams::run(&*shared.worker, move || {
-            let mut outcome =
-                run_round(&reconcilers, &own_world, &mut queue, now, Limits::default());
+            let mut mark = None;
+            let mut begins = |reconciler, key: &_| {
+                drop(mark.take());
+                mark = deaths::mark(&marks, &own_world, reconciler, key);
+            };
+            let mut outcome = run_observed_round(
+                &reconcilers,
+                &own_world,
+                &mut queue,
+                now,
+                Limits::default(),
+                &mut begins,
+            );
             for decision in decisions(std::mem::take(&mut outcome.drafts)) {
+                begins(decision.source.reconciler, &decision.source.key);
                 batch.admit(decision, &reconcilers, &own_world, now);
             }
             (queue, outcome, batch)
@@ -141,11 +164,13 @@ impl Term {
         }
         let (reconcilers, world) = (shared.reconcilers.clone(), world.clone());
         let mut batch = Batch::new(&shared.registry, self.number);
+        let marks = shared.marks.clone();
         let batch = seams::run(&*shared.worker, move || {
             let mut state = RoundState::default();
             for answered in resumed {
                 let Decision { source, drafts } = &answered.decision;
                 let (name, key) = (source.reconciler, &source.key);
+                let _mark = deaths::mark(&marks, &world, name, key);
                 if reconcilers::confirm(&reconcilers, name, &world, key, drafts, &mut state, now) {
                     batch.resume(answered, &reconcilers, &world, now);
                 } else {
@@ -216,24 +241,36 @@ impl Term {
         for mut decision in deferred {
             match round_revision {
                 Some(None) => self.retry(shared, &decision.source, now),
-                _ if self.parked.len() >= MAX_PARKED => {
-                    self.back_off(shared, &decision.source, now)
-                }
                 Some(Some(revision)) => {
                     decision.source.cause.round = revision;
-                    self.park(shared, decision);
+                    self.park(shared, decision, now);
                 }
-                None => self.park(shared, decision),
+                None => self.park(shared, decision, now),
             }
         }
     }
 
-    fn park(&mut self, shared: &Shared, decision: Decision) {
+    fn park(&mut self, shared: &Shared, decision: Decision, now: Time) {
         let source = &decision.source;
+        let weight = decision
+            .drafts
+            .iter()
+            .map(Draft::weight)
+            .sum::<usize>()
+            .max(MIN_PARKED_WEIGHT);
+        let Some(share) = self
+            .parked_weight
+            .try_take(namespace_of(&source.key), weight)
+        else {
+            return self.back_off(shared, source, now);
+        };
         self.queue
             .park(&shared.reconcilers, source.reconciler, &source.key);
         let batch = Batch::new(&shared.registry, self.number);
-        self.parked.spawn(batch.call_webhooks(decision));
+        self.parked.spawn(async move {
+            let _share = share;
+            batch.call_webhooks(decision).await
+        });
     }
 
     fn retry(&mut self, shared: &Shared, source: &Source, now: Time) {

@@ -103,6 +103,7 @@ struct Plan<'a> {
     template: Template,
     deletions: Vec<Draft>,
     creations: Vec<Draft>,
+    max_creations: usize,
     /// The end of the earliest back-off, and the name of its pod.
     back_off: Option<(Time, String)>,
 }
@@ -140,6 +141,7 @@ fn with_plan(
         template,
         deletions: Vec::new(),
         creations: Vec::new(),
+        max_creations: owned_pods::limit::burst(set.weight()),
         back_off: None,
     };
     let slots = plan.slots(&pods.held);

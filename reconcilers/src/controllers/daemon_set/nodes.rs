@@ -120,7 +120,7 @@ impl<'a> Plan<'a> {
                 return;
             }
         };
-        if self.creations.len().max(self.deletions.len()) >= BURST {
+        if self.creations.len() >= self.max_creations || self.deletions.len() >= BURST {
             return;
         }
         let intent = format!("delete the pod on {}: it has finished", slot.node);
@@ -167,7 +167,7 @@ impl<'a> Plan<'a> {
 
     /// Does nothing if the decision has enough creations.
     pub(super) fn create(&mut self, slot: &mut Slot<'a>, why: &str) {
-        if self.creations.len() < BURST {
+        if self.creations.len() < self.max_creations {
             let draft = self.creation(slot, 0, why);
             self.creations.push(draft);
         }

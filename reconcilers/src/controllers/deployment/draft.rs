@@ -2,6 +2,7 @@
 
 use super::{NAME, Rollout, status, version};
 use crate::controllers::owned_pods::limit;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{absent, active_namespace, delete, unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
@@ -15,8 +16,13 @@ impl Rollout<'_> {
         let mut expectations: Vec<Expectation> = Vec::new();
         let mut writes = Vec::new();
         let mut said: Vec<String> = Vec::new();
+        let mut budget = Budget(budget::DRAFT);
         for version in self.all() {
+            if budget.is_used_up() {
+                break;
+            }
             if let Some(write) = version::write(version, self.budget) {
+                budget.admits(write.1.object().map_or(0, encoding::weight::of));
                 expectations.push(
                     version
                         .cached
@@ -45,7 +51,11 @@ impl Rollout<'_> {
                 writes.extend(record_event(self.world, self.cached, &event, self.now));
             }
         }
-        for doomed in &self.doomed {
+        for doomed in self
+            .doomed
+            .iter()
+            .take_while(|it| budget.admits(it.weight()))
+        {
             expectations.push(unchanged(doomed));
             writes.push(delete(doomed));
             said.push(format!("forget {}", doomed.object.key.name));

@@ -20,17 +20,22 @@ pub fn groups(
     spec: &ServiceSpec,
     family: Family,
 ) -> Vec<Group> {
-    let mut groups: BTreeMap<String, Group> = BTreeMap::new();
+    let mut groups: BTreeMap<Vec<_>, Group> = BTreeMap::new();
     for backend in selection::backends(world, service, spec, family) {
-        let ports = ports(spec, &backend);
+        let numbers = backend
+            .ports(spec)
+            .into_iter()
+            .map(|(port, number)| (&port.name, number));
         let endpoint = endpoint(world, service, spec, &backend);
-        let group = groups.entry(ports.to_string()).or_insert_with(|| Group {
-            ports,
+        let group = groups.entry(numbers.collect()).or_insert_with(|| Group {
+            ports: ports(spec, &backend),
             endpoints: BTreeMap::new(),
         });
         group.endpoints.insert(name(&endpoint), endpoint);
     }
-    groups.into_values().collect()
+    let mut groups = Vec::from_iter(groups.into_values());
+    groups.sort_by_cached_key(|group| group.ports.to_string());
+    groups
 }
 
 /// What tells an endpoint apart from others: the pod's uid.

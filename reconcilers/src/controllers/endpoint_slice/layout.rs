@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Endpoints in one slice.
-const MAX_ENDPOINTS: usize = 100;
+pub const MAX_ENDPOINTS: usize = 100;
 
 /// A slice as it is to be.
 pub struct Slice {

@@ -13,7 +13,7 @@ use crate::runtime::change::{
     absent, active_namespace, controller_reference, create, delete, unchanged, update,
 };
 use crate::runtime::events::{record_event, record_event_once};
-use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting};
+use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting, give_up};
 use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Expectation, Intent, Key, Time};
 use layout::{Slice, lay_out};
@@ -84,6 +84,9 @@ impl Reconciler for EndpointSlices {
         };
         if !selection::is_published(world, cached, &spec) {
             return Decision::nothing();
+        }
+        if let Err(why) = selection::check_size(world, cached, &spec) {
+            return give_up(NAME, world, key, why, now);
         }
         let (mut families, mut primary) = (Vec::new(), None);
         for family in Family::all_of(&spec) {

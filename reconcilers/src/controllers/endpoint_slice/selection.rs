@@ -1,9 +1,13 @@
 //! Which pods stand behind a Service, and on which ports. EndpointSlices and Endpoints both publish this.
 
+use super::layout::MAX_ENDPOINTS;
 use crate::controllers::selector_index;
+use crate::runtime::Waiting;
 use crate::world::{CachedObject, Delta, Index, Pod, World, resource};
+use encoding::weight;
 use eventstore::Key;
 use serde_json::{Map, Value, json};
+use std::collections::BTreeSet;
 use types::decode;
 use types::k8s_openapi::api::core::v1::{ServicePort, ServiceSpec};
 use types::k8s_openapi::apimachinery::pkg::util::intstr::IntOrString;
@@ -36,6 +40,39 @@ pub fn is_published(world: &World, service: &CachedObject, spec: &ServiceSpec) -
         && spec.type_.as_deref() != Some("ExternalName")
         && !service.object.is_terminating()
         && world.namespace_is_active(&service.object.key.namespace)
+}
+
+/// A Service's ports and labels are repeated in each slice, and pods that give its named ports different numbers share no slice.
+pub fn check_size(
+    world: &World,
+    service: &CachedObject,
+    spec: &ServiceSpec,
+) -> Result<(), Waiting> {
+    /// Up to this, the copies weigh no more than the pods.
+    const SMALL_WEIGHT: usize = 16 << 10;
+    const PORT_WEIGHT: usize = 1 << 10;
+    let ports = spec.ports.iter().flatten();
+    let each = ports.clone().count() * PORT_WEIGHT + weight::of(&labels(service, spec).into());
+    if each <= SMALL_WEIGHT {
+        return Ok(());
+    }
+    let has_names = ports
+        .into_iter()
+        .any(|port| matches!(port.target_port, Some(IntOrString::String(_))));
+    let pods = Vec::from_iter(backends(world, service, spec, Family::all_of(spec)[0]));
+    let groups = BTreeSet::from_iter(
+        pods.iter()
+            .map(|it| has_names.then_some(&it.pod.named_ports)),
+    );
+    check_copies(groups.len() + pods.len() / MAX_ENDPOINTS, each)
+}
+
+pub fn check_copies(slices: usize, weight_each: usize) -> Result<(), Waiting> {
+    weight::Budget::default()
+        .charge(slices * weight_each)
+        .map_err(|why| Waiting::TooLarge {
+            why: format!("its ports and metadata, repeated in each EndpointSlice, are {why}"),
+        })
 }
 
 /// The Services that select a pod, before or after its change. A pod without an address is no endpoint.

@@ -83,6 +83,9 @@ fn publish(
     spec: &ServiceSpec,
     stored: Option<&CachedObject>,
 ) -> Decision {
+    if let Err(why) = selection::check_size(world, service, spec) {
+        return Decision::wait(why);
+    }
     let key = namesake(&service.object.key, resource::ENDPOINTS);
     let before = match stored {
         Some(stored) => stored.object.to_value(),

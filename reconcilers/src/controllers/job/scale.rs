@@ -7,6 +7,7 @@ use super::{NAME, backoff, template, tracking};
 use crate::controllers::owned_pods::limit::Allowance;
 use crate::controllers::owned_pods::{self, BURST, OwnedPod, rank};
 use crate::runtime::Draft;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::unchanged;
 use eventstore::{Key, Time};
 use std::collections::{BTreeMap, BTreeSet};
@@ -45,7 +46,11 @@ impl<'a> Scaling<'a> {
         ));
         let missing = wanted - occupying.len() as i64;
         if missing > 0 && run.may_create_pods() {
-            scaling.allowance = Allowance::new(active.iter().map(|pod| pod.owned()), missing);
+            scaling.allowance = Allowance::new(
+                active.iter().map(|pod| pod.owned()),
+                missing,
+                run.job.weight(),
+            );
             scaling.create(run, progress, &occupying);
         }
         scaling
@@ -145,5 +150,7 @@ fn surplus<'a>(
         best_first.partition(|pod| is_needed(pod, &mut seen));
     surplus.extend(needed.into_iter().skip(wanted).rev());
     surplus.truncate(BURST);
+    let mut budget = Budget(budget::DECISION);
+    surplus.retain(|pod| budget.admits(pod.cached.weight()));
     surplus
 }

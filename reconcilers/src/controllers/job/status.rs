@@ -7,6 +7,7 @@ use super::scale::Scaling;
 use super::{NAME, failure_policy, finished, tracking};
 use crate::controllers::owned_pods::{self, BURST};
 use crate::runtime::Draft;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{Write, unchanged, update_status};
 use crate::runtime::events::record_event;
 use eventstore::{Expectation, Intent, Key, Time};
@@ -130,9 +131,9 @@ impl<'a> StatusWriter<'a> {
                     false => pod.is_tracked && (is_over || has_ended),
                 }
         }));
-        let (mut bytes, mut deletions) = (0, Vec::new());
+        let (mut bytes, mut budget, mut deletions) = (0, Budget(budget::DECISION), Vec::new());
         for (number, pod) in due.into_iter().enumerate() {
-            if number == BURST || bytes > MAX_POD_BYTES {
+            if number == BURST || bytes > MAX_POD_BYTES || !budget.admits(pod.cached.weight()) {
                 self.has_backlog = true;
                 break;
             }

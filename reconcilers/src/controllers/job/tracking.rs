@@ -2,6 +2,7 @@
 
 use super::pod::JobPod;
 use crate::controllers::owned_pods::BURST;
+use crate::runtime::budget;
 use crate::runtime::change::{Write, unchanged, update};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{CachedObject, Delta, World, resource};
@@ -60,7 +61,7 @@ pub(super) fn release(
 ) -> Vec<Draft> {
     let pods = world.controlled(job.object.uid(), resource::PODS);
     let pods = pods.filter(|pod| is_tracked(pod) && job.may_own(pod) && is_uncountable(pod));
-    pods.take(BURST).map(|pod| release_pod(pod)).collect()
+    budget::within(pods.take(BURST).map(|pod| release_pod(pod))).collect()
 }
 
 fn release_pod(pod: &CachedObject) -> Draft {

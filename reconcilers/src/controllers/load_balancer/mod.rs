@@ -87,14 +87,19 @@ impl Reconciler for LoadBalancers {
             return write_status(world, cached, &BTreeSet::new(), None, now);
         }
         let conflicts = round.get_or_insert_with(|| PortConflicts::read(world, self.server_port));
-        if let Some(why) = conflicts.of(key) {
-            let waiting = Waiting::LoadBalancer {
-                why: why.to_owned(),
-            };
-            return write_status(world, cached, &BTreeSet::new(), Some(why), now).waiting(waiting);
-        }
-        let nodes = round.get_or_insert_with(|| IngressNodes::read(world));
-        let addresses = nodes.addresses(world, key, &service);
+        let addresses = match conflicts.of(key) {
+            Some(why) => Err(why.to_owned()),
+            None => round
+                .get_or_insert_with(|| IngressNodes::read(world))
+                .addresses(world, key, &service),
+        };
+        let addresses = match addresses {
+            Ok(addresses) => addresses,
+            Err(why) => {
+                return write_status(world, cached, &BTreeSet::new(), Some(&why), now)
+                    .waiting(Waiting::LoadBalancer { why });
+            }
+        };
         let decision = write_status(world, cached, &addresses, None, now);
         if !addresses.is_empty() {
             return decision;

@@ -1,7 +1,7 @@
 //! The node addresses that a LoadBalancer Service is published at.
 
-use super::services::{keeps_traffic_local, slices_of};
-use crate::controllers::endpoint_slice::selection::Family;
+use super::services::{keeps_traffic_local, ports, slices_of};
+use crate::controllers::endpoint_slice::selection::{Family, protocol};
 use crate::world::{CachedObject, World};
 use eventstore::{Key, Text};
 use std::collections::BTreeSet;
@@ -32,7 +32,17 @@ impl IngressNodes {
         Self(nodes.collect())
     }
 
-    pub fn addresses(&self, world: &World, key: &Key, service: &Service) -> BTreeSet<IpAddr> {
+    /// Nodes whose hosts listen on one of the Service's ports are left out. If that leaves none, the error describes the conflict.
+    pub fn addresses(
+        &self,
+        world: &World,
+        key: &Key,
+        service: &Service,
+    ) -> Result<BTreeSet<IpAddr>, String> {
+        let wanted = BTreeSet::from_iter(
+            ports(service).map(|port| format!("{}/{}", port.port, protocol(port))),
+        );
+        let mut conflict = None;
         let local = keeps_traffic_local(service).then(|| nodes_with_endpoints(world, key));
         let families = service
             .spec
@@ -49,19 +59,34 @@ impl IngressNodes {
             if families.contains(&family)
                 && local.as_ref().is_none_or(|local| local.contains(&**node))
             {
-                addresses.insert(*address);
+                let mut in_use = world
+                    .node(node)
+                    .into_iter()
+                    .flat_map(|(_, node)| &node.ports_in_use);
+                match in_use.find(|port| wanted.contains(port.as_str())) {
+                    Some(port) => conflict = conflict.or(Some((port, node))),
+                    None => {
+                        addresses.insert(*address);
+                    }
+                }
             }
             if addresses.len() == MAX_ADDRESSES {
                 break;
             }
         }
-        addresses
+        match conflict.filter(|_| addresses.is_empty()) {
+            Some((port, node)) => Err(format!(
+                "port {port} is used by a program on node {node}; choose another port"
+            )),
+            None => Ok(addresses),
+        }
     }
 }
 
 /// Everything that `IngressNodes` reads of a Node.
-pub fn inputs(cached: &CachedObject) -> ([Option<IpAddr>; 2], bool) {
-    (node_addresses(cached), is_simulated(cached))
+pub fn inputs(cached: &CachedObject) -> ([Option<IpAddr>; 2], bool, Option<&[Text]>) {
+    let ports_in_use = cached.node().map(|node| &*node.ports_in_use);
+    (node_addresses(cached), is_simulated(cached), ports_in_use)
 }
 
 fn is_simulated(cached: &CachedObject) -> bool {

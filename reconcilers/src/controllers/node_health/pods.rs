@@ -1,6 +1,7 @@
 //! The pods of a node that is not ready are not ready either, which takes them out of their Services.
 
 use super::NAME;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{unchanged, update_status};
 use crate::runtime::events::record_event;
 use crate::runtime::{Decision, Draft};
@@ -25,6 +26,7 @@ pub(super) fn follow(
     mut decision: Decision,
     now: Time,
 ) -> Decision {
+    let mut budget = Budget(budget::DECISION);
     for (cached, pod) in world.pods_on(node) {
         let wanted = match unready {
             Some("False") if pod.ready => Condition::new("Ready", "False", REASON, WHILE_CONNECTED),
@@ -35,7 +37,7 @@ pub(super) fn follow(
             None if is_marked(cached, pod) => Condition::new("Ready", "True", "", ""),
             _ => continue,
         };
-        if decision.drafts.len() > MAX_PODS {
+        if decision.drafts.len() > MAX_PODS || !budget.admits(cached.weight()) {
             return decision.requeue(now);
         }
         let mut object = cached.object.to_value();
@@ -62,7 +64,9 @@ pub(super) fn follow(
 
 /// Whether the pod was ready at its node's last report, and is not ready only because the node reported Ready=False.
 fn is_marked(cached: &CachedObject, pod: &Pod) -> bool {
-    !pod.ready && pod.phase == PodPhase::Running && {
+    let has_text =
+        || str::from_utf8(&cached.object.bytes).is_ok_and(|json| json.contains(WHILE_CONNECTED));
+    !pod.ready && pod.phase == PodPhase::Running && has_text() && {
         let object = cached.object.to_value();
         let ready = conditions::find(&object["status"], "Ready");
         ready.is_some_and(|ready| ready["message"] == WHILE_CONNECTED)

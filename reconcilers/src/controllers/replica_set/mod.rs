@@ -110,7 +110,7 @@ fn decide_set(
     if !cached.object.is_terminating() {
         let missing = replicas - active.len() as i64;
         if missing > 0 {
-            let allowance = Allowance::new(active.iter().copied(), missing);
+            let allowance = Allowance::new(active.iter().copied(), missing, cached.weight());
             decision.drafts = create_pods(world, cached, allowance.pods);
             if let Some(last) = decision.drafts.last_mut() {
                 last.writes

@@ -4,13 +4,17 @@
 
 use super::{NAME, Plan, identity};
 use crate::runtime::Draft;
+use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{absent, controller_reference, create, expect, unchanged, update};
 use crate::runtime::events::record_event_once;
 use crate::world::{CachedObject, Delta, Owner};
+use encoding::weight;
 use eventstore::{Expected, Key};
 use serde_json::{Value, json};
 use types::events::{EventSpec, Severity};
 use types::json::{ensure_list, ensure_map, entries, items, text};
+
+const MAX_TEMPLATES: usize = 256;
 
 /// One claim template, for one pod.
 pub struct PodClaim<'a> {
@@ -25,6 +29,25 @@ pub fn is_relevant(delta: &Delta) -> bool {
         before.meta.owners != after.meta.owners
             || before.object.is_terminating() != after.object.is_terminating()
     })
+}
+
+/// Of one pod's new claims, each of which gets the set's selector as labels.
+pub fn weight(set: &Value) -> usize {
+    let templates = &set["spec"]["volumeClaimTemplates"];
+    weight::of(templates) + items(templates).len() * weight::of(&set["spec"]["selector"])
+}
+
+/// A pod and its claims are created by one draft.
+pub fn check_size(set: &Value) -> Result<(), String> {
+    match items(&set["spec"]["volumeClaimTemplates"]).len() <= MAX_TEMPLATES
+        && weight(set) <= budget::DRAFT
+    {
+        true => Ok(()),
+        false => Err(format!(
+            "a pod may have {MAX_TEMPLATES} claims from templates, with a decoded size of {} MiB together",
+            budget::DRAFT >> 20
+        )),
+    }
 }
 
 impl<'a> Plan<'a> {
@@ -94,14 +117,15 @@ impl<'a> Plan<'a> {
         json!({ "kind": "PersistentVolumeClaim", "apiVersion": "v1", "metadata": metadata, "spec": claim.template["spec"] })
     }
 
-    /// Adds the updates that give the pod's existing claims the right owner. `stored` is None for a new pod.
+    /// Adds the updates that give the pod's existing claims the right owner. `stored` is None for a new pod. False if not all fit the draft.
     pub(super) fn retain_claims(
         &self,
         pod: &Key,
         stored: Option<&CachedObject>,
         is_surplus: bool,
         draft: &mut Draft,
-    ) {
+    ) -> bool {
+        let mut budget = Budget(budget::DRAFT);
         let wanted = match stored {
             Some(stored) if is_surplus && self.deletes_claims("whenScaled") => Some(stored),
             _ => self.deletes_claims("whenDeleted").then_some(self.set),
@@ -126,6 +150,9 @@ impl<'a> Plan<'a> {
             let wanted = wanted.filter(|_| !has_conflict);
             let expected = wanted.map(|owner| (Some(owner.object.uid()), true));
             if !own.iter().map(|it| (it.uid, it.controller)).eq(expected) {
+                if !budget.admits(claim.weight()) {
+                    return false;
+                }
                 draft.expectations.push(unchanged(claim));
                 draft
                     .writes
@@ -135,6 +162,7 @@ impl<'a> Plan<'a> {
                 self.report_conflict(&key, draft);
             }
         }
+        true
     }
 
     fn report_conflict(&self, claim: &Key, draft: &mut Draft) {

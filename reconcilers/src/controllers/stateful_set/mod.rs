@@ -14,7 +14,10 @@ use crate::controllers::claim::Ownership;
 use crate::controllers::owned_pods::OwnedPod;
 use crate::controllers::owned_pods::replica::Replica;
 use crate::controllers::revisions::{History, Revisions};
-use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
+use crate::runtime::budget::{self, Budget};
+use crate::runtime::{
+    Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting, give_up,
+};
 use crate::world::{CachedObject, Index, World, resource};
 use eventstore::{Key, Text, Time};
 use serde_json::Value;
@@ -100,6 +103,7 @@ struct Plan<'a> {
     /// The pods by ordinal, as the drafts so far leave them.
     pods: BTreeMap<i64, Replica<'a>>,
     deletions: Vec<Draft>,
+    deletion_budget: Budget,
     repairs: Vec<Draft>,
     creations: Vec<Draft>,
     /// The ordinals of `deletions`.
@@ -126,6 +130,9 @@ fn with_plan(world: &World, key: &Key, now: Time, then: fn(Plan) -> Decision) ->
         };
     }
     let object = set.object.to_value();
+    if let Err(why) = claims::check_size(&object) {
+        return give_up(NAME, world, key, Waiting::TooLarge { why }, now);
+    }
     let history = REVISIONS.history(world, set, &object, revisions.held);
     then(Plan::new(
         world, set, &object, &spec, history, &pods.held, now,
@@ -174,6 +181,7 @@ impl<'a> Plan<'a> {
             wanted: start..start + i64::from(spec.replicas.unwrap_or(1).max(0)),
             pods,
             deletions: Vec::new(),
+            deletion_budget: Budget(budget::DECISION),
             repairs: Vec::new(),
             creations: Vec::new(),
             deleted: BTreeSet::new(),

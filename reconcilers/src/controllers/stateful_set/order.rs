@@ -2,7 +2,7 @@
 //!
 //! With OrderedReady each of these steps changes one pod, and only when the steps before it are complete.
 
-use super::{NAME, Plan, identity};
+use super::{NAME, Plan, claims, identity};
 use crate::controllers::owned_pods::BURST;
 use crate::controllers::owned_pods::limit::Allowance;
 use crate::controllers::owned_pods::replica::Replica;
@@ -94,7 +94,9 @@ impl<'a> Plan<'a> {
     fn scale_in_parallel(&mut self) {
         let present = self.pods.range(self.wanted.clone()).count() as i64;
         let stored = self.pods.values().filter_map(|pod| pod.stored);
-        let allowance = Allowance::new(stored, self.replicas() - present);
+        let weight =
+            claims::weight(self.object) + self.set.weight().max(self.history.weight(&self.current));
+        let allowance = Allowance::new(stored, self.replicas() - present, weight);
         let first_updated = self.first_updated();
         let mut blocked = 0;
         for ordinal in self.wanted.clone() {

@@ -3,6 +3,7 @@
 use super::{Plan, identity};
 use crate::controllers::owned_pods::replica::{REVISION_LABEL, Replica};
 use crate::controllers::owned_pods::{self, BURST, OwnedPod, template};
+use crate::runtime::budget;
 use crate::runtime::change::{unchanged, update};
 use crate::runtime::{Draft, Waiting};
 use crate::world::PodPhase;
@@ -72,13 +73,20 @@ impl Plan<'_> {
     /// Does nothing if the pod is terminating, or if the decision has enough deletions.
     pub(super) fn delete(&mut self, ordinal: i64, why: &str) {
         let owned = self.pods.get(&ordinal).and_then(Replica::live);
-        let Some(owned) = owned.filter(|_| self.deletions.len() < BURST) else {
+        let Some(owned) =
+            owned.filter(|_| self.deletions.len() < BURST && !self.deletion_budget.is_used_up())
+        else {
             return;
         };
         let intent = format!("delete pod {}: {why}", owned.name());
         let mut draft = owned_pods::delete(self.set, owned.cached, intent);
         let (key, is_surplus) = (&owned.cached.object.key, !self.wanted.contains(&ordinal));
-        self.retain_claims(key, Some(owned.cached), is_surplus, &mut draft);
+        let is_complete = self.retain_claims(key, Some(owned.cached), is_surplus, &mut draft);
+        self.deletion_budget.admits(draft.weight());
+        if !is_complete {
+            // Repairs give the claims their owner first.
+            return;
+        }
         self.deletions.push(draft);
         self.deleted.insert(ordinal);
         match self.pods.get_mut(&ordinal) {
@@ -94,7 +102,7 @@ impl Plan<'_> {
             .iter()
             .filter(|(at, _)| !self.deleted.contains(at));
         let drafts = pods.filter_map(|(ordinal, pod)| self.repair_pod(*ordinal, pod.stored?));
-        self.repairs = drafts.take(BURST).collect();
+        self.repairs = budget::within(drafts.take(BURST)).collect();
     }
 
     fn repair_pod(&self, ordinal: i64, owned: OwnedPod) -> Option<Draft> {

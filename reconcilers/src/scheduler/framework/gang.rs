@@ -16,6 +16,8 @@ use types::definition::DEFINITIONS;
 const MAX_PODS: usize = 500;
 /// Their total size. The other half of a proposal is left for Events, expectations and volumes.
 const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
+/// A pod that is heavier than this for its size counts by its weight.
+const WEIGHT_PER_BYTE: usize = 16;
 
 /// What the round has decided about each group.
 #[derive(Default)]
@@ -104,7 +106,12 @@ impl Framework {
         }
         let mut bytes = 0;
         let within_limits = pending.iter().take(MAX_PODS).take_while(|request| {
-            bytes += request.cached.object.bytes.len();
+            bytes += request
+                .cached
+                .object
+                .bytes
+                .len()
+                .max(request.cached.weight() / WEIGHT_PER_BYTE);
             bytes <= MAX_BYTES
         });
         let pending = Vec::from_iter(within_limits);

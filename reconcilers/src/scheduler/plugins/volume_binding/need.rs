@@ -57,6 +57,12 @@ impl Open {
 impl VolumeBinding {
     /// The error is the reason why no node can take the pod.
     pub(super) fn needs_of(&mut self, cycle: &Cycle<'_>) -> Result<Vec<Need>, String> {
+        let budget = encoding::weight::Budget::default();
+        for named in &cycle.pod.claims {
+            let claim = cycle.world.get(&named.key(&cycle.cached.object.key));
+            let charged = budget.charge(claim.map_or(0, |claim| claim.weight()));
+            charged.map_err(|why| format!("the pod's PersistentVolumeClaims have {why}"))?;
+        }
         let claims = cycle
             .pod
             .claims

@@ -1,0 +1,146 @@
+//! Marks the decision in progress, and after a crash records in the log in which one this server died.
+
+use apiserver::server_write;
+use eventstore::{Change, Expectation, Expected, Intent, Key, Mutation, VERSION_RETENTION, View};
+use reconcilers::World;
+use reconcilers::set_aside::{self, Record};
+use replica::membership::stored;
+use replica::{Draft, Replica};
+use std::path::Path;
+use std::time::Duration;
+use tasks::{CrashMarks, Mark};
+use tokio::time::Instant;
+use uuid::Uuid;
+
+const FILE: &str = "deciding";
+/// The controllers wait meanwhile.
+const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The default marks nothing.
+#[derive(Default)]
+pub struct DeathRecorder {
+    pub(super) marks: CrashMarks,
+    /// The previous process's death, until the log has it.
+    unrecorded: Option<Death>,
+}
+
+struct Death {
+    reconciler: String,
+    uid: Uuid,
+    version: i64,
+}
+
+/// A key without an object is not marked, because nobody could edit it.
+pub(super) fn mark<'a>(
+    marks: &'a CrashMarks,
+    world: &World,
+    reconciler: &str,
+    key: &Key,
+) -> Option<Mark<'a>> {
+    let cached = world.get(key)?;
+    let (uid, version) = (cached.object.uid(), set_aside::version(cached));
+    Some(marks.mark(&format!("{uid} {version} {reconciler} {key}")))
+}
+
+impl Death {
+    fn parse(mark: &str) -> Option<Self> {
+        let mut words = mark.split(' ');
+        Some(Self {
+            uid: words.next()?.parse().ok()?,
+            version: words.next()?.parse().ok()?,
+            reconciler: words.next()?.to_owned(),
+        })
+    }
+
+    /// Also removes the records that no longer count. None if the object is gone.
+    fn draft(&self, view: &View, clock_ms: i64) -> Option<Draft> {
+        let object = view
+            .objects()
+            .find(|object| object.uid() == self.uid)?
+            .key
+            .clone();
+        let key = Record::key(self.uid);
+        let before = view.get(&key);
+        let mut deaths = before
+            .and_then(|it| Record::read(it))
+            .map(|record| record.deaths)
+            .unwrap_or_default();
+        let own = deaths.entry(self.reconciler.clone()).or_default();
+        *own = own.and_another(self.version, clock_ms);
+        let is = before.map_or(Expected::Absent, |it| Expected::Revision(it.revision()));
+        let what = format!(
+            "record a server's death in a decision of {}",
+            self.reconciler
+        )
+        .into();
+        let mut changes = vec![stored::put(
+            key.clone(),
+            "Deaths",
+            &Record { object, deaths },
+        )];
+        for other in view
+            .list(set_aside::RESOURCE, None)
+            .filter(|other| other.key != key)
+        {
+            if Record::read(other)
+                .is_none_or(|record| record.deaths.values().all(|it| it.is_forgotten(clock_ms)))
+            {
+                changes.push(Change {
+                    key: other.key.clone(),
+                    what: Mutation::Remove,
+                });
+            }
+        }
+        Some(Draft::objects(
+            Intent::Reconcile { what },
+            vec![Expectation { key, is }],
+            changes,
+        ))
+    }
+}
+
+impl DeathRecorder {
+    pub fn open(data_dir: &Path) -> Self {
+        let (marks, left) = CrashMarks::open(&data_dir.join(FILE));
+        let unrecorded = left.first().and_then(|decision| {
+            tracing::error!(
+                decision,
+                "the previous process died during a controller's decision"
+            );
+            Death::parse(decision)
+        });
+        Self { marks, unrecorded }
+    }
+
+    /// Call it before this server starts its controllers. Without a leader it has no effect.
+    pub(super) async fn record(&mut self, replica: &Replica) {
+        let Some(death) = &self.unrecorded else {
+            return;
+        };
+        let mut was_planned = false;
+        let plan = |view: &View| {
+            was_planned = true;
+            Ok((view.level >= VERSION_RETENTION)
+                .then(|| death.draft(view, replica.clock().ms()))
+                .flatten())
+        };
+        let (mut request, deadline) = (
+            server_write::request(replica),
+            Instant::now() + RECORD_TIMEOUT,
+        );
+        let written = server_write::hidden(replica, &mut request, deadline, plan).await;
+        // A write whose outcome is unknown is not repeated, because one death must not count as two.
+        if was_planned {
+            self.unrecorded = None;
+            if let Err(error) = written {
+                tracing::warn!(%error, "failed to record the previous process's death");
+            }
+        }
+    }
+}
+
+impl Drop for DeathRecorder {
+    fn drop(&mut self) {
+        self.marks.close();
+    }
+}
