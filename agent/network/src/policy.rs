@@ -62,9 +62,20 @@ pub struct Enforcement {
     pub selected: BTreeSet<String>,
     /// Why their policies are not in force, or not up to date.
     pub problem: Option<String>,
+    /// Those of them that lack rules, because their namespace has too many.
+    over_limit: BTreeSet<String>,
 }
 
 impl Enforcement {
+    /// Why the policies of the pod with this uid are not in force as they are written.
+    pub fn problem_of(&self, uid: &str) -> Option<&str> {
+        let of_node = self
+            .problem
+            .as_deref()
+            .filter(|_| self.selected.contains(uid));
+        of_node.or(self.over_limit.contains(uid).then_some(rules::OVER_LIMIT))
+    }
+
     fn admits(&self, sandbox: &Sandbox) -> bool {
         let covers = |covered: &Vec<IpAddr>| {
             let mut addresses = sandbox.addresses.iter();

@@ -7,6 +7,7 @@ mod conntrack;
 mod health;
 mod host;
 mod layout;
+mod listeners;
 pub(crate) mod netlink;
 mod rules;
 mod ruleset;
@@ -16,6 +17,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
@@ -26,9 +28,11 @@ use tokio_util::task::AbortOnDropHandle;
 
 use self::health::HealthChecks;
 use self::host::Host;
+use self::listeners::Listeners;
+pub use self::listeners::Ports;
 use self::ruleset::{Ruleset, UdpTargets};
 use self::table::Table;
-use crate::cluster::{Cluster, ClusterWatch};
+use crate::cluster::{Cluster, ClusterWatch, Protocol};
 use crate::family::Family;
 
 /// How often the table is checked for a flush, and the node's interfaces are read.
@@ -45,6 +49,8 @@ pub struct ProxyConfig {
     pub node_name: String,
     /// The node's primary address, of either family.
     pub node_ip: IpAddr,
+    /// Gets the ports of Services that are not served at the node's addresses, because the host listens on them.
+    pub ports_in_use: watch::Sender<Ports>,
 }
 
 /// Runs until the sender of `cluster` is dropped, and retries failures. Nothing is written before the first snapshot. The rules stay in
@@ -83,6 +89,7 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         family,
         programmed: None,
         uplink: None,
+        listeners: None,
         next_check: Instant::now(),
         udp_targets,
     };
@@ -120,6 +127,8 @@ struct Proxy {
     /// What the kernel holds. `None` if that is unknown, which makes the next write a full one.
     programmed: Option<(Ruleset, Table)>,
     uplink: Option<u32>,
+    /// Read at most once between two checks, and only if a Service may conflict with them.
+    listeners: Option<Listeners>,
     next_check: Instant,
     udp_targets: watch::Sender<UdpTargets>,
 }
@@ -131,7 +140,8 @@ impl Proxy {
             self.check().await?;
             self.next_check = Instant::now() + CHECK_INTERVAL;
         }
-        let host = Host::new(&self.config, self.family, cluster, self.uplink);
+        let mut host = Host::new(&self.config, self.family, cluster, self.uplink);
+        host.reserved = self.reserved(cluster).await?;
         self.programmed = match self.update(cluster, &host).await {
             Some(updated) => Some(updated),
             None => Some(self.rewrite(cluster, &host).await?),
@@ -139,7 +149,35 @@ impl Proxy {
         Ok(host)
     }
 
+    async fn reserved(
+        &mut self,
+        cluster: &Cluster,
+    ) -> io::Result<BTreeSet<(IpAddr, Protocol, u16)>> {
+        let node = cluster.nodes.get(&self.config.node_name).into_iter();
+        let addresses = node.flat_map(|node| node.internal_ips.iter().chain(&node.external_ips));
+        let addresses = BTreeSet::from_iter(addresses.copied().chain([self.config.node_ip]));
+        if self.listeners.is_none() && listeners::exposed(cluster).next().is_some() {
+            self.listeners = Some(blocking(Listeners::read).await?);
+        }
+        let ports = self
+            .listeners
+            .as_ref()
+            .map(|it| it.conflicts(cluster, &addresses))
+            .unwrap_or_default();
+        // The IPv4 proxy runs in every cluster.
+        if self.family == Family::V4 && *self.config.ports_in_use.borrow() != ports {
+            self.config.ports_in_use.send_replace(ports.clone());
+        }
+        let at = |address| {
+            ports
+                .iter()
+                .map(move |(protocol, port)| (address, *protocol, *port))
+        };
+        Ok(addresses.into_iter().flat_map(at).collect())
+    }
+
     async fn check(&mut self) -> io::Result<()> {
+        self.listeners = None;
         let node_ip = self.config.node_ip;
         self.uplink = blocking(move || host::interface_with(node_ip)).await?;
         if let Some((ruleset, mut table)) = self.programmed.take() {

@@ -89,6 +89,7 @@ impl Enforcer {
             let written = self.write(&rules, due).await;
             enforcement.problem = written.err().map(|error| error.to_string());
             enforcement.selected = rules.selected.clone();
+            enforcement.over_limit = rules.over_limit.clone();
             enforcement.admitted = rules.addresses.clone();
             if enforcement.problem.is_some() {
                 let admitted = &mut enforcement.admitted;
@@ -124,9 +125,9 @@ impl Enforcer {
             self.written = None;
         }
         if self.written.as_ref() != Some(&wanted) {
-            self.written = None;
+            let before = self.written.take().flatten();
             match &wanted {
-                Some(wanted) => wanted.write(name).await?,
+                Some(wanted) => wanted.write(name, before.as_ref()).await?,
                 None if table::exists(name).await? => table::delete(name).await?,
                 None => {}
             }

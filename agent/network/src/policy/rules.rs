@@ -1,29 +1,50 @@
 //! From NetworkPolicies to the matches that allow a new connection, in `nft`'s syntax. Only addresses and numbers get into them.
 
 mod matches;
+mod sets;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
+use std::sync::Arc;
 
-use types::network_policy::{
-    DNS_NAMESPACE, NamedPort, NetworkPolicy, Peer, PolicyPod, PortNumber, Rule,
-};
+use types::network_policy::{DNS_NAMESPACE, NamedPort, NetworkPolicy, PolicyPod, PortNumber, Rule};
 
 use super::{PolicyObjects, Sandbox};
 use crate::cluster::ObjectName;
 use crate::family::Family;
+pub(super) use sets::{Set, Sets, name_after};
 
 const DNS_PORT: u16 = 53;
+/// For one namespace and direction on a node. Each selector and named port counts as a match too, because it is tried on every pod.
+const MAX_MATCHES: usize = 5_000;
+const MAX_SET_ELEMENTS: usize = 200_000;
+pub(super) const OVER_LIMIT: &str = "its namespace has too many rules or addresses, so some connections that they allow are dropped";
 
 #[derive(Debug, Default)]
 pub(super) struct Rules {
-    /// A connection to a pod of this node is allowed if it matches one of these.
-    pub ingress: Vec<String>,
-    pub egress: Vec<String>,
+    pub ingress: Allowed,
+    pub egress: Allowed,
+    pub sets: Sets,
     /// The addresses of each pod of this node, by uid.
     pub addresses: BTreeMap<String, Vec<IpAddr>>,
     /// The uids of those that a policy selects.
     pub selected: BTreeSet<String>,
+    pub over_limit: BTreeSet<String>,
+}
+
+/// A connection in one direction is allowed if it has one of these matches.
+#[derive(Debug, Default)]
+pub(super) struct Allowed {
+    /// For the pods that no policy selects, and from a pod to itself.
+    pub general: Vec<String>,
+    pub namespaces: Vec<NamespaceRules>,
+}
+
+#[derive(Debug)]
+pub(super) struct NamespaceRules {
+    /// Matches its selected pods, in each family.
+    pub pods: Vec<String>,
+    pub matches: Vec<String>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -85,16 +106,16 @@ pub(super) fn compute(
             .collect(),
         dns,
     };
-    let mut selected = BTreeSet::new();
     let local = compiler.local.iter();
-    Rules {
-        ingress: compiler.direction(Direction::Ingress, &mut selected),
-        egress: compiler.direction(Direction::Egress, &mut selected),
+    let mut rules = Rules {
         addresses: local
             .map(|one| (one.pod.uid.clone(), one.addresses.clone()))
             .collect(),
-        selected,
-    }
+        ..Rules::default()
+    };
+    rules.ingress = compiler.direction(Direction::Ingress, &mut rules);
+    rules.egress = compiler.direction(Direction::Egress, &mut rules);
+    rules
 }
 
 /// A sandbox is newer than any status, so it decides who has its addresses.
@@ -124,34 +145,70 @@ fn addresses_of(members: &[&Member]) -> BTreeSet<IpAddr> {
 }
 
 impl Compiler<'_> {
-    fn direction(&self, direction: Direction, selected: &mut BTreeSet<String>) -> Vec<String> {
-        let (mut allowed, mut isolated) = (Vec::new(), BTreeSet::new());
-        for (name, policy) in &self.objects.policies {
-            let Some(rules) = direction.rules(policy) else {
-                continue;
-            };
-            let mut targets = self.local.clone();
-            targets.retain(|one| {
-                one.namespace == name.namespace && policy.pod_selector.matches(&one.pod.labels)
-            });
-            selected.extend(targets.iter().map(|one| one.pod.uid.clone()));
-            isolated.extend(addresses_of(&targets));
-            for rule in rules {
-                allowed.extend(self.rule(direction, &name.namespace, &targets, rule));
+    fn direction(&self, direction: Direction, out: &mut Rules) -> Allowed {
+        let (mut allowed, mut isolated, (own, _)) =
+            (Allowed::default(), BTreeSet::new(), direction.fields());
+        let policies = Vec::from_iter(&self.objects.policies);
+        for policies in policies.chunk_by(|a, b| a.0.namespace == b.0.namespace) {
+            let (pods, matches) = self.namespace(direction, policies, out);
+            if !matches.is_empty() {
+                let pods = Family::ALL
+                    .into_iter()
+                    .filter_map(|family| out.sets.addresses(family, own, &pods))
+                    .collect();
+                allowed.namespaces.push(NamespaceRules { pods, matches });
             }
+            isolated.extend(pods);
         }
         let mut open = addresses_of(&self.local);
         open.extend(self.unlisted.iter().copied());
         open.retain(|address| !isolated.contains(address));
-        let (own, _) = direction.fields();
-        let mut lines = Vec::new();
         for family in Family::ALL {
-            lines.extend(matches::addresses(family, own, &open));
+            allowed
+                .general
+                .extend(out.sets.addresses(family, own, &open));
             // A pod always reaches itself, also through a Service.
-            lines.extend(matches::to_itself(family, &isolated));
+            allowed.general.extend(out.sets.loops(family, &isolated));
         }
-        lines.extend(allowed);
-        lines
+        allowed
+    }
+
+    /// The addresses that one namespace's policies isolate, and what they allow. Past a limit, pods are still isolated.
+    fn namespace(
+        &self,
+        direction: Direction,
+        policies: &[(&ObjectName, &Arc<NetworkPolicy>)],
+        out: &mut Rules,
+    ) -> (BTreeSet<IpAddr>, Vec<String>) {
+        let (mut isolated, mut matches, mut cost) = (BTreeSet::new(), Vec::new(), 0);
+        let max_elements = out.sets.elements + MAX_SET_ELEMENTS;
+        for (name, policy) in policies {
+            let mut targets = self.local.clone();
+            targets.retain(|one| {
+                one.namespace == name.namespace && policy.pod_selector.matches(&one.pod.labels)
+            });
+            let Some(rules) = direction.rules(policy).filter(|_| !targets.is_empty()) else {
+                continue;
+            };
+            let uids = targets.iter().map(|one| one.pod.uid.clone());
+            out.selected.extend(uids.clone());
+            isolated.extend(addresses_of(&targets));
+            for rule in rules {
+                let named = rule
+                    .ports
+                    .iter()
+                    .filter(|port| matches!(port.number, PortNumber::Named(_)));
+                cost += rule.pod_peers().count() + named.count();
+                if cost >= MAX_MATCHES || out.sets.elements >= max_elements {
+                    out.over_limit.extend(uids);
+                    break;
+                }
+                let own = self.rule(direction, &name.namespace, &targets, rule, &mut out.sets);
+                cost += own.len().max(1);
+                matches.extend(own);
+            }
+        }
+        (isolated, matches)
     }
 
     fn rule(
@@ -160,6 +217,7 @@ impl Compiler<'_> {
         namespace: &str,
         targets: &[&Member],
         rule: &Rule,
+        sets: &mut Sets,
     ) -> Vec<String> {
         let (own_field, peer_field) = direction.fields();
         let mut pods = self.all.clone();
@@ -171,16 +229,13 @@ impl Compiler<'_> {
         };
         let mut lines = Vec::new();
         for family in Family::ALL {
-            let Some(own) = matches::addresses(family, own_field, &own_addresses) else {
+            let Some(own) = sets.addresses(family, own_field, &own_addresses) else {
                 continue;
             };
-            let mut peers = Vec::from_iter(matches::addresses(family, peer_field, &pods));
-            peers.extend(rule.peers.iter().filter_map(|peer| match peer {
-                Peer::Block { cidr, except } => matches::block(family, peer_field, cidr, except),
-                Peer::Pods(_) => None,
-            }));
-            let mut ports = matches::port_ranges(&rule.ports);
-            ports.extend(matches::pod_ports(family, &named));
+            let mut peers = Vec::from_iter(sets.addresses(family, peer_field, &pods));
+            peers.extend(sets.blocks(family, peer_field, &rule.peers));
+            let mut ports = sets.port_ranges(&rule.ports);
+            ports.extend(sets.pod_ports(family, &named));
             if rule.peers.is_empty() {
                 peers.push(String::new());
             }
@@ -194,7 +249,7 @@ impl Compiler<'_> {
                 }
             }
             if direction == Direction::Egress {
-                let dns = self.dns_matches(family, namespace, rule).into_iter();
+                let dns = self.dns_matches(family, namespace, rule, sets).into_iter();
                 lines.extend(dns.map(|dns| format!("{own} {dns}")));
             }
         }
@@ -210,7 +265,13 @@ impl Compiler<'_> {
 
     /// Policies are written for a DNS server that runs as pods, so the agent's counts as one. Its address is also the node's, so such a
     /// rule opens only the DNS port.
-    fn dns_matches(&self, family: Family, namespace: &str, rule: &Rule) -> Vec<String> {
+    fn dns_matches(
+        &self,
+        family: Family,
+        namespace: &str,
+        rule: &Rule,
+        sets: &mut Sets,
+    ) -> Vec<String> {
         let port = |name: &str, protocol: &str| NamedPort {
             name: name.to_owned(),
             protocol: protocol.to_owned(),
@@ -238,7 +299,7 @@ impl Compiler<'_> {
         for port in server.ports.iter().filter(|port| allows(&port.protocol)) {
             allowed.insert((port.protocol.clone(), address, DNS_PORT));
         }
-        matches::pod_ports(family, &allowed)
+        sets.pod_ports(family, &allowed)
     }
 }
 

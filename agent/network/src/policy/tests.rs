@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde_json::{Value, json};
 use types::network_policy::RESOURCE;
 
-use super::rules::{Rules, compute};
+use super::rules::{Allowed, Rules, compute};
 use super::{NAMESPACES, PODS, PolicyObjects, Sandbox};
 use crate::cluster::ObjectName;
 
@@ -50,10 +50,26 @@ fn rules(objects: &PolicyObjects, sandboxes: &[(&str, Sandbox)]) -> Rules {
     compute("here", objects, &sandboxes, "10.0.1.1".parse().ok())
 }
 
+/// With each set in the place of its name.
+fn lines(rules: &Rules, allowed: &Allowed) -> Vec<String> {
+    let expand = |word: &str| {
+        word.strip_prefix('@')
+            .map_or(word, |name| &rules.sets.by_name[name].elements)
+            .to_owned()
+    };
+    let lines = allowed
+        .general
+        .iter()
+        .chain(allowed.namespaces.iter().flat_map(|it| &it.matches));
+    lines
+        .map(|line| Vec::from_iter(line.split(' ').map(expand)).join(" "))
+        .collect()
+}
+
 /// The matches after the one for the pod itself, without the pod's own address.
 fn allowed(lines: &[String], field: &str) -> String {
     assert_eq!(lines[0], "ip saddr . ip daddr { 10.0.1.2 . 10.0.1.2 }");
-    let own = format!("ip {field} {{ 10.0.1.2 }}");
+    let own = format!("ip {field} 10.0.1.2");
     let rest = lines[1..]
         .iter()
         .map(|line| match line.strip_prefix(&own).unwrap() {
@@ -73,24 +89,30 @@ fn ingress_rules_become_matches() {
     let rows = [
         (json!([]), ""),
         (json!([{}]), "all"),
-        (json!([{"from": [{"podSelector": web}]}]), "ip saddr { 10.0.2.2 }"),
+        (json!([{"from": [{"podSelector": web}]}]), "ip saddr 10.0.2.2"),
         (json!([{"from": [{"namespaceSelector": tools}]}]), "ip saddr { 10.0.2.3, 10.0.2.4 }"),
-        (json!([{"from": [{"namespaceSelector": tools, "podSelector": web}]}]), "ip saddr { 10.0.2.3 }"),
+        (json!([{"from": [{"namespaceSelector": tools, "podSelector": web}]}]), "ip saddr 10.0.2.3"),
         (json!([{"from": [{"namespaceSelector": {}, "podSelector": web}]}]), "ip saddr { 10.0.2.2, 10.0.2.3 }"),
         (json!([{"from": [{"podSelector": {"matchLabels": {"app": "none"}}}]}]), ""),
         (json!([{"from": [{"ipBlock": {"cidr": "10.0.0.1/8", "except": ["10.1.0.0/16", "10.1.2.0/24"]}}, {"ipBlock": {"cidr": "::/0"}}]}]),
-            "ip saddr 10.0.0.0/8 ip saddr != { 10.1.0.0/16 }"),
+            "ip saddr { 10.0.0.0-10.0.255.255, 10.2.0.0-10.255.255.255 }"),
+        (json!([{"from": [{"ipBlock": {"cidr": "0.0.0.0/0", "except": ["0.0.0.0/1", "192.0.0.0/2"]}}, {"ipBlock": {"cidr": "1.1.1.1/32"}}, {"ipBlock": {"cidr": "130.0.0.0/8"}}]}]),
+            "ip saddr { 1.1.1.1, 128.0.0.0-191.255.255.255 }"),
         (json!([{"ports": [{"port": 80, "endPort": 90}, {"port": 85}, {"port": 443}, {"protocol": "SCTP"}]}]),
             "tcp dport { 80-90, 443 }; meta l4proto sctp"),
         (json!([{"from": [{"podSelector": web}], "ports": [{"port": "main"}]}]),
-            "ip saddr { 10.0.2.2 } ip daddr . tcp dport { 10.0.1.2 . 5432 }"),
+            "ip saddr 10.0.2.2 ip daddr . tcp dport { 10.0.1.2 . 5432 }"),
         (json!([{"ports": [{"port": "main", "protocol": "UDP"}, {"port": "other"}]}]), ""),
     ];
     for (ingress, expected) in rows {
         let objects = cluster(json!({"policyTypes": ["Ingress"], "ingress": ingress}));
         let rules = rules(&objects, &[]);
-        assert_eq!(allowed(&rules.ingress, "daddr"), expected, "{ingress}");
-        assert_eq!(rules.egress, ["ip saddr { 10.0.1.2 }"]);
+        assert_eq!(
+            allowed(&lines(&rules, &rules.ingress), "daddr"),
+            expected,
+            "{ingress}"
+        );
+        assert_eq!(lines(&rules, &rules.egress), ["ip saddr 10.0.1.2"]);
         assert_eq!(Vec::from_iter(rules.selected), ["shop/db"]);
     }
 }
@@ -116,8 +138,12 @@ fn egress_rules_resolve_named_ports_on_the_peer_and_see_the_dns_server_as_a_pod(
     for (egress, expected) in rows {
         let objects = cluster(json!({"policyTypes": ["Egress"], "egress": egress}));
         let rules = rules(&objects, &[]);
-        assert_eq!(allowed(&rules.egress, "saddr"), expected, "{egress}");
-        assert_eq!(rules.ingress, ["ip daddr { 10.0.1.2 }"]);
+        assert_eq!(
+            allowed(&lines(&rules, &rules.egress), "saddr"),
+            expected,
+            "{egress}"
+        );
+        assert_eq!(lines(&rules, &rules.ingress), ["ip daddr 10.0.1.2"]);
     }
 }
 
@@ -131,11 +157,23 @@ fn a_sandbox_decides_who_has_its_address() {
     let objects = cluster(json!({"policyTypes": ["Ingress"]}));
     let moved = rules(&objects, &[("db", sandbox("shop/db", "10.0.1.9", false))]);
     assert_eq!(
-        moved.ingress,
+        lines(&moved, &moved.ingress),
         ["ip saddr . ip daddr { 10.0.1.9 . 10.0.1.9 }"]
     );
     // A static pod without a mirror pod has taken the address that the status of `db` still shows.
     let taken = rules(&objects, &[("static", sandbox("1", "10.0.1.2", true))]);
-    assert_eq!(taken.ingress, ["ip daddr { 10.0.1.2 }"]);
+    assert_eq!(lines(&taken, &taken.ingress), ["ip daddr 10.0.1.2"]);
     assert!(taken.addresses["shop/db"].is_empty());
+}
+
+#[test]
+fn a_namespace_with_too_many_rules_stays_isolated() {
+    let ingress = Vec::from_iter((1..=6_000).map(|port| json!({"ports": [{"port": port}]})));
+    let rules = rules(
+        &cluster(json!({"policyTypes": ["Ingress"], "ingress": ingress})),
+        &[],
+    );
+    let allowed = allowed(&lines(&rules, &rules.ingress), "daddr");
+    assert!(allowed.ends_with("; tcp dport 5000"));
+    assert_eq!(Vec::from_iter(rules.over_limit), ["shop/db"]);
 }

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 
 use super::ProxyConfig;
-use crate::cluster::{Cluster, Node};
+use crate::cluster::{Cluster, Node, Protocol};
 use crate::family::Family;
 
 /// A sibling is another node with the same address: its agent runs on this host and has a table of its own.
@@ -23,6 +23,8 @@ pub struct Host {
     pub sibling_pod_cidrs: Vec<IpNet>,
     /// The index of the interface that has the node's primary address.
     pub uplink: Option<u32>,
+    /// Where a Service would take the place of one of the host's own programs.
+    pub reserved: BTreeSet<(IpAddr, Protocol, u16)>,
 }
 
 impl Host {
@@ -59,6 +61,7 @@ impl Host {
             siblings: siblings.iter().map(|(name, _)| (*name).clone()).collect(),
             pod_cidrs,
             uplink,
+            reserved: BTreeSet::new(),
         }
     }
 

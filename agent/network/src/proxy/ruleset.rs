@@ -166,9 +166,26 @@ impl Ruleset {
         };
         let items = &mut rendered.items;
         items.insert(Item::ClusterIp(cluster_ip));
-        for port in service::ports(service) {
+        let max_ports = service::max_ports(&self.cluster, name, service);
+        if service.ports.len() > max_ports {
+            items.insert(Item::Ignored(format!(
+                "{name}: it needs too many rules, so only its first {max_ports} ports are served"
+            )));
+        }
+        for port in service::ports(service).take(max_ports) {
             let mut frontends = service::frontends(service, cluster_ip, port);
             frontends.retain(|(frontend, _)| {
+                let is_reserved = |address| {
+                    self.host
+                        .reserved
+                        .contains(&(address, frontend.protocol, frontend.port))
+                };
+                if frontend.address.is_some_and(is_reserved) {
+                    items.insert(Item::Ignored(format!(
+                        "{name}: the host listens on {frontend}"
+                    )));
+                    return false;
+                }
                 let owner = &self.claims[frontend][0];
                 let owned = *owner.service == *name && owner.port == port.port;
                 if !owned {
@@ -208,9 +225,10 @@ fn claims(cluster: &Cluster, name: &ObjectName, family: Family) -> Vec<(Frontend
     let Some((service, cluster_ip)) = service::proxied(cluster, name, family) else {
         return Vec::new();
     };
+    let ports = service::ports(service).take(service::max_ports(cluster, name, service));
     let name = Arc::new(name.clone());
     let mut claims = Vec::new();
-    for port in service::ports(service) {
+    for port in ports {
         for (frontend, kind) in service::frontends(service, cluster_ip, port) {
             let claim = Claim {
                 kind,

@@ -8,6 +8,11 @@ use super::host::Host;
 use crate::cluster::{Cluster, Endpoint, ObjectName, Protocol, Service, ServicePort, ServiceType};
 use crate::family::Family;
 
+/// The rules and set elements of one Service. Each port repeats its addresses, source ranges and endpoints.
+const MAX_ITEMS: usize = 250_000;
+/// With session affinity each endpoint has a set, which costs `nft` about as much as this many items.
+const AFFINITY_ITEMS: usize = 50;
+
 /// A destination that the proxy captures.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Frontend {
@@ -55,6 +60,17 @@ pub fn ports(service: &Service) -> impl Iterator<Item = &ServicePort> {
     let mut seen = BTreeSet::new();
     let ports = service.ports.iter();
     ports.filter(move |port| port.port != 0 && seen.insert((port.protocol, port.port)))
+}
+
+/// How many of a Service's ports are served.
+pub fn max_ports(cluster: &Cluster, name: &ObjectName, service: &Service) -> usize {
+    let endpoints: usize = cluster
+        .slices_of(name)
+        .map(|slice| slice.endpoints.len())
+        .sum();
+    let each = service.affinity_timeout_s.map_or(1, |_| AFFINITY_ITEMS);
+    let addresses = 1 + service.external_ips.len() + service.load_balancer_ips.len();
+    MAX_ITEMS.div_ceil(addresses + service.load_balancer_source_ranges.len() + each * endpoints)
 }
 
 /// The frontends that a port asks for, each once.
@@ -155,6 +171,10 @@ impl<'a> Endpoints<'a> {
         hinted(|endpoint| &endpoint.for_nodes, Some(&host.node_name))
             .or_else(|| hinted(|endpoint| &endpoint.for_zones, host.zone.as_deref()))
             .unwrap_or_else(|| self.select(|_| true))
+    }
+
+    pub fn all(&self) -> Vec<SocketAddr> {
+        self.matching(|_| true)
     }
 
     /// The endpoints that existing flows may stay with.

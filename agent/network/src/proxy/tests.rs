@@ -48,6 +48,7 @@ fn host(cluster: &Cluster) -> Host {
 
 fn host_of(family: Family, cluster: &Cluster) -> Host {
     let config = ProxyConfig {
+        ports_in_use: Default::default(),
         table: "services".to_owned(),
         node_name: "here".to_owned(),
         node_ip: [192, 0, 2, 1].into(),

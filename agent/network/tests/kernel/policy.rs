@@ -326,3 +326,59 @@ fn an_enforcer_that_cannot_enforce_says_so() {
     });
     assert_eq!(host.nft("list tables"), "");
 }
+
+/// A rule that allows this many separate blocks, and `tools/b1`.
+fn blocks(count: u32) -> Value {
+    let cidrs =
+        (0..count).map(|n| format!("{}/30", std::net::Ipv4Addr::from_bits((100 << 24) + 8 * n)));
+    let from = Vec::from_iter(
+        cidrs
+            .chain([format!("{}/32", B1.0)])
+            .map(|cidr| json!({"ipBlock": {"cidr": cidr}})),
+    );
+    json!([{"from": from, "ports": ports(json!({"port": 8080}))}])
+}
+
+#[test]
+fn many_blocks_are_one_set_which_other_namespaces_leave_alone() {
+    let net = Network::new();
+    // The second enforcer finds the sets of the first.
+    for _ in 0..2 {
+        let mut a = enforcer(&net);
+        a.policy("a1", "ingress", blocks(2_000));
+        let with_handles = || {
+            let table = net
+                .a
+                .try_run(
+                    &[
+                        "nft",
+                        "--handle",
+                        "--terse",
+                        "list table inet reckon-policy",
+                    ],
+                    "",
+                )
+                .unwrap();
+            Vec::from_iter(
+                table
+                    .lines()
+                    .filter(|line| line.contains("dport 8080"))
+                    .map(str::to_owned),
+            )
+        };
+        let before = with_handles();
+        assert_eq!(before.len(), 2);
+        a.pod("tools/new", "a", &["10.244.1.99"]);
+        a.set(
+            RESOURCE,
+            "tools/all",
+            Some(json!({"spec": {"podSelector": {}, "policyTypes": ["Ingress"], "ingress": [{}]}})),
+        );
+        a.publish();
+        a.admit("tools/new", &["10.244.1.99"]).unwrap();
+        assert_eq!(with_handles(), before);
+        assert_eq!(net.a2.tcp("10.244.1.11:8080"), "dropped");
+        assert!(net.b1.tcp("10.244.1.11:8080").contains(B1.0));
+        a.stop();
+    }
+}

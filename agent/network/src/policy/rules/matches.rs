@@ -1,76 +1,135 @@
 //! Matches on addresses and ports in `nft`'s syntax. Where nothing could match, a function returns no match at all.
 
 use std::collections::BTreeSet;
-use std::net::IpAddr;
+use std::fmt::Display;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
-use types::network_policy::{Port, PortNumber};
+use types::network_policy::{Peer, Port, PortNumber};
 
+use super::sets::Sets;
 use crate::family::Family;
 
 /// As Kubernetes and nftables spell them.
 const PROTOCOLS: [(&str, &str); 3] = [("TCP", "tcp"), ("UDP", "udp"), ("SCTP", "sctp")];
 
-/// An anonymous set, which goes with its rule.
-fn set(elements: impl Iterator<Item = String>) -> Option<String> {
-    let elements = Vec::from_iter(elements);
-    (!elements.is_empty()).then(|| format!("{{ {} }}", elements.join(", ")))
-}
+impl Sets {
+    /// `field` is `saddr` or `daddr`.
+    pub(super) fn addresses(
+        &mut self,
+        family: Family,
+        field: &str,
+        addresses: &BTreeSet<IpAddr>,
+    ) -> Option<String> {
+        let addresses = addresses.iter().filter(|address| family.has(**address));
+        let addresses = self.operand(family.address_type(), addresses.map(IpAddr::to_string))?;
+        Some(format!("{} {field} {addresses}", family.keyword()))
+    }
 
-/// `field` is `saddr` or `daddr`.
-pub fn addresses(family: Family, field: &str, addresses: &BTreeSet<IpAddr>) -> Option<String> {
-    let addresses = addresses.iter().filter(|address| family.has(**address));
-    let addresses = set(addresses.map(IpAddr::to_string))?;
-    Some(format!("{} {field} {addresses}", family.keyword()))
-}
+    /// A packet from one of the addresses to the same one.
+    pub(super) fn loops(&mut self, family: Family, addresses: &BTreeSet<IpAddr>) -> Option<String> {
+        let (ip, kind) = (family.keyword(), family.address_type());
+        let addresses = addresses.iter().filter(|address| family.has(**address));
+        let pairs = self.operand(
+            &format!("{kind} . {kind}"),
+            addresses.map(|address| format!("{address} . {address}")),
+        )?;
+        Some(format!("{ip} saddr . {ip} daddr {pairs}"))
+    }
 
-/// A packet from one of the addresses to the same one.
-pub fn to_itself(family: Family, addresses: &BTreeSet<IpAddr>) -> Option<String> {
-    let addresses = addresses.iter().filter(|address| family.has(**address));
-    let pairs = set(addresses.map(|address| format!("{address} . {address}")))?;
-    let ip = family.keyword();
-    Some(format!("{ip} saddr . {ip} daddr {pairs}"))
-}
-
-/// A block with an unreadable exception matches nothing.
-pub fn block(family: Family, field: &str, cidr: &str, except: &[String]) -> Option<String> {
-    let parse = |cidr: &str| cidr.parse::<IpNet>().ok().map(|cidr| cidr.trunc());
-    let cidr = parse(cidr).filter(|cidr| family.has(cidr.addr()))?;
-    let except = except.iter().map(|except| parse(except));
-    let mut except = except.collect::<Option<Vec<IpNet>>>()?;
-    except.retain(|except| family.has(except.addr()));
-    let field = format!("{} {field}", family.keyword());
-    // The intervals of a set must not overlap.
-    let except = IpNet::aggregate(&except);
-    Some(match set(except.iter().map(IpNet::to_string)) {
-        Some(except) => format!("{field} {cidr} {field} != {except}"),
-        None => format!("{field} {cidr}"),
-    })
-}
-
-/// One match for each protocol that has ports by number.
-pub fn port_ranges(ports: &[Port]) -> Vec<String> {
-    let of_protocol = |(protocol, keyword): (&str, &str)| {
-        let ports = ports.iter().filter(|port| port.protocol == protocol);
-        let ranges = ports.filter_map(|port| match port.number {
-            PortNumber::Range(first, last) if first <= last => Some((first, last)),
-            _ => None,
+    /// One match for all blocks among the peers.
+    pub(super) fn blocks(&mut self, family: Family, field: &str, peers: &[Peer]) -> Option<String> {
+        let ranges = peers.iter().filter_map(|peer| match peer {
+            Peer::Block { cidr, except } => block(family, cidr, except),
+            Peer::Pods(_) => None,
         });
-        let ranges = merged(ranges.collect());
-        if ranges == [(0, u16::MAX)] {
-            return Some(format!("meta l4proto {keyword}"));
-        }
-        let ranges = ranges.into_iter().map(|(first, last)| match first == last {
-            true => first.to_string(),
-            false => format!("{first}-{last}"),
-        });
-        Some(format!("{keyword} dport {}", set(ranges)?))
+        let ranges =
+            merged(ranges.flatten().collect())
+                .into_iter()
+                .map(|(first, last)| match family {
+                    Family::V4 => range(
+                        Ipv4Addr::from_bits(first as u32),
+                        Ipv4Addr::from_bits(last as u32),
+                    ),
+                    Family::V6 => range(Ipv6Addr::from_bits(first), Ipv6Addr::from_bits(last)),
+                });
+        let ranges = self.operand(family.address_type(), ranges)?;
+        Some(format!("{} {field} {ranges}", family.keyword()))
+    }
+
+    /// One match for each protocol that has ports by number.
+    pub(super) fn port_ranges(&mut self, ports: &[Port]) -> Vec<String> {
+        let of_protocol = |(protocol, keyword): (&str, &str)| {
+            let ports = ports.iter().filter(|port| port.protocol == protocol);
+            let ranges = ports.filter_map(|port| match port.number {
+                PortNumber::Range(first, last) if first <= last => Some((first, last)),
+                _ => None,
+            });
+            let ranges = merged(ranges.collect());
+            if ranges == [(0, u16::MAX)] {
+                return Some(format!("meta l4proto {keyword}"));
+            }
+            let ranges = ranges.into_iter().map(|(first, last)| range(first, last));
+            Some(format!(
+                "{keyword} dport {}",
+                self.operand("inet_service", ranges)?
+            ))
+        };
+        PROTOCOLS.into_iter().filter_map(of_protocol).collect()
+    }
+
+    /// One match for each protocol among these destinations.
+    pub(super) fn pod_ports(
+        &mut self,
+        family: Family,
+        ports: &BTreeSet<(String, IpAddr, u16)>,
+    ) -> Vec<String> {
+        let (ip, kind) = (
+            family.keyword(),
+            format!("{} . inet_service", family.address_type()),
+        );
+        let of_protocol = |(protocol, keyword): (&str, &str)| {
+            let ports = ports.iter();
+            let ports = ports.filter(|(own, address, _)| own == protocol && family.has(*address));
+            let ports = self.operand(
+                &kind,
+                ports.map(|(_, address, number)| format!("{address} . {number}")),
+            )?;
+            Some(format!("{ip} daddr . {keyword} dport {ports}"))
+        };
+        PROTOCOLS.into_iter().filter_map(of_protocol).collect()
+    }
+}
+
+/// The first and last address of each part of a block between its exceptions. A block with an unreadable exception matches nothing.
+fn block(family: Family, cidr: &str, except: &[String]) -> Option<Vec<(u128, u128)>> {
+    let bounds = |cidr: IpNet| match cidr {
+        _ if !family.has(cidr.addr()) => None,
+        IpNet::V4(cidr) => Some((
+            cidr.network().to_bits().into(),
+            cidr.broadcast().to_bits().into(),
+        )),
+        IpNet::V6(cidr) => Some((cidr.network().to_bits(), cidr.broadcast().to_bits())),
     };
-    PROTOCOLS.into_iter().filter_map(of_protocol).collect()
+    let (mut next, last) = bounds(cidr.parse().ok()?)?;
+    let except: Option<Vec<IpNet>> = except.iter().map(|except| except.parse().ok()).collect();
+    let mut parts = Vec::new();
+    for (from, to) in merged(except?.into_iter().filter_map(bounds).collect()) {
+        if from > next {
+            parts.push((next, last.min(from - 1)));
+        }
+        if to >= last {
+            return Some(parts);
+        }
+        next = next.max(to + 1);
+    }
+    parts.push((next, last));
+    Some(parts)
 }
 
-fn merged(ranges: BTreeSet<(u16, u16)>) -> Vec<(u16, u16)> {
-    let mut merged: Vec<(u16, u16)> = Vec::new();
+/// The intervals of a set must not overlap.
+fn merged<T: Ord + Copy>(ranges: BTreeSet<(T, T)>) -> Vec<(T, T)> {
+    let mut merged: Vec<(T, T)> = Vec::new();
     for (first, last) in ranges {
         match merged.last_mut() {
             Some((_, end)) if first <= *end => *end = last.max(*end),
@@ -80,14 +139,9 @@ fn merged(ranges: BTreeSet<(u16, u16)>) -> Vec<(u16, u16)> {
     merged
 }
 
-/// One match for each protocol among these destinations.
-pub fn pod_ports(family: Family, ports: &BTreeSet<(String, IpAddr, u16)>) -> Vec<String> {
-    let of_protocol = |(protocol, keyword): (&str, &str)| {
-        let ports = ports.iter();
-        let ports = ports.filter(|(own, address, _)| own == protocol && family.has(*address));
-        let ports = set(ports.map(|(_, address, number)| format!("{address} . {number}")))?;
-        let ip = family.keyword();
-        Some(format!("{ip} daddr . {keyword} dport {ports}"))
-    };
-    PROTOCOLS.into_iter().filter_map(of_protocol).collect()
+fn range<T: PartialEq + Display>(first: T, last: T) -> String {
+    match first == last {
+        true => first.to_string(),
+        false => format!("{first}-{last}"),
+    }
 }
