@@ -10,6 +10,11 @@ use types::resources::ResourceList;
 
 use crate::session::objects::{Missing, Objects, Source};
 
+/// What `execve` takes with the usual stack size. It bounds an environment, and a command with its arguments.
+const MAX_EXEC_BYTES: usize = 2 << 20;
+/// For each string, its pointer and its terminator count too.
+const STRING_BYTES: usize = 9;
+
 /// What the downward API can say about a pod on this node.
 pub struct Downward<'a> {
     pub pod: &'a Pod,
@@ -52,6 +57,11 @@ pub enum EnvError {
     Resource(String),
     #[error("{0}")]
     File(String),
+    #[error("the environment or command exceeds the {} MiB that a process can be started with", MAX_EXEC_BYTES >> 20)]
+    TooLarge,
+    /// The runtime's own error would quote the value, which may be a Secret's.
+    #[error("the environment variable {0:?} has a NUL byte")]
+    Nul(String),
 }
 
 /// The whole environment in order: the Service variables, `envFrom`, `env`. A later variable replaces an earlier one of the same name.
@@ -65,13 +75,16 @@ pub fn environment(
     let namespace = &downward.pod.metadata.namespace;
     let mut names: Vec<String> = Vec::new();
     let mut values: BTreeMap<String, String> = BTreeMap::new();
+    let mut bytes = 0;
     let mut set = |values: &mut BTreeMap<String, String>, name: String, value: String| {
+        bytes += name.len() + value.len() + STRING_BYTES;
         if values.insert(name.clone(), value).is_none() {
             names.push(name);
         }
+        check_size(bytes)
     };
     for (name, value) in service_variables {
-        set(&mut values, name, value);
+        set(&mut values, name, value)?;
     }
     for from in &container.env_from {
         let references = [
@@ -92,14 +105,14 @@ pub fn environment(
                         &mut values,
                         name,
                         String::from_utf8_lossy(value).into_owned(),
-                    );
+                    )?;
                 }
             }
         }
     }
     for variable in &container.env {
         let value = match &variable.value_from {
-            None => Some(expand(&variable.value, &|name| values.get(name).cloned())),
+            None => Some(expand(&variable.value, &|name| values.get(name).cloned())?),
             Some(EnvSource {
                 file_key_ref: Some(file),
                 ..
@@ -107,13 +120,26 @@ pub fn environment(
             Some(source) => from_source(source, container, downward, objects)?,
         };
         if let Some(value) = value {
-            set(&mut values, variable.name.clone(), value);
+            set(&mut values, variable.name.clone(), value)?;
         }
+    }
+    if let Some((name, _)) = values
+        .iter()
+        .find(|(name, value)| name.contains('\0') || value.contains('\0'))
+    {
+        return Err(EnvError::Nul(name.clone()));
     }
     Ok(names
         .into_iter()
         .map(|name| (name.clone(), values.remove(&name).unwrap_or_default()))
         .collect())
+}
+
+fn check_size(bytes: usize) -> Result<(), EnvError> {
+    match bytes <= MAX_EXEC_BYTES {
+        true => Ok(()),
+        false => Err(EnvError::TooLarge),
+    }
 }
 
 fn from_source(
@@ -156,9 +182,11 @@ fn from_source(
 
 /// `$(NAME)` becomes the name's value where it has one and stays as it is where it has none; `$$` is a `$`.
 /// Kubernetes: "Dependent environment variables".
-pub fn expand(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
+pub fn expand(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Result<String, EnvError> {
     let mut expanded = String::with_capacity(text.len());
     let mut rest = text;
+    // Without this, each `$(` that is never closed would search to the end.
+    let unclosed = text.len() - text.rfind(')').unwrap_or(0);
     while let Some(at) = rest.find('$') {
         expanded.push_str(&rest[..at]);
         rest = &rest[at..];
@@ -167,12 +195,14 @@ pub fn expand(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
             rest = after;
         } else if let Some((name, after)) = rest
             .strip_prefix("$(")
+            .filter(|inner| inner.len() >= unclosed)
             .and_then(|inner| inner.split_once(')'))
         {
             match lookup(name) {
                 Some(value) => expanded.push_str(&value),
                 None => expanded.push_str(&rest[..name.len() + 3]),
             }
+            check_size(expanded.len())?;
             rest = after;
         } else {
             expanded.push('$');
@@ -180,7 +210,23 @@ pub fn expand(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> String {
         }
     }
     expanded.push_str(rest);
-    expanded
+    Ok(expanded)
+}
+
+/// Expands each word of a command. Of variables with one name, the last counts.
+pub fn expand_all<'a>(
+    words: &[String],
+    variables: impl Iterator<Item = (&'a str, &'a str)>,
+) -> Result<Vec<String>, EnvError> {
+    let (variables, mut bytes) = (BTreeMap::from_iter(variables), 0);
+    let expand_one = |word: &String| {
+        let word = expand(word, &|name| {
+            variables.get(name).map(|value| (*value).to_owned())
+        })?;
+        bytes += word.len() + STRING_BYTES;
+        check_size(bytes).map(|()| word)
+    };
+    words.iter().map(expand_one).collect()
 }
 
 /// One field of the pod, as an environment variable or a downward file holds it.

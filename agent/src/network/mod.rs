@@ -50,6 +50,7 @@ pub(crate) struct NodeNetwork {
     attachment: Sender<Attachment>,
     /// `None` with `--no-network-policy`.
     policies: Option<Policies>,
+    ports_in_use: Sender<proxy::Ports>,
 }
 
 impl NodeNetwork {
@@ -92,6 +93,7 @@ impl NodeNetwork {
             policies: config.network_policy.then(Policies::default),
             config,
             cluster: Sender::new(None),
+            ports_in_use: Sender::default(),
             unsupported: Sender::new(false),
             attachment: Sender::new(Attachment::Waiting(
                 "the node has no pod CIDR yet".to_owned(),
@@ -114,13 +116,15 @@ impl NodeNetwork {
     }
 
     pub fn for_pods(&self) -> PodNetwork {
-        PodNetwork::connected(
+        let mut network = PodNetwork::connected(
             self.config.clone(),
             self.cluster.subscribe(),
             self.unsupported.subscribe(),
             self.attachment.subscribe(),
         )
-        .with_policies(self.policies.clone())
+        .with_policies(self.policies.clone());
+        network.ports_in_use = self.ports_in_use.clone();
+        network
     }
 
     /// `sessions` gets a value whenever a session opens.
@@ -145,6 +149,7 @@ impl NodeNetwork {
         if self.config.service_proxy {
             let config = ProxyConfig {
                 table: self.names.services_table(),
+                ports_in_use: self.ports_in_use.clone(),
                 node_name: self.node_name.clone(),
                 node_ip: self.node_ip,
             };

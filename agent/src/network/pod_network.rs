@@ -7,6 +7,7 @@ use agent_dns::pod_resolver::{PodDns, resolv_conf};
 use agent_dns::{HostResolver, service_env};
 use agent_network::cluster::{Cluster, ClusterWatch, ObjectName};
 use agent_network::policy::{Enforcement, Policies, Sandbox};
+use agent_network::proxy::Ports;
 use k8s_cri::v1 as cri;
 use serde_json::{Value, json};
 use tokio::sync::watch;
@@ -46,6 +47,8 @@ pub struct PodNetwork {
     unsupported: watch::Receiver<bool>,
     attachment: watch::Receiver<Attachment>,
     policies: Option<Policies>,
+    /// See `ProxyConfig::ports_in_use`.
+    pub(crate) ports_in_use: watch::Sender<Ports>,
 }
 
 /// A ready network of a cluster without Services, on a host without name servers.
@@ -78,6 +81,7 @@ impl PodNetwork {
             unsupported,
             attachment,
             policies: None,
+            ports_in_use: watch::Sender::default(),
         }
     }
 

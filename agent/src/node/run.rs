@@ -5,8 +5,10 @@ mod background;
 mod configz;
 mod node_config;
 mod node_loop;
+mod notices;
 mod plugin_upkeep;
 mod policy_events;
+mod registry_hosts;
 mod resources;
 mod service;
 mod stop;
@@ -31,6 +33,7 @@ use crate::network::config::NetworkConfig;
 use crate::node::monitoring::{self, Monitor};
 use crate::node::status::{Health, Machine};
 use crate::pods::plugins::Plugins;
+use crate::pods::set_aside::SetAside;
 use crate::pods::worker::NodeContext;
 use crate::resources::NodeResources;
 use crate::resources::admission::Rejection;
@@ -290,6 +293,7 @@ impl Agent {
             allocatable_storage: node_resources.allocatable().get("ephemeral-storage"),
             pods_dir: data.join("pods"),
             local_volumes: LocalVolumes::new(&data),
+            set_aside: SetAside::open(&data, (config.wall_clock)()),
             plugins,
             logs_dir,
             wall_clock: config.wall_clock.clone(),
@@ -379,6 +383,16 @@ impl Agent {
             "log-rotation",
             background::rotate_logs(self.context.clone(), self.config.logs.clone()),
         ));
+        if self.service.own().is_some() {
+            let dir = containerd::registries_dir(
+                self.config.registries_dir.as_deref(),
+                &self.config.data_dir,
+            )?;
+            tasks.spawn(tasks::endless(
+                "registry-hosts",
+                registry_hosts::run(self.context.clone(), dir),
+            ));
+        }
         let mut node = NodeLoop::new(
             self.context.clone(),
             self.machine.clone(),
@@ -397,6 +411,7 @@ impl Agent {
             mode = shutdown => mode,
             () = node.run(received, looks, local) => StopMode::LeavePods,
         };
+        self.context.set_aside.close();
         // From here on nothing is reported: what the servers know of the pods stays as it was.
         tasks.shutdown().await;
         if mode == StopMode::RemoveAll {
@@ -431,6 +446,7 @@ impl Agent {
             let health = health.lock().expect(MOVES).clone();
             let mut now = machine.status(&health, clock(), &before);
             context.plugins.add_to_status(&mut now);
+            notices::add(&context, &before, &mut now);
             *status.lock().expect(MOVES) = now.clone();
             let mut machine = machine.clone();
             machine.pod_cidr = network.pod_cidr().unwrap_or_default();

@@ -7,6 +7,7 @@ mod tunnel;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use agent_protocol::stream_pools::StreamPools;
 use bytes::Bytes;
 use chrono::TimeDelta;
 use tokio::sync::{Semaphore, mpsc};
@@ -21,10 +22,6 @@ use crate::runtime::observed::State;
 use crate::session::StreamCommand;
 use crate::session::dial::Uplink;
 
-/// Streams open at once. Past it a new one is refused.
-pub const MAX_STREAMS: usize = 256;
-/// Tunnels open at once. Past it a new one is refused.
-pub const MAX_TUNNELS: usize = 256;
 /// Chunks between a log's reader and its stream.
 const CHUNK_QUEUE: usize = 4;
 
@@ -37,6 +34,7 @@ pub struct Streams {
     uplink: Option<Uplink>,
     /// They outlive the session, so that an exec survives a reconnect.
     tunnels: JoinSet<()>,
+    pools: StreamPools,
 }
 
 /// What the client is told instead of a stream: Kubernetes' text and HTTP code.
@@ -65,6 +63,7 @@ impl Streams {
             open: BTreeMap::new(),
             uplink: None,
             tunnels: JoinSet::new(),
+            pools: StreamPools::of_node(),
         }
     }
 
@@ -103,15 +102,11 @@ impl Streams {
         while self.tunnels.try_join_next().is_some() {}
         let (context, out) = (self.context.clone(), self.out.clone());
         let monitor = self.monitor.clone();
-        let full = self.tunnels.len() >= MAX_TUNNELS;
+        let share = self.pools.tunnel(&request);
         self.tunnels.spawn(async move {
-            let outcome = if full {
-                let message = format!(
-                    "{MAX_TUNNELS} exec, attach, port-forward and proxy streams are already open on this node"
-                );
-                Err(StreamError::new(429, message))
-            } else {
-                tunnel::serve(&context, monitor, &uplink, id, request).await
+            let outcome = match share {
+                Ok(_share) => tunnel::serve(&context, monitor, &uplink, id, request).await,
+                Err(message) => Err(StreamError::new(429, message)),
             };
             if outcome.is_err() {
                 let _ = out.send(last_message(id, outcome)).await;
@@ -122,17 +117,13 @@ impl Streams {
     fn open(&mut self, id: u64, credit_bytes: u64, logs: Logs) {
         self.open.retain(|_, (task, _)| !task.is_finished());
         let (context, out) = (self.context.clone(), self.out.clone());
-        let full = self.open.len() >= MAX_STREAMS;
+        let share = self.pools.log(&logs.holder);
         let credit = (credit_bytes > 0).then(|| Arc::new(Semaphore::new(credit_bytes as usize)));
         let granted = credit.clone();
         let task = tokio::spawn(async move {
-            let outcome = if full {
-                Err(StreamError {
-                    code: 429,
-                    message: format!("more than {MAX_STREAMS} streams are open on this node"),
-                })
-            } else {
-                send_logs(&context, id, logs, granted, &out).await
+            let outcome = match share {
+                Ok(_share) => send_logs(&context, id, logs, granted, &out).await,
+                Err(message) => Err(StreamError::new(429, message)),
             };
             // Where the session has ended nobody waits for it.
             let _ = out.send(last_message(id, outcome)).await;

@@ -4,6 +4,7 @@ pub mod plan;
 pub mod plugins;
 pub mod probes;
 pub mod resize;
+pub mod set_aside;
 pub mod static_pods;
 pub mod status;
 pub mod storage;

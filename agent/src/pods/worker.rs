@@ -257,6 +257,7 @@ impl Worker {
     }
 
     fn refresh_volumes(&mut self) {
+        let _mark = self.context.set_aside.mark(&self.desired.pod);
         let ips = self.ips();
         if let Err(error) = volumes::prepare(
             &self.dirs,

@@ -9,6 +9,7 @@ use types::pod::{Container, Pod};
 
 use super::features::NodeFeatures;
 use super::*;
+use crate::env::{self, EnvError};
 use crate::runtime::observed::spec_hash;
 use crate::storage::volumes;
 pub use security::check_non_root;
@@ -78,19 +79,12 @@ pub fn container(
     spec: &Container,
     attempt: Attempt<'_>,
     node: &NodeFacts,
-) -> cri::ContainerConfig {
-    let lookup = |name: &str| {
-        attempt
-            .env
-            .iter()
-            .find(|(held, _)| held == name)
-            .map(|(_, value)| value.clone())
-    };
-    let expand = |words: &[String]| {
-        words
-            .iter()
-            .map(|word| crate::env::expand(word, &lookup))
-            .collect()
+) -> Result<cri::ContainerConfig, EnvError> {
+    let expand = |words| {
+        env::expand_all(
+            words,
+            attempt.env.iter().map(|(name, value)| (&**name, &**value)),
+        )
     };
     let mut labels = labels(pod);
     labels.insert(LABEL_CONTAINER_NAME.to_owned(), spec.name.clone());
@@ -102,7 +96,7 @@ pub fn container(
         ),
         (ANNOTATION_BACKOFF.to_owned(), attempt.backoff_s.to_string()),
     ]);
-    cri::ContainerConfig {
+    Ok(cri::ContainerConfig {
         metadata: Some(cri::ContainerMetadata {
             name: spec.name.clone(),
             attempt: attempt.number,
@@ -111,8 +105,8 @@ pub fn container(
             image: attempt.image.id.clone(),
             ..Default::default()
         }),
-        command: expand(&spec.command),
-        args: expand(&spec.args),
+        command: expand(&spec.command)?,
+        args: expand(&spec.args)?,
         working_dir: spec.working_dir.clone(),
         envs: attempt
             .env
@@ -139,7 +133,7 @@ pub fn container(
             )),
         }),
         ..Default::default()
-    }
+    })
 }
 
 fn labels(pod: &Pod) -> HashMap<String, String> {
@@ -253,7 +247,7 @@ mod tests {
             env: vec![("A".into(), "1".into())],
             mounts: vec![],
         };
-        let config = container(&pod, &pod.spec.containers[0], attempt, &node());
+        let config = container(&pod, &pod.spec.containers[0], attempt, &node()).unwrap();
         assert_eq!(
             (config.command, config.args),
             (vec!["echo".to_owned(), "1".into()], vec!["$(B)".to_owned()])

@@ -9,6 +9,7 @@ mod records;
 mod refresh;
 mod requests;
 mod server;
+mod stats;
 pub mod testing;
 #[cfg(test)]
 mod tests;

@@ -10,6 +10,7 @@ mod container_mounts;
 mod disk_usage;
 mod empty_dir;
 mod env_file;
+mod file_budget;
 mod file_system;
 pub mod hosts;
 mod image;
@@ -37,6 +38,7 @@ pub use claims::{bound_volume, prepare_claims};
 pub use container_mounts::{MountSupport, devices, mounts};
 pub use disk_usage::{DiskUsage, disk_usage};
 pub use env_file::env_file_value;
+use file_budget::FileBudget;
 pub use image::{Ctr, ImageSupport};
 pub use local::{LocalVolumes, Orders};
 pub use mount_table::{is_mount_point, mounts_below, unmount_below, unmount_below_except};
@@ -137,9 +139,17 @@ pub fn prepare(
         create_private_dir(pods).map_err(at(pods))?;
     }
     fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
-    let mut outcome = Ok(());
+    let (mut outcome, mut budget) = (Ok(()), FileBudget::default());
     for volume in &downward.pod.spec.volumes {
-        outcome = outcome.and(prepare_one(volume, dirs, objects, tokens, downward, in_use));
+        outcome = outcome.and(prepare_one(
+            volume,
+            dirs,
+            objects,
+            tokens,
+            downward,
+            in_use,
+            &mut budget,
+        ));
     }
     outcome
 }
@@ -151,6 +161,7 @@ fn prepare_one(
     tokens: &PodTokens,
     downward: &Downward<'_>,
     in_use: bool,
+    budget: &mut FileBudget,
 ) -> Result<(), VolumeError> {
     let dir = dirs.volume(&volume.name);
     let fs_group = ownership::fs_group(downward.pod);
@@ -167,7 +178,7 @@ fn prepare_one(
     {
         return Ok(());
     }
-    let mut files = sources::files(volume, objects, downward)?
+    let mut files = sources::files(volume, objects, downward, budget)?
         .ok_or_else(|| VolumeError::Unsupported(volume.name.clone()))?;
     let Some(owners) = token_files::add(volume, downward.pod, tokens, &dir, in_use, &mut files)?
     else {

@@ -62,6 +62,11 @@ pub(super) fn render(monitor: &Monitor, disks: &Disks) -> String {
     )
     .sample(&[("version", build.version), ("commit", build.commit)], 1);
     pods(&mut page, &views);
+    page.gauge(
+        "reckon_agent_set_aside_pods",
+        "Pods that are set aside, because the agent repeatedly died in their set-up.",
+    )
+    .sample(&[], monitor.context.pods_set_aside().len());
     let start_durations = lock(&monitor.pods).start_durations.clone();
     page.histogram(
         "kubelet_pod_start_duration_seconds",

@@ -7,6 +7,7 @@ use std::path::Path;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use agent_protocol::plugins::csi::{self, UsageUnit};
 use nix::sys::statvfs::statvfs;
 use tokio::time::{Instant, timeout};
 
@@ -88,6 +89,27 @@ impl FileSystem {
         }
     }
 
+    fn from_driver(usage: &[csi::VolumeUsage]) -> Self {
+        let figures = |unit| {
+            let found = usage
+                .iter()
+                .find(|it| it.unit() == unit)
+                .copied()
+                .unwrap_or_default();
+            [found.total, found.available, found.used].map(|figure| figure.max(0) as u64)
+        };
+        let [capacity_bytes, available_bytes, used_bytes] = figures(UsageUnit::Bytes);
+        let [inodes, inodes_free, inodes_used] = figures(UsageUnit::Inodes);
+        FileSystem {
+            capacity_bytes,
+            available_bytes,
+            used_bytes,
+            inodes,
+            inodes_free,
+            inodes_used: Some(inodes_used),
+        }
+    }
+
     fn of_directory(path: &Path) -> Option<Self> {
         let whole = Self::of(path)?;
         Some(whole.share(disk_usage(path).min(whole.capacity_bytes), None))
@@ -103,10 +125,14 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
         if age.is_some_and(|age| age < MAX_AGE) {
             return;
         }
-        let images = monitor.context.runtime.image_filesystem().await;
+        let context = &monitor.context;
+        let (images, reported) = tokio::join!(
+            context.runtime.image_filesystem(),
+            context.plugins.csi.volume_stats()
+        );
         let monitor = monitor.clone();
         let measuring = tokio::task::spawn_blocking(move || {
-            let mut disks = measure(&monitor.context, &monitor.views());
+            let mut disks = measure(&monitor.context, &monitor.views(), &reported);
             disks.images = images.ok().flatten().and_then(|images| {
                 let whole = FileSystem::of(&images.mountpoint)?;
                 Some(whole.share(images.used_bytes, Some(images.inodes_used)))
@@ -123,9 +149,17 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
     latest.map(|(_, disks)| disks).unwrap_or_default()
 }
 
-fn measure(context: &NodeContext, views: &[Arc<View>]) -> Disks {
+/// What CSI drivers report, by pod uid and volume name.
+type Reported = BTreeMap<(String, String), Vec<csi::VolumeUsage>>;
+
+fn measure(context: &NodeContext, views: &[Arc<View>], reported: &Reported) -> Disks {
     let pods = views.iter();
-    let pods = pods.map(|view| (view.pod.metadata.uid.clone(), measure_pod(context, view)));
+    let pods = pods.map(|view| {
+        (
+            view.pod.metadata.uid.clone(),
+            measure_pod(context, view, reported),
+        )
+    });
     Disks {
         time: context.now(),
         node: FileSystem::of(&context.pods_dir),
@@ -134,13 +168,14 @@ fn measure(context: &NodeContext, views: &[Arc<View>]) -> Disks {
     }
 }
 
-fn measure_pod(context: &NodeContext, view: &View) -> PodDisks {
+fn measure_pod(context: &NodeContext, view: &View, reported: &Reported) -> PodDisks {
     let (meta, spec) = (&view.pod.metadata, &view.pod.spec);
     let dirs = PodDirs::new(&context.pods_dir, &meta.uid);
     let volumes = spec.volumes.iter().filter_map(|volume| {
         let claim = volume.claim_name(&meta.name);
-        let usage = match &claim {
-            Some(_) => FileSystem::of(&prepared_dir(&dirs, &volume.name)?)?,
+        let usage = match reported.get(&(meta.uid.clone(), volume.name.clone())) {
+            Some(usage) => FileSystem::from_driver(usage),
+            None if claim.is_some() => FileSystem::of(&prepared_dir(&dirs, &volume.name)?)?,
             // A walk would read the whole of a remote file system or an image.
             None if volume.nfs.is_some() || volume.csi.is_some() || volume.image.is_some() => {
                 return None;

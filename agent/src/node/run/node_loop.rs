@@ -114,6 +114,7 @@ impl NodeLoop {
         mut looks: mpsc::Receiver<RuntimeSnapshot>,
         mut local: mpsc::Receiver<LocalEvent>,
     ) {
+        let mut ports_in_use = self.context.facts.network.ports_in_use.subscribe();
         // Admission learns the node's allocatable resources from it.
         self.report();
         let mut report = interval(NODE_STATUS_INTERVAL);
@@ -133,6 +134,7 @@ impl NodeLoop {
                 _ = report.tick() => self.report(),
                 () = context.plugins.changed() => self.report(),
                 Ok(()) = pressures.changed() => self.report(),
+                Ok(()) = ports_in_use.changed() => self.report(),
                 listed = &mut listing => {
                     listing = list_images(NODE_STATUS_INTERVAL);
                     if let Some(images) = listed.filter(|images| *images != self.images) {
@@ -372,6 +374,7 @@ impl NodeLoop {
         let mut held = self.status.lock().expect(MOVES);
         let mut status = self.machine.status(&health, self.context.now(), &held);
         self.context.plugins.add_to_status(&mut status);
+        super::notices::add(&self.context, &held, &mut status);
         if !self.images.is_empty() {
             status["images"] = self.images.clone().into();
         }

@@ -21,14 +21,12 @@ pub(super) async fn run(context: Arc<NodeContext>) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let now = enforcement.borrow().clone();
-        let Some(problem) = &now.problem else {
-            told.clear();
-            continue;
-        };
-        told.retain(|uid, at| now.selected.contains(uid) && at.elapsed() < REPEAT_INTERVAL);
+        told.retain(|uid, at| now.problem_of(uid).is_some() && at.elapsed() < REPEAT_INTERVAL);
         for view in context.pod_views() {
             let uid = &view.pod.metadata.uid;
-            if now.selected.contains(uid) && !told.contains_key(uid) {
+            if let Some(problem) = now.problem_of(uid)
+                && !told.contains_key(uid)
+            {
                 told.insert(uid.clone(), Instant::now());
                 let message = format!("The pod's NetworkPolicies cannot be enforced: {problem}");
                 context.event(

@@ -41,7 +41,7 @@ pub(super) async fn probe(target: &Target, probe: &Probe) -> Response {
 async fn try_probe(target: &Target, probe: &Probe) -> Result<Response, String> {
     let limit = Duration::from_secs(u64::from(probe.timeout_seconds.unwrap_or(1).max(1)));
     if let Some(exec) = &probe.exec {
-        return Ok(command(target, &expanded(&exec.command, &target.spec), limit).await);
+        return Ok(command(target, &expanded(&exec.command, &target.spec)?, limit).await);
     }
     if let Some(get) = &probe.http_get {
         let url = url_of(target, get)?;
@@ -98,15 +98,9 @@ pub async fn run_hook(target: &Target, hook: &Hook, limit: Duration) -> Result<(
 }
 
 /// `$(NAME)` stands for the literal value of a variable in the spec.
-fn expanded(command: &[String], spec: &Container) -> Vec<String> {
-    let lookup = |name: &str| {
-        let variable = spec.env.iter().rev().find(|variable| variable.name == name);
-        variable.map(|variable| variable.value.clone())
-    };
-    let words = command.iter();
-    words
-        .map(|word| crate::env::expand(word, &lookup))
-        .collect()
+fn expanded(command: &[String], spec: &Container) -> Result<Vec<String>, String> {
+    let variables = spec.env.iter().map(|it| (&*it.name, &*it.value));
+    crate::env::expand_all(command, variables).map_err(|error| error.to_string())
 }
 
 async fn command(target: &Target, command: &[String], limit: Duration) -> Response {

@@ -29,6 +29,8 @@ use crate::storage::setup_error::SetupError;
 use crate::storage::volumes::{self, PodDirs};
 pub(super) use restart_all::read_superseded;
 
+/// The status repeats a problem's message for each container.
+const MAX_PROBLEM_BYTES: usize = 4 << 10;
 /// How long a pod waits for its tokens before its status says so.
 const TOKEN_WAIT: Duration = Duration::from_secs(2);
 
@@ -68,7 +70,16 @@ impl ActionRunner {
             if self.interrupt.is_cancelled() {
                 break;
             }
-            match self.one(action).await {
+            let sets_up = matches!(
+                action,
+                Action::PrepareVolumes | Action::RunSandbox { .. } | Action::StartContainer { .. }
+            );
+            let outcome = if sets_up {
+                self.set_up(action).await
+            } else {
+                self.one(action).await
+            };
+            match outcome {
                 Outcome::All => {}
                 // Without volumes or a sandbox nothing else can be; a container that can't be started keeps no other from starting.
                 Outcome::BackingOff if self.memory.pod_problem.is_some() => break,
@@ -78,6 +89,22 @@ impl ActionRunner {
             }
         }
         (done, self.memory)
+    }
+
+    async fn set_up(&mut self, action: Action) -> Outcome {
+        let (context, pod) = (self.context.clone(), self.pod.clone());
+        let Some(why) = context.set_aside.why(&pod, context.now()) else {
+            return context
+                .set_aside
+                .mark_polls(&pod, Box::pin(self.one(action)))
+                .await;
+        };
+        let (before, waiting) = (self.memory.pod_problem.as_ref(), "ContainerCreating");
+        if before.is_none() {
+            self.event("Warning", types::deaths::SET_ASIDE, &why, "");
+        }
+        self.memory.pod_problem = Some(self.problem(before, waiting, waiting, why));
+        Outcome::BackingOff
     }
 
     async fn one(&mut self, action: Action) -> Outcome {
@@ -138,6 +165,7 @@ impl ActionRunner {
         drop(timeout(TOKEN_WAIT, answered).await);
         let tokens = self.tokens.borrow().clone();
         let made = tokio::task::spawn_blocking(move || {
+            let _mark = context.set_aside.mark(&pod);
             let downward = context.downward(&pod, &ips);
             volumes::prepare(&dirs, &context.objects, &tokens, &downward, in_use)?;
             volumes::prepare_claims(&dirs, &pod, &context.objects, &context.local_volumes)?;
@@ -290,8 +318,9 @@ impl ActionRunner {
         before: Option<&Problem>,
         reason: &'static str,
         reason_later: &'static str,
-        message: String,
+        mut message: String,
     ) -> Problem {
+        message.truncate(message.floor_char_boundary(MAX_PROBLEM_BYTES));
         let now = self.context.now();
         // These are the reasons of a pod that waits for an object, which may arrive at any moment.
         let soon = reason == "CreateContainerConfigError" || reason == "ContainerCreating";

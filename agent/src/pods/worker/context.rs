@@ -10,6 +10,7 @@ use types::pod::Pod;
 use super::Handle;
 use crate::env::Downward;
 use crate::pods::plugins::Plugins;
+use crate::pods::set_aside::SetAside;
 use crate::resources::admission::Admission;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
@@ -40,6 +41,7 @@ pub struct NodeContext {
     pub pods_dir: PathBuf,
     pub local_volumes: LocalVolumes,
     pub plugins: Plugins,
+    pub set_aside: SetAside,
     pub logs_dir: PathBuf,
     pub wall_clock: WallClock,
     /// What log readers ask: by pod uid.
@@ -78,6 +80,15 @@ impl NodeContext {
         let views = self.views.lock();
         let views = views.unwrap_or_else(std::sync::PoisonError::into_inner);
         views.values().cloned().collect()
+    }
+
+    /// As `NAMESPACE/NAME`.
+    pub fn pods_set_aside(&self) -> Vec<String> {
+        let views = self.pod_views().into_iter();
+        views
+            .filter(|view| self.set_aside.why(&view.pod, self.now()).is_some())
+            .map(|view| view.pod.path())
+            .collect()
     }
 
     /// Records an Event about the Node.
@@ -123,6 +134,7 @@ impl NodeContext {
             pods_dir: dir.join("pods"),
             local_volumes: LocalVolumes::new(dir),
             plugins: Plugins::default(),
+            set_aside: SetAside::default(),
             logs_dir: dir.join("logs"),
             wall_clock: Arc::new(move || {
                 Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()

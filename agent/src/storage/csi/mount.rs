@@ -1,10 +1,13 @@
 //! Makes a pod's CSI volumes available: waits for the attachment, stages, publishes, applies `fsGroup` and expands.
 
+use std::collections::BTreeMap;
 use std::path::Path;
+use std::sync::Arc;
 use std::time::Duration;
 
 use agent_protocol::plugins::csi::Capability;
 use agent_protocol::plugins::csi::node_client::NodeClient;
+use futures::{StreamExt, stream};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
@@ -26,6 +29,8 @@ pub(super) const DATA_FILE: &str = "vol_data.json";
 const ATTACH_TIMEOUT: Duration = Duration::from_secs(120);
 const POLL_FIRST: Duration = Duration::from_millis(50);
 const POLL_LONGEST: Duration = Duration::from_secs(2);
+/// Volumes of one pod that are mounted at once.
+const PARALLEL_MOUNTS: usize = 16;
 const DELETED: &str = "the pod is being stopped";
 
 impl Csi {
@@ -38,24 +43,45 @@ impl Csi {
         is_running: bool,
         interrupt: &CancellationToken,
     ) -> Result<(), SetupError> {
+        let volumes = at.pod.spec.volumes.iter().enumerate();
+        let mounts = volumes.map(|(index, volume)| async move {
+            (
+                index,
+                self.set_up_one(at, volume, is_running, interrupt).await,
+            )
+        });
+        // Every mount runs to its end, whether or not another fails. The error is the first volume's that has one.
+        let mounts = stream::iter(Vec::from_iter(mounts)).buffer_unordered(PARALLEL_MOUNTS);
+        mounts
+            .collect::<BTreeMap<_, _>>()
+            .await
+            .into_values()
+            .collect()
+    }
+
+    async fn set_up_one(
+        &self,
+        at: &PodContext<'_>,
+        volume: &Volume,
+        is_running: bool,
+        interrupt: &CancellationToken,
+    ) -> Result<(), SetupError> {
         let pod = at.pod;
-        for volume in &pod.spec.volumes {
-            if volume.csi.is_none() && volume.claim_name(&pod.metadata.name).is_none() {
-                continue;
-            }
-            let known = self.records.get(&pod.metadata.uid, &volume.name);
-            if volumes::is_prepared(at.dirs, &volume.name)
-                && known.is_none_or(|record| is_running && record.phase == Phase::Published)
-            {
-                continue;
-            }
-            let bound = volumes::bound_volume(pod, volume, at.objects);
-            let bound = bound
-                .map_err(|error| SetupError::from(error).context("MountVolume.SetUp failed"))?;
-            let persistent = bound.as_deref().unwrap_or(&Value::Null);
-            if let Some(source) = Source::of(pod, volume, persistent) {
-                self.mount(at, volume, &source, interrupt).await?;
-            }
+        if volume.csi.is_none() && volume.claim_name(&pod.metadata.name).is_none() {
+            return Ok(());
+        }
+        let known = self.records.get(&pod.metadata.uid, &volume.name);
+        if volumes::is_prepared(at.dirs, &volume.name)
+            && known.is_none_or(|record| is_running && record.phase == Phase::Published)
+        {
+            return Ok(());
+        }
+        let bound = volumes::bound_volume(pod, volume, at.objects);
+        let bound =
+            bound.map_err(|error| SetupError::from(error).context("MountVolume.SetUp failed"))?;
+        let persistent = bound.as_deref().unwrap_or(&Value::Null);
+        if let Some(source) = Source::of(pod, volume, persistent) {
+            Box::pin(self.mount(at, volume, &source, interrupt)).await?;
         }
         Ok(())
     }
@@ -120,6 +146,10 @@ impl Csi {
         let finished = finished.await.map_err(|panic| panic.to_string())?;
         finished.map_err(|error| failed("SetUp")(error.to_string()))?;
         record.phase = Phase::Published;
+        if record.requires_republish {
+            self.server
+                .remember(at.pod, &volume.name, Arc::new(details));
+        }
         self.records.put(&record)
     }
 
@@ -244,6 +274,7 @@ impl Csi {
         }
         let published = node.node_publish_volume(within(request, CALL_TIMEOUT));
         if let Err(status) = published.await {
+            self.server.renew_tokens(requests.pod);
             if is_final(&status) {
                 self.records.put(&before)?;
             }

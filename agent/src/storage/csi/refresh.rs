@@ -56,7 +56,10 @@ impl Csi {
             return Ok(());
         };
         let mut client = self.drivers.client(&record.driver).await?;
-        let details = self.server.details(at.pod, &volume.name).await?;
+        let details = match is_expansion {
+            true => self.server.details(at.pod, &volume.name).await?.into(),
+            false => self.server.recent_details(at.pod, &volume.name).await?,
+        };
         let source = Source::of(at.pod, volume, &details.volume);
         let source = source.ok_or("its PersistentVolume is gone")?;
         let requests = Requests {

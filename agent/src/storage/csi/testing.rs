@@ -8,8 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use agent_protocol::plugins::csi::node_server::{Node, NodeServer};
 use agent_protocol::plugins::csi::{
     Capability, Empty, NodeExpandVolumeRequest, NodeGetCapabilitiesResponse, NodeGetInfoResponse,
-    NodePublishVolumeRequest, NodeRpc, NodeServiceCapability, NodeStageVolumeRequest,
-    NodeUnpublishVolumeRequest, NodeUnstageVolumeRequest, Topology,
+    NodeGetVolumeStatsRequest, NodeGetVolumeStatsResponse, NodePublishVolumeRequest, NodeRpc,
+    NodeServiceCapability, NodeStageVolumeRequest, NodeUnpublishVolumeRequest,
+    NodeUnstageVolumeRequest, Topology, UsageUnit, VolumeUsage,
 };
 use agent_protocol::plugins::registration::registration_server::{
     Registration, RegistrationServer,
@@ -162,7 +163,11 @@ impl Node for Driver {
         &self,
         _: Request<Empty>,
     ) -> Result<Response<NodeGetCapabilitiesResponse>, Status> {
-        let capabilities = [Capability::StageUnstageVolume, Capability::ExpandVolume];
+        let capabilities = [
+            Capability::StageUnstageVolume,
+            Capability::ExpandVolume,
+            Capability::GetVolumeStats,
+        ];
         let capabilities = capabilities.map(|it| NodeServiceCapability {
             rpc: Some(NodeRpc { r#type: it.into() }),
         });
@@ -211,6 +216,20 @@ impl Node for Driver {
     ) -> Result<Response<Empty>, Status> {
         self.record("unpublish")?;
         self.unmount(&request.into_inner().target_path).await
+    }
+
+    async fn node_get_volume_stats(
+        &self,
+        request: Request<NodeGetVolumeStatsRequest>,
+    ) -> Result<Response<NodeGetVolumeStatsResponse>, Status> {
+        std::fs::metadata(request.into_inner().volume_path)?;
+        let usage = vec![VolumeUsage {
+            total: 1_000,
+            used: 900,
+            available: 100,
+            unit: UsageUnit::Bytes.into(),
+        }];
+        Ok(Response::new(NodeGetVolumeStatsResponse { usage }))
     }
 
     async fn node_expand_volume(

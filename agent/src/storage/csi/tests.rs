@@ -126,7 +126,9 @@ async fn an_inline_volume_needs_its_mode_and_is_republished() {
             .contains_key("csi.storage.k8s.io/serviceAccount.tokens")
     );
     assert!(bed.refresh("a", inline.clone(), false).await.is_empty());
+    bed.cluster().is_down = true;
     assert!(bed.refresh("a", inline, true).await.is_empty());
+    assert_eq!(bed.cluster().tokens_issued, 1);
     bed.csi.tear_down("a").await.unwrap();
     assert_eq!(bed.calls(), "publish publish unpublish");
 }
@@ -227,4 +229,32 @@ async fn a_grown_volume_is_expanded_while_in_use() {
         bed.driver.log().published[0].target_path
     );
     assert_eq!(expanded.secrets["password"], "nodeExpandSecretRef");
+}
+
+#[tokio::test]
+async fn a_volume_that_waits_or_fails_delays_no_other() {
+    let bed = Bed::start().await;
+    let attached = std::mem::take(&mut bed.cluster().attachment);
+    bed.cluster().driver = json!({"spec": {"volumeLifecycleModes": ["Ephemeral", "Persistent"]}});
+    let inline = |name: &str, driver: &str| json!({"name": name, "csi": {"driver": driver}});
+    let volumes = json!([
+        inline("broken", "missing.example.com"),
+        claim_volume(),
+        inline("last", NAME)
+    ]);
+    let attach = async {
+        eventually(|| is_prepared(&bed.dirs("a"), "last")).await;
+        bed.cluster().attachment = attached;
+    };
+    let (mounted, ()) = tokio::join!(bed.set_up("a", volumes, false), attach);
+    assert!(
+        mounted
+            .unwrap_err()
+            .contains("missing.example.com not found")
+    );
+    let stats = bed.csi.volume_stats().await;
+    let used = stats
+        .iter()
+        .map(|((_, name), usage)| (name.as_str(), usage[0].used));
+    assert_eq!(Vec::from_iter(used), [("data", 900), ("last", 900)]);
 }

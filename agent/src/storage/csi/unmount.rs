@@ -62,6 +62,7 @@ impl Csi {
             unstaged.await.map_err(|status| describe(&status))?;
             remove(path, usize::from(path.ends_with("globalmount"))).await?;
         }
+        self.server.forget(&record.pod_uid);
         self.records.remove(&record)
     }
 }

@@ -212,7 +212,12 @@ fn sub_path_of(mount: &VolumeMount, env: &[(String, String)]) -> Result<String, 
             missing.borrow_mut().insert(name.to_owned());
         }
         found.map(|it| it.1.clone())
-    });
+    })?;
+    if expanded.len() > nix::libc::PATH_MAX as usize {
+        return Err(VolumeError::Invalid(
+            "subPathExpr expands to more than a path may have".to_owned(),
+        ));
+    }
     let missing = Vec::from_iter(missing.into_inner());
     if !missing.is_empty() {
         let why = format!("missing value for {}", missing.join(", "));

@@ -23,7 +23,7 @@ pub(super) fn prepare(
         if empty.medium == "Memory" {
             let size = memory_size(empty, downward);
             let size = size.map_or("50%".to_owned(), |bytes| bytes.to_string());
-            mount_table::mount_tmpfs(dir, &format!("mode=0777,size={size}")).map_err(at(dir))?;
+            mount_table::mount_tmpfs(dir, &format!("mode=1777,size={size}")).map_err(at(dir))?;
         } else {
             let options = format!("pagesize={}", page_size(&empty.medium, downward.pod)?);
             let (kind, flags) = (Some("hugetlbfs"), MsFlags::empty());
@@ -33,7 +33,8 @@ pub(super) fn prepare(
         fresh = true;
     }
     if fresh {
-        let mode = if fs_group.is_some() { 0o2777 } else { 0o777 };
+        let sticky = if empty.medium == "Memory" { 0o1000 } else { 0 };
+        let mode = sticky | if fs_group.is_some() { 0o2777 } else { 0o777 };
         if let Some(group) = fs_group {
             chown(dir, None, Some(group)).map_err(at(dir))?;
         }

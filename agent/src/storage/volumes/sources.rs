@@ -2,6 +2,7 @@
 
 use super::VolumeError;
 use super::atomic::Files;
+use super::file_budget::FileBudget;
 use crate::env::{Downward, field_value, resource_value};
 use crate::session::objects::{Missing, Objects, Source};
 use types::pod::{DownwardItem, Item, Volume};
@@ -14,6 +15,7 @@ pub(super) fn files(
     volume: &Volume,
     objects: &Objects,
     downward: &Downward<'_>,
+    budget: &mut FileBudget,
 ) -> Result<Option<Files>, VolumeError> {
     let mut files = Files::new();
     if let Some(source) = &volume.config_map {
@@ -23,7 +25,13 @@ pub(super) fn files(
             items: &source.items,
             optional: source.optional,
         };
-        wanted.add(mode(source.default_mode), objects, downward, &mut files)?;
+        wanted.add(
+            mode(source.default_mode),
+            objects,
+            downward,
+            budget,
+            &mut files,
+        )?;
     } else if let Some(source) = &volume.secret {
         let wanted = Projection {
             source: Source::Secret,
@@ -31,12 +39,19 @@ pub(super) fn files(
             items: &source.items,
             optional: source.optional,
         };
-        wanted.add(mode(source.default_mode), objects, downward, &mut files)?;
+        wanted.add(
+            mode(source.default_mode),
+            objects,
+            downward,
+            budget,
+            &mut files,
+        )?;
     } else if let Some(source) = &volume.downward_api {
         add_downward(
             &source.items,
             mode(source.default_mode),
             downward,
+            budget,
             &mut files,
         )?;
     } else if let Some(projected) = &volume.projected {
@@ -49,7 +64,7 @@ pub(super) fn files(
                     items: &source.items,
                     optional: source.optional,
                 };
-                wanted.add(mode, objects, downward, &mut files)?;
+                wanted.add(mode, objects, downward, budget, &mut files)?;
             }
             if let Some(source) = &part.secret {
                 let wanted = Projection {
@@ -58,10 +73,10 @@ pub(super) fn files(
                     items: &source.items,
                     optional: source.optional,
                 };
-                wanted.add(mode, objects, downward, &mut files)?;
+                wanted.add(mode, objects, downward, budget, &mut files)?;
             }
             if let Some(source) = &part.downward_api {
-                add_downward(&source.items, mode, downward, &mut files)?;
+                add_downward(&source.items, mode, downward, budget, &mut files)?;
             }
         }
     } else {
@@ -88,6 +103,7 @@ impl Projection<'_> {
         mode: u32,
         objects: &Objects,
         downward: &Downward<'_>,
+        budget: &mut FileBudget,
         files: &mut Files,
     ) -> Result<(), VolumeError> {
         let namespace = &downward.pod.metadata.namespace;
@@ -96,20 +112,23 @@ impl Projection<'_> {
             return Ok(());
         };
         if self.items.is_empty() {
-            files.extend(
-                data.iter()
-                    .map(|(key, content)| (key.clone(), (content.clone(), mode))),
-            );
+            for (key, content) in data.iter() {
+                budget.charge(key, content)?;
+                files.insert(key.clone(), (content.clone(), mode));
+            }
             return Ok(());
         }
         for item in self.items {
             match data.get(&item.key) {
-                Some(content) => insert(
-                    files,
-                    &item.path,
-                    content.clone(),
-                    item.mode.unwrap_or(mode),
-                )?,
+                Some(content) => {
+                    budget.charge(&item.path, content)?;
+                    insert(
+                        files,
+                        &item.path,
+                        content.clone(),
+                        item.mode.unwrap_or(mode),
+                    )?;
+                }
                 None if self.optional => {}
                 None => {
                     let name = format!("{namespace}/{}", self.name);
@@ -125,6 +144,7 @@ fn add_downward(
     items: &[DownwardItem],
     mode: u32,
     downward: &Downward<'_>,
+    budget: &mut FileBudget,
     files: &mut Files,
 ) -> Result<(), VolumeError> {
     for item in items {
@@ -133,6 +153,7 @@ fn add_downward(
             (None, Some(resource)) => resource_value(resource, None, downward)?,
             (None, None) => String::new(),
         };
+        budget.charge(&item.path, value.as_bytes())?;
         insert(
             files,
             &item.path,

@@ -92,7 +92,13 @@ fn check(volume: Value, expected: &[(&str, &str)]) {
     let root = tempfile::tempdir().unwrap();
     let pod = pod(json!({"containers": [], "volumes": [volume]}));
     let objects = objects(json!({"k1": "v1", "k2": "v2"}));
-    let files = sources::files(&pod.spec.volumes[0], &objects, &downward(&pod)).unwrap();
+    let files = sources::files(
+        &pod.spec.volumes[0],
+        &objects,
+        &downward(&pod),
+        &mut FileBudget::default(),
+    )
+    .unwrap();
     atomic::write(root.path(), &files.unwrap(), None).unwrap();
     let expected: BTreeMap<String, String> = expected
         .iter()

@@ -76,7 +76,7 @@ impl ActionRunner {
             env,
             mounts: mounts?,
         };
-        let mut config = configs::container(pod, spec, attempt, facts);
+        let mut config = configs::container(pod, spec, attempt, facts)?;
         let devices = volumes::devices(spec, &self.dirs)?;
         config.devices.extend(devices);
         isolation.apply_to_container(&mut config);

@@ -32,6 +32,8 @@ pub struct Cluster {
     pub refusal: String,
     pub drivers: Vec<proto::CsiDriver>,
     pub steps: Vec<ExpansionStep>,
+    pub tokens_issued: usize,
+    pub is_down: bool,
 }
 
 #[derive(Default)]
@@ -47,6 +49,7 @@ impl Dialer for Server {
         &self,
         asked: proto::TokenRequest,
     ) -> Result<Option<proto::Token>, DialError> {
+        self.0.lock().unwrap().tokens_issued += 1;
         Ok(Some(proto::Token {
             token: format!("for {}", asked.audience),
             key_id: String::new(),
@@ -57,6 +60,9 @@ impl Dialer for Server {
 
     async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
         let (mut cluster, mut response) = (self.0.lock().unwrap(), StorageResponse::default());
+        if cluster.is_down {
+            return Err(DialError::Config("the server is down".to_owned()));
+        }
         match request.kind.unwrap() {
             Kind::Volume(_) => {
                 let secret = |field: &str| {
@@ -231,7 +237,13 @@ impl Bed {
     }
 }
 
+/// `volume` may be a list.
 fn pod(uid: &str, volume: Value) -> Pod {
+    let volumes = if volume.is_array() {
+        volume
+    } else {
+        json!([volume])
+    };
     let metadata = json!({"namespace": "d", "name": uid, "uid": uid});
-    Pod::parse(&json!({"metadata": metadata, "spec": {"volumes": [volume]}})).unwrap()
+    Pod::parse(&json!({"metadata": metadata, "spec": {"volumes": volumes}})).unwrap()
 }
