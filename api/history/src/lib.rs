@@ -4,7 +4,6 @@
 
 pub mod archive;
 pub mod audit;
-mod backup_source;
 mod clock;
 mod local_proposal;
 pub mod offline;

@@ -5,7 +5,11 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
 use protocol::{ArchiveStatus, Build, Peer, Status};
+use replica::Replica;
+use types::conditions;
 use types::error::StatusError;
+use types::json::text;
+use types::node_notices::PODS_SET_ASIDE;
 
 /// An archive that is behind by so much is late, though nothing has failed.
 const LATE_S: u64 = 30;
@@ -34,6 +38,7 @@ pub(crate) fn serve(
     let lost = recovery.into_iter().flat_map(Recoverability::lost_keys);
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     warnings.extend(retention::status::warnings(replica));
+    warnings.extend(set_aside_warnings(replica));
     let members = own.members.into_iter().map(|member| Peer {
         id: member.id,
         name: member.name,
@@ -94,4 +99,18 @@ fn archive_warning(archive: &ArchiveStatus) -> Option<String> {
         None => "the last archived revision is unknown".to_owned(),
     };
     Some(format!("{late}: {why}"))
+}
+
+fn set_aside_warnings(replica: &Replica) -> Vec<String> {
+    let view = replica.view();
+    let decisions = reconcilers::set_aside::all(&view, replica.clock()).into_iter();
+    let decisions = decisions.map(|(key, reconciler)| format!("{key} is set aside, because servers repeatedly died in its {reconciler}; edit or delete it"));
+    let pods = view.list("nodes", None).filter_map(|node| {
+        // Few nodes have the condition, and decoding all would be slow.
+        str::from_utf8(&node.bytes).ok().filter(|json| json.contains(PODS_SET_ASIDE))?;
+        let (name, node) = (&node.key.name, node.to_value());
+        let pods = text(&conditions::find(&node["status"], PODS_SET_ASIDE)?["message"]);
+        Some(format!("node {name} has set pods aside, because its agent repeatedly died in their set-up; edit or delete them: {pods}"))
+    });
+    decisions.chain(pods).collect()
 }

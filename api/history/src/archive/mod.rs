@@ -36,6 +36,7 @@ mod select;
 mod tail;
 mod times;
 mod unlock;
+mod upload_timeout;
 mod verify;
 pub mod write;
 
@@ -82,8 +83,7 @@ const HEAD_BYTES: u64 = 4 << 10;
 const BASE_HEAD_BYTES: u64 = 64 << 10;
 /// Files that are read at once, ahead of where they are needed: a request takes long and a file is short.
 const READS: usize = 8;
-/// For how long a request that failed is tried again: several times the 30 s after which one that hangs fails. Those are object_store's, and
-/// are not made fewer, for a whole file has to go up in them. For gs and az its own three minutes stay.
+/// For how long a failed request to S3 is retried: several times the 30 s after which one that hangs fails.
 const RETRY: Duration = Duration::from_secs(120);
 /// Attempts of a write that the store answers with a conflict, and the pause after the first. It doubles each time.
 const PUT_ATTEMPTS: u32 = 5;
@@ -143,7 +143,7 @@ impl Archive {
                     ..RetryConfig::default()
                 };
                 let store = cloud::with_proxy_exceptions(
-                    AmazonS3Builder::from_env(),
+                    upload_timeout::by_size(AmazonS3Builder::from_env()),
                     outbound::proxy::variable,
                 )
                 .with_url(url)
@@ -247,6 +247,9 @@ impl Archive {
             match self.store.put_opts(name, content.clone(), options).await {
                 Ok(_) => return Ok(true),
                 Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(object_store::Error::NotImplemented { .. }) => {
+                    return self.put_if_absent(name, content).await;
+                }
                 Err(error) => return Err(self.failed()(error)),
             }
             // object_store gives the same error for S3's 409 ConditionalRequestConflict, after which there may be no file.
@@ -260,6 +263,17 @@ impl Archive {
         Err(ArchiveError::Refused(format!(
             "failed to write {name}: the store reported a conflict {PUT_ATTEMPTS} times, and does not have the file; try again"
         )))
+    }
+
+    /// With `AWS_CONDITIONAL_PUT=disabled`. Another writer may come between the two requests.
+    async fn put_if_absent(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
+        match self.stored(name.clone()).await {
+            Err(error) if error.is_not_found() => {
+                self.store.put(name, content).await.map_err(self.failed())?;
+                Ok(true)
+            }
+            found => found.map(|_| false),
+        }
     }
 
     /// Files that are gone already are no error.

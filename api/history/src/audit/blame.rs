@@ -31,6 +31,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     let (kind, key) = named(call)?;
     viewer.require(&key).await?;
     let moment = moment_or_now(call, call.query.text("at")).await?;
+    viewer.require_moment(&key, moment.revision())?;
     let object = moment.get(&key)?.ok_or_else(|| {
         let mut error = StatusError::not_found(&kind.group, &kind.plural, &key.name);
         error.message += &format!(

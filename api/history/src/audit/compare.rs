@@ -256,7 +256,14 @@ impl Page<'_> {
 
     fn compare(&mut self, kind: &Kind, key: &Key, sides: &Sides) {
         self.compared += 1;
+        // An object of the namespace's predecessor counts as absent.
+        let sides = &[0, 1].map(|side| {
+            sides[side]
+                .clone()
+                .filter(|_| self.viewer.sees_at(key, self.moments[side].revision()))
+        });
         let change = match sides {
+            [None, None] => return,
             [None, _] => ChangeType::Created,
             [_, None] => ChangeType::Deleted,
             [Some(before), Some(after)] if before.revision() == after.revision() => return,

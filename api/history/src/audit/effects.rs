@@ -162,7 +162,7 @@ impl Node {
 
 fn item(viewer: &Viewer, event: &Envelope) -> Effect {
     let records = event.happened.changes().iter();
-    let records = records.filter(|record| !record.key.hidden() && viewer.sees(&record.key));
+    let records = records.filter(|record| !record.key.hidden() && viewer.sees_change(record));
     let changes = records.clone().take(MAX_CHANGES).map(|record| {
         let change = match (record.before, record.hash, record.deletion) {
             (0, _, _) => ChangeType::Created,

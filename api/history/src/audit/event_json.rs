@@ -2,7 +2,8 @@
 
 use super::diff::diff;
 use super::viewer::Viewer;
-use crate::backup_source::BackupSource;
+use apiserver::registry::backup_source::BackupSource;
+use apiserver::registry::predecessors::UNDO;
 use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
 use eventstore_disk::{Store, StoreError};
 use protocol::{ActorKind, Cause, Change, ChangeType, LogEvent, RestoreLink};
@@ -70,9 +71,6 @@ impl Restores {
     }
 }
 
-/// An undo is stored as an `Intent::Reconcile` whose text begins with this, so it must not change.
-pub(crate) const UNDO: &str = "Undo ";
-
 /// None: it is not a restore.
 fn restored_revision(intent: &Intent) -> Option<u64> {
     match intent {
@@ -105,7 +103,7 @@ pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         restore: None,
     };
     if !viewer.sees_everything() {
-        let seen = Vec::from_iter(records.filter(|record| viewer.sees(&record.key)));
+        let seen = Vec::from_iter(records.filter(|record| viewer.sees_change(record)));
         item.first = seen.first().map_or(envelope.last, |record| record.revision);
         item.happened = objects_changed(seen.len());
     }

@@ -52,11 +52,25 @@ pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError
 
 fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, StatusError> {
     let limit = limit(call)?;
-    let versions = call
-        .replica()
-        .store()
-        .history(key, number(call, "before")?, limit)
-        .map_err(past_error)?;
+    let (mut versions, mut before) = (Vec::new(), number(call, "before")?);
+    while versions.len() < limit {
+        let batch = call
+            .replica()
+            .store()
+            .history(key, before, limit)
+            .map_err(past_error)?;
+        let is_last = batch.len() < limit;
+        before = batch.last().map(|version| version.revision);
+        versions.extend(
+            batch
+                .into_iter()
+                .filter(|version| viewer.sees_at(key, version.revision)),
+        );
+        if is_last {
+            break;
+        }
+    }
+    versions.truncate(limit);
     if versions.is_empty() {
         before_horizon(call, key)?;
     }

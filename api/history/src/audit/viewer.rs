@@ -6,10 +6,11 @@
 use apiserver::ApiState;
 use apiserver::filters::authorization::{authorize_confirmed, decide_confirmed, decide_now};
 use apiserver::filters::own_routes::{ALL_HISTORY, HISTORY, SECRET_HISTORY, administrator, own};
+use apiserver::registry::predecessors::{self, Predecessors};
 use apiserver::request::RequestContext;
 use apiserver::response::unavailable;
-use apiserver::secrets::Secrets;
-use eventstore::{Actor, Envelope, Key, Text};
+use apiserver::secrets::{SECRETS, Secrets};
+use eventstore::{Actor, ChangeRecord, Envelope, Key, Text};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::access::{Access, Decision, User};
@@ -39,6 +40,8 @@ struct Memo {
     answers: BTreeMap<Access, bool>,
     /// By resource and namespace. It follows from `answers`, and spares a scan their allocations.
     collections: BTreeMap<(Text, Text), bool>,
+    /// By namespace.
+    predecessors: BTreeMap<Text, Arc<Predecessors>>,
     /// The object that the request names, if the caller may get it.
     named: Option<Key>,
     unconfirmed: Vec<Access>,
@@ -104,6 +107,57 @@ impl Viewer {
             || caller.memo().named.as_ref() == Some(key)
     }
 
+    /// Like `sees`, for the object that had this key at a revision.
+    pub(crate) fn sees_at(&self, key: &Key, revision: u64) -> bool {
+        self.sees(key) && !self.is_predecessors(key, revision)
+    }
+
+    pub(crate) fn sees_change(&self, record: &ChangeRecord) -> bool {
+        self.sees_at(&record.key, record.revision)
+    }
+
+    fn is_predecessors(&self, key: &Key, revision: u64) -> bool {
+        let unseen = self.unseen_predecessors(&key.resource, namespace_of(key));
+        unseen.is_some_and(|found| found.held_name_at(revision))
+    }
+
+    /// The deleted namespaces of this name, unless the caller has its rights to the resource in the whole cluster.
+    pub(crate) fn unseen_predecessors(
+        &self,
+        resource: &Text,
+        namespace: &Text,
+    ) -> Option<Arc<Predecessors>> {
+        let caller = self.restricted()?;
+        let find = || {
+            Arc::new(Predecessors::of(
+                caller.api.registry().replica().store(),
+                namespace,
+                0,
+            ))
+        };
+        let found = caller
+            .memo()
+            .predecessors
+            .entry(namespace.clone())
+            .or_insert_with(find)
+            .clone();
+        let is_cluster_wide = || {
+            self.sees_collection(resource, &Text::default())
+                && (resource != SECRETS
+                    || self.sees_secret_values("")
+                    || !self.sees_secret_values(namespace))
+        };
+        (found.held_name_after(0) && !is_cluster_wide()).then_some(found)
+    }
+
+    /// For a moment that a request names.
+    pub(crate) fn require_moment(&self, key: &Key, revision: u64) -> Result<(), StatusError> {
+        match self.is_predecessors(key, revision) {
+            true => Err(predecessors::forbidden(namespace_of(key), revision)),
+            false => Ok(()),
+        }
+    }
+
     /// Whether it sees every object of a resource in a namespace, or with an empty one in the cluster.
     pub(crate) fn sees_collection(&self, resource: &Text, namespace: &Text) -> bool {
         let Some(caller) = self.restricted() else {
@@ -130,7 +184,7 @@ impl Viewer {
 
     pub(crate) fn sees_event(&self, event: &Envelope) -> bool {
         let mut records = event.happened.changes().iter();
-        self.sees_everything() || records.any(|record| self.sees(&record.key))
+        self.sees_everything() || records.any(|record| self.sees_change(record))
     }
 
     pub(crate) fn sees_secret_values(&self, namespace: &str) -> bool {

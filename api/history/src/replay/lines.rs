@@ -83,7 +83,10 @@ impl Renderer<'_> {
         };
         let mut written = 0;
         let drafts = decision.drafts.iter().map(|draft| {
-            let writes = draft.writes.iter().filter(|(key, _)| self.viewer.sees(key));
+            let writes = draft
+                .writes
+                .iter()
+                .filter(|(key, _)| self.viewer.sees_at(key, round.round.world));
             let writes = writes.map(|(key, operation)| {
                 written += 1;
                 self.write(key, operation, written <= MAX_DETAILED_WRITES)
@@ -91,7 +94,7 @@ impl Renderer<'_> {
             let expectations = draft
                 .expectations
                 .iter()
-                .filter(|one| self.viewer.sees(&one.key));
+                .filter(|one| self.viewer.sees_at(&one.key, round.round.world));
             let expectations = expectations.map(|one| Expectation {
                 key: (&one.key).into(),
                 is: one.is.to_string(),
@@ -145,7 +148,7 @@ impl Renderer<'_> {
         }
         let mut changes = event.envelope.happened.changes().iter();
         let change = changes.find(|change| change.revision == revision && !change.key.hidden());
-        let change = change.filter(|change| self.viewer.sees(&change.key));
+        let change = change.filter(|change| self.viewer.sees_at(&change.key, change.revision));
         Some(Trigger {
             event: Some(of_envelope(self.viewer, &event.envelope)),
             key: change.map(|change| (&change.key).into()),

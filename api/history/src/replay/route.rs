@@ -9,15 +9,17 @@ use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use protocol::to_line;
-use tokio::sync::{Semaphore, mpsc};
+use shares::Pool;
+use std::sync::LazyLock;
+use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tracing::Instrument;
 use types::error::StatusError;
 
-/// Each replay takes a core, and memory for a copy of the cluster's objects.
-const MAX_REPLAYS: usize = 2;
+/// Each replay takes a core, and memory for a copy of the cluster's objects. One user gets half of them.
+const MAX_REPLAYS: usize = 4;
 
-static RUNNING: Semaphore = Semaphore::const_new(MAX_REPLAYS);
+static RUNNING: LazyLock<Pool> = LazyLock::new(|| Pool::new(MAX_REPLAYS));
 
 /// A replay cannot go back, so the authorizers that must be waited for are asked beforehand about the request's namespace.
 async fn confirm_rights(call: &RequestContext, viewer: &Viewer) {
@@ -65,11 +67,13 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
         viewer.require(key).await?;
     }
     confirm_rights(call, viewer).await;
-    let permit = RUNNING.try_acquire().map_err(|_| {
-        let message =
-            format!("this server is already running {MAX_REPLAYS} replays; try again later");
-        StatusError::too_many_requests(message, 5)
-    })?;
+    let permit = RUNNING
+        .try_take(call.user.share_holder(), 1)
+        .ok_or_else(|| {
+            let message =
+                "this server is already running this user's share of replays; try again later";
+            StatusError::too_many_requests(message, 5)
+        })?;
     let worker = replica.seams().runtime.worker("replay");
     let worker = worker.map_err(|error| StatusError::internal(&error.to_string()))?;
     let (sender, receiver) = mpsc::channel(Replay::MAX_QUEUED_LINES);

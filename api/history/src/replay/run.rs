@@ -188,7 +188,7 @@ impl Replay {
         }
         let sees = |position: &usize| {
             let decided = decided.get(*position);
-            decided.is_some_and(|(_, key)| self.viewer.sees(key))
+            decided.is_some_and(|(_, key)| self.viewer.sees_at(key, round.round.world))
         };
         round.mismatches.retain(sees);
         if round.verdict == Verdict::Different && round.mismatches.is_empty() {
@@ -214,7 +214,7 @@ impl Replay {
             // That is what this version would decide, and not what happened.
             let is_hypothetical =
                 is_mismatch && round.verdict == Verdict::NotComparable(Reason::OtherLogic);
-            if is_hypothetical || !self.viewer.sees(key) {
+            if is_hypothetical || !self.viewer.sees_at(key, round.round.world) {
                 continue;
             }
             let differs = round.verdict == Verdict::Different && is_mismatch;

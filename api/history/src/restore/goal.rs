@@ -8,7 +8,7 @@ use super::scope::Scope;
 use super::step::Note;
 use super::undo::Undo;
 use super::upload;
-use crate::backup_source::BackupSource;
+use apiserver::registry::backup_source::BackupSource;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
@@ -60,6 +60,15 @@ impl Goal {
         let mut catalog = RestoreCatalog::default();
         let known = blocking(|| catalog.build(call.api.catalogs(), &past, view, None))?;
         authorize(rights, request, &known).await?;
+        if let Some(namespace) = request
+            .namespace
+            .as_deref()
+            .filter(|_| !is_upload && undo.is_none())
+        {
+            rights
+                .viewer
+                .require_moment(&Key::namespace_object(namespace), at)?;
+        }
         let scope = Scope::new(&known, request)?;
         let unserved = match &past {
             Moment::Now(uploaded) if is_upload => {

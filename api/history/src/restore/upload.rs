@@ -6,8 +6,8 @@ pub use apiserver::request::limits::UPLOAD_BYTES_MAX as MAX_BYTES;
 
 use super::scope::Scope;
 use super::step::Note;
-use crate::backup_source::BackupSource;
 use admission::write::{SEALED, SECRETS};
+use apiserver::registry::backup_source::BackupSource;
 use encoding::json;
 use eventstore::{Beginning, Body, Key, Object, Salt, Stamps, State, Time, View};
 use kinds::catalog::Catalog;

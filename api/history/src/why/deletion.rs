@@ -22,7 +22,8 @@ pub(super) fn of(
 ) -> Result<Option<Chain>, ReadError> {
     let store = call.replica().store();
     let mut deleters = Deleters::new(store, &call.catalog);
-    let Some(start) = deleters.last_deletion(key, to, &mut 0)? else {
+    let start = deleters.last_deletion(key, to, &mut 0)?;
+    let Some(start) = start.filter(|start| viewer.sees_change(&start.record)) else {
         return Ok(None);
     };
     let (mut chain, mut next) = (Vec::new(), Some(start.record.revision));

@@ -50,7 +50,8 @@ async fn explain(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Status
     let revision = number(call, "revision")?;
     let wants_state = call.query.flag("state");
     let created = match revision.is_none() || wants_state {
-        true => created(call, &key)?,
+        true => created(call, &key)?
+            .filter(|revision| view.get(&key).is_some() || viewer.sees_at(&key, *revision)),
         false => None,
     };
     let state = match wants_state {
@@ -166,7 +167,7 @@ fn link(
     let own = restores.item(viewer, &event.envelope);
     let by = |meant: &dyn Fn(&Folded) -> bool| {
         let mut changes = event.objects.iter();
-        changes.find(|folded| meant(folded) && viewer.sees(&folded.key))
+        changes.find(|folded| meant(folded) && viewer.sees_at(&folded.key, folded.revision))
     };
     let meant = wanted
         .and_then(|key| by(&|folded| folded.key == *key))

@@ -8,8 +8,9 @@ use eventstore::{Key, View};
 use protocol::{Actor, ActorKind, ObjectState, WaitReason};
 use reconcilers::{Config, Waiting, World, all_indexes};
 use seams::blocking;
+use shares::Pool;
+use std::sync::LazyLock;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout_at};
 use types::error::StatusError;
 
@@ -20,7 +21,7 @@ const TIME_LIMIT: Duration = Duration::from_secs(20);
 /// A message may list a reason for each node.
 const MAX_MESSAGE_BYTES: usize = 1_000;
 
-static RUNNING: Semaphore = Semaphore::const_new(MAX_EXPLANATIONS);
+static RUNNING: LazyLock<Pool> = LazyLock::new(|| Pool::new(MAX_EXPLANATIONS));
 
 /// `created` is the revision of the object's creation, or of its oldest retained change.
 pub(super) async fn of(
@@ -43,7 +44,8 @@ pub(super) async fn of(
         return Ok(state);
     }
     let deadline = call.deadline.min(Instant::now() + TIME_LIMIT);
-    let _permit = timeout_at(deadline, RUNNING.acquire()).await.map_err(|_| {
+    let turn = RUNNING.take(call.user.share_holder(), 1);
+    let _share = timeout_at(deadline, turn).await.map_err(|_| {
         let message = "this server is busy explaining other objects; try again later";
         StatusError::too_many_requests(message, 5)
     })?;

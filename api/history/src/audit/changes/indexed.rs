@@ -78,7 +78,16 @@ impl Scan<'_> {
         {
             return Ok(None);
         }
-        if filter.name.is_some() || filter.needs_objects() || *revisions.start() < horizon {
+        let unseen = self
+            .viewer
+            .unseen_predecessors(&group.resource, &group.namespace);
+        let may_be_unseen =
+            unseen.is_some_and(|found| found.held_name_after(revisions.start().saturating_sub(1)));
+        if filter.name.is_some()
+            || filter.needs_objects()
+            || may_be_unseen
+            || *revisions.start() < horizon
+        {
             return Ok(Some(Interest::Read));
         }
         let catalog = self.catalog_with(&group.resource)?;

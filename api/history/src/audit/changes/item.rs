@@ -29,7 +29,7 @@ impl Item<'_> {
                 mask::object(kind, object);
             }
         }
-        let deleted_by = self.deleted_by.filter(|it| viewer.sees(&it.record.key));
+        let deleted_by = self.deleted_by.filter(|it| viewer.sees_change(&it.record));
         Change {
             key: Some((&self.record.key).into()),
             api_version: Some(self.kind.map(|kind| kind.api_version().to_owned())),

@@ -169,7 +169,7 @@ impl Scan<'_> {
                 };
                 if !self.page.rest.contains(record.revision)
                     || !filter.matches_key(&record.key)
-                    || !self.viewer.sees(&record.key)
+                    || !self.viewer.sees_change(record)
                 {
                     continue;
                 }

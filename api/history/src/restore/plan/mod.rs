@@ -252,8 +252,12 @@ impl Planner<'_> {
         if viewer.is_administrator() {
             return;
         }
-        past.retain(|key, _| viewer.sees(key));
-        live.retain(|key, _| viewer.sees(key));
+        let at = match self.inputs.is_upload || self.inputs.request.undo.is_some() {
+            true => self.inputs.view.revision,
+            false => self.inputs.past.revision(),
+        };
+        past.retain(|key, _| viewer.sees_at(key, at));
+        live.retain(|key, _| viewer.sees_at(key, at));
         let keys = past.keys().chain(live.keys());
         let secrets = Vec::from_iter(keys.filter(|key| viewer.masks(key)).cloned());
         for key in secrets {

@@ -74,7 +74,7 @@ pub(super) fn last_operation(
     )?;
     let Some((start, end)) = start
         .zip(end)
-        .filter(|(start, _)| viewer.sees(&start.record.key))
+        .filter(|(start, _)| viewer.sees_change(&start.record))
     else {
         return Ok(Vec::new());
     };

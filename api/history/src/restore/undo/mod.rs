@@ -98,7 +98,9 @@ impl Undo {
         };
         // An undo that is being resumed does not select its own events.
         versions.retain(|version| {
-            Some(version.event.id.uuid) != request.id && is_inside(&version.record.key)
+            Some(version.event.id.uuid) != request.id
+                && viewer.sees_change(&version.record)
+                && is_inside(&version.record.key)
         });
         // Leases may have a shorter retention. If they are all that was selected, reading them fails with 410.
         let retention = &store.view().retention;

@@ -1,9 +1,9 @@
 //! Finds the changes that an undo's request names.
 
 use super::{helm, scan};
-use crate::audit::event_json::UNDO;
 use crate::audit::viewer::Viewer;
 use crate::restore::writers::{MAX_VERSIONS, Version, Writers};
+use apiserver::registry::predecessors::UNDO;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Actor, Intent, Outcome, Time};
@@ -106,7 +106,7 @@ impl Selector {
             Self::User { name, since } => scan::edits(writers.store, *since..=at, |version| {
                 let actor = &version.event.actor;
                 let is_user = matches!(actor, Actor::User { user, impersonator, .. } if user == name || impersonator.as_deref() == Some(name));
-                Ok(is_user && viewer.sees(&version.record.key))
+                Ok(is_user && viewer.sees_change(&version.record))
             }),
             Self::Release { namespace, name } => {
                 helm::last_operation(writers.store, viewer, namespace, name, at)
