@@ -3,7 +3,7 @@
 use crate::describe;
 use bytes::Bytes;
 use futures::FutureExt;
-use http::{Request, StatusCode, Uri};
+use http::{Request, Response, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper_util::client::legacy::{self, connect};
 use hyper_util::rt::{TokioExecutor, TokioIo, TokioTimer};
@@ -78,22 +78,20 @@ impl Client {
         &self,
         request: Request<Bytes>,
         max_bytes: usize,
-    ) -> Result<(StatusCode, Bytes), String> {
+    ) -> Result<Response<Bytes>, String> {
         let (request, may_reuse) = (request.map(Full::new), self.open_connections() > 0);
         let response = match self.pooled.request(request.clone()).await {
             Err(error) if may_reuse && !error.is_connect() => self.unpooled.request(request).await,
             response => response,
         };
         let response = response.map_err(|error| describe(error.source().unwrap_or(&error)))?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), max_bytes)
-            .collect()
-            .await;
+        let (head, body) = response.into_parts();
+        let body = Limited::new(body, max_bytes).collect().await;
         let body = body.map_err(|error| match error.is::<LengthLimitError>() {
             true => format!("the answer is larger than {max_bytes} bytes"),
             false => format!("failed to read the answer: {error}"),
         })?;
-        Ok((status, body.to_bytes()))
+        Ok(Response::from_parts(head, body.to_bytes()))
     }
 }
 
@@ -169,7 +167,7 @@ mod tests {
             .body(Bytes::new())
             .unwrap();
         for (connection, open) in [("1", 1), ("1", 1), ("2", 0), ("3", 1)] {
-            let (_, body) = client.send(request.clone(), 1).await.unwrap();
+            let body = client.send(request.clone(), 1).await.unwrap().into_body();
             sleep(Duration::from_millis(1)).await;
             assert_eq!((body, client.open_connections()), (connection.into(), open));
         }

@@ -1,14 +1,28 @@
-//! Reads `--admission-control-config-file`, an AdmissionConfiguration. Of its plugins, only PodSecurity has settings here.
+//! Reads `--admission-control-config-file`, an AdmissionConfiguration. PodSecurity and the two webhook plugins have settings here.
 
 use crate::config::SecurityConfig;
+pub use crate::remote::{Credentials, WebhookUsers};
 use admission::plugins::{Chain, PodSecurityConfig};
 use encoding::yaml;
 use serde::Deserialize;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 
 const API_VERSIONS: [&str; 2] = ["apiserver.config.k8s.io/v1", "apiserver.k8s.io/v1alpha1"];
 const KIND: &str = "AdmissionConfiguration";
+const PLUGINS: [&str; 3] = [
+    "PodSecurity",
+    "MutatingAdmissionWebhook",
+    "ValidatingAdmissionWebhook",
+];
+const WEBHOOK_TYPES: [(&str, &str); 2] = [
+    (
+        "apiserver.config.k8s.io/v1",
+        "WebhookAdmissionConfiguration",
+    ),
+    ("apiserver.config.k8s.io/v1alpha1", "WebhookAdmission"),
+];
 
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields, rename_all = "camelCase")]
@@ -27,46 +41,102 @@ struct Plugin {
     configuration: Value,
 }
 
-/// The built-in plugins. An error names the file and the field.
+#[derive(Default, Deserialize)]
+#[serde(default, deny_unknown_fields, rename_all = "camelCase")]
+struct WebhookDocument {
+    api_version: String,
+    kind: String,
+    kube_config_file: PathBuf,
+}
+
+#[derive(Default)]
+pub struct Settings {
+    pod_security: PodSecurityConfig,
+    pub mutating_webhooks: WebhookUsers,
+    pub validating_webhooks: WebhookUsers,
+}
+
+/// The built-in plugins.
 pub fn plugins(config: &SecurityConfig, toleration_s: i64) -> Result<Chain, String> {
-    let pod_security = match &config.admission_control_file {
-        Some(file) => pod_security(file).map_err(|error| {
+    Ok(Chain::configured(
+        toleration_s,
+        Settings::read(config)?.pod_security,
+    ))
+}
+
+impl Settings {
+    /// An error names the file and the field.
+    pub fn read(config: &SecurityConfig) -> Result<Self, String> {
+        let Some(file) = &config.admission_control_file else {
+            return Ok(Self::default());
+        };
+        settings(file).map_err(|error| {
             format!(
                 "--admission-control-config-file {}: {error}",
                 file.display()
             )
-        })?,
-        None => PodSecurityConfig::default(),
-    };
-    Ok(Chain::configured(toleration_s, pod_security))
+        })
+    }
+
+    fn configure(&mut self, plugin: &str, value: Value) -> Result<(), String> {
+        match plugin {
+            "PodSecurity" => self.pod_security = PodSecurityConfig::read(value)?,
+            "MutatingAdmissionWebhook" => self.mutating_webhooks = webhook_users(&value)?,
+            _ => self.validating_webhooks = webhook_users(&value)?,
+        }
+        Ok(())
+    }
 }
 
-fn pod_security(file: &Path) -> Result<PodSecurityConfig, String> {
+fn webhook_users(value: &Value) -> Result<WebhookUsers, String> {
+    let document = WebhookDocument::deserialize(value).map_err(|error| error.to_string())?;
+    if !WEBHOOK_TYPES.contains(&(&document.api_version, &document.kind)) {
+        let [(api_version, kind), _] = WEBHOOK_TYPES;
+        return Err(format!("expected apiVersion {api_version} and kind {kind}"));
+    }
+    match &document.kube_config_file {
+        path if path.as_os_str().is_empty() => Ok(WebhookUsers::default()),
+        path if path.is_relative() => Err("kubeConfigFile: must be an absolute path".to_owned()),
+        path => WebhookUsers::read(path)
+            .map_err(|why| format!("kubeConfigFile: {}: {why}", path.display())),
+    }
+}
+
+fn settings(file: &Path) -> Result<Settings, String> {
     let document = Document::deserialize(&read(file)?).map_err(|error| error.to_string())?;
     if document.kind != KIND || !API_VERSIONS.contains(&document.api_version.as_str()) {
         let [api_version, _] = API_VERSIONS;
         return Err(format!("expected apiVersion {api_version} and kind {KIND}"));
     }
-    let mut found = None;
-    for (index, plugin) in document.plugins.into_iter().enumerate() {
-        let settings = match plugin.path {
-            _ if plugin.name != "PodSecurity" => Err(format!(
-                "name: only PodSecurity can be configured, not {:?}",
-                plugin.name
+    let (mut settings, mut seen) = (Settings::default(), BTreeSet::new());
+    for (
+        index,
+        Plugin {
+            name,
+            path,
+            configuration,
+        },
+    ) in document.plugins.into_iter().enumerate()
+    {
+        let result = match path {
+            _ if !PLUGINS.contains(&name.as_str()) => Err(format!(
+                "name: only {} can be configured, not {name:?}",
+                PLUGINS.join(", ")
             )),
-            _ if found.is_some() => Err("name: PodSecurity is listed twice".to_owned()),
-            Some(path) if plugin.configuration.is_null() => {
+            _ if !seen.insert(name.clone()) => Err(format!("name: {name} is listed twice")),
+            Some(path) if configuration.is_null() => {
                 let path = file.parent().unwrap_or(file).join(path);
-                let settings = read(&path).and_then(PodSecurityConfig::read);
-                settings.map_err(|error| format!("path: {}: {error}", path.display()))
+                let result = read(&path).and_then(|value| settings.configure(&name, value));
+                result.map_err(|error| format!("path: {}: {error}", path.display()))
             }
-            None if plugin.configuration.is_null() => Ok(PodSecurityConfig::default()),
-            _ => PodSecurityConfig::read(plugin.configuration)
+            None if configuration.is_null() => Ok(()),
+            _ => settings
+                .configure(&name, configuration)
                 .map_err(|error| format!("configuration: {error}")),
         };
-        found = Some(settings.map_err(|error| format!("plugins[{index}].{error}"))?);
+        result.map_err(|error| format!("plugins[{index}].{error}"))?;
     }
-    Ok(found.unwrap_or_default())
+    Ok(settings)
 }
 
 fn read(file: &Path) -> Result<Value, String> {

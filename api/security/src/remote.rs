@@ -4,10 +4,13 @@
 //! rotate without a restart.
 
 mod kubeconfig;
+mod webhook_users;
+
+pub use webhook_users::WebhookUsers;
 
 use crate::https::{self, ClientIdentity};
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Uri, header};
+use http::{HeaderValue, Method, Request, Response, Uri, header};
 use outbound::{Client, proxy};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -20,12 +23,16 @@ use tokio_rustls::TlsConnector;
 const MAX_CALLS: usize = 64;
 /// An older connection is not reused, so that new credentials and DNS records take effect.
 const MAX_CONNECTION_AGE: Duration = Duration::from_secs(90);
+/// The pauses between the five tries of a review, as in Kubernetes.
+const RETRY_PAUSES_MS: [u64; 4] = [500, 750, 1_125, 1_688];
 
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct RemoteError {
     /// The HTTP status, if the service answered.
     pub status: Option<u16>,
+    /// Where a redirect leads, as an absolute URL.
+    pub location: Option<String>,
     pub message: String,
 }
 
@@ -53,7 +60,7 @@ impl Source {
 }
 
 #[derive(Default)]
-struct Credentials {
+pub struct Credentials {
     /// None for the system's trust roots.
     ca: Option<Source>,
     /// The name in the service's certificate, if it is not the URL's host.
@@ -64,6 +71,27 @@ struct Credentials {
 }
 
 impl Credentials {
+    pub fn identity(&self) -> Result<Option<ClientIdentity>, String> {
+        let Some((certificate, key)) = &self.certificate_and_key else {
+            return Ok(None);
+        };
+        Ok(Some(ClientIdentity {
+            cert_pem: certificate.read()?,
+            key_pem: key.read()?,
+        }))
+    }
+
+    pub fn authorization(&self) -> Result<Option<HeaderValue>, String> {
+        let Some((scheme, source)) = &self.authorization else {
+            return Ok(None);
+        };
+        let text = [scheme.as_bytes(), b" ", source.read()?.trim_ascii()].concat();
+        let value = HeaderValue::from_bytes(&text);
+        let mut value = value.map_err(|_| "the token has characters that a header cannot hold")?;
+        value.set_sensitive(true);
+        Ok(Some(value))
+    }
+
     /// None for plain HTTP.
     fn connector(&self, url: &Uri) -> Result<Option<TlsConnector>, String> {
         if url.scheme_str() != Some("https") {
@@ -73,14 +101,7 @@ impl Credentials {
         if ca.as_ref().is_some_and(Vec::is_empty) {
             return Err("the certificate authority is empty".into());
         }
-        let identity = match &self.certificate_and_key {
-            None => None,
-            Some((certificate, key)) => Some(ClientIdentity {
-                cert_pem: certificate.read()?,
-                key_pem: key.read()?,
-            }),
-        };
-        https::connector(&ca.unwrap_or_default(), identity.as_ref()).map(Some)
+        https::connector(&ca.unwrap_or_default(), self.identity()?.as_ref()).map(Some)
     }
 
     fn client(self: &Arc<Self>, url: &Uri) -> Client {
@@ -139,7 +160,7 @@ impl Remote {
             slots: Semaphore::new(MAX_CALLS),
             client: Mutex::default(),
         };
-        if remote.authorization()?.is_some() && !remote.is_https() {
+        if remote.credentials.authorization()?.is_some() && !remote.is_https() {
             return Err(format!("{url:?} must be an https URL to take credentials"));
         }
         remote.credentials.connector(&remote.url)?;
@@ -162,6 +183,26 @@ impl Remote {
         self.call(Method::POST, body, timeout, max_bytes).await
     }
 
+    /// Like `post`, and repeats the call after a transient failure. `timeout` is for all tries together.
+    pub async fn post_with_retries(
+        &self,
+        body: Bytes,
+        timeout: Duration,
+        max_bytes: usize,
+    ) -> Result<Bytes, RemoteError> {
+        let deadline = Instant::now() + timeout;
+        let mut answer = self.post(body.clone(), timeout, max_bytes).await;
+        for pause in RETRY_PAUSES_MS.map(Duration::from_millis) {
+            let left = deadline.saturating_duration_since(Instant::now() + pause);
+            if left.is_zero() || !answer.as_ref().is_err_and(RemoteError::is_transient) {
+                break;
+            }
+            tokio::time::sleep(pause).await;
+            answer = self.post(body.clone(), left, max_bytes).await;
+        }
+        answer
+    }
+
     async fn call(
         &self,
         method: Method,
@@ -176,19 +217,37 @@ impl Remote {
                 .await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
+        let mut location = None;
         let (status, why) = match answer {
-            Ok(Ok((status, body))) if status.is_success() => return Ok(body),
-            Ok(Ok((status, body))) => (
-                Some(status.as_u16()),
-                format!("the service answered {status}: {}", https::quote(&body)),
-            ),
+            Ok(Ok(response)) if response.status().is_success() => return Ok(response.into_body()),
+            Ok(Ok(response)) => {
+                location = self.redirect(&response);
+                let (status, body) = (response.status(), https::quote(response.body()));
+                (
+                    Some(status.as_u16()),
+                    format!("the service answered {status}: {body}"),
+                )
+            }
             Ok(Err(why)) => (None, why),
             Err(_) => (None, format!("no answer within {timeout:?}")),
         };
         // Without the query, which may hold a credential.
         let (host, port) = self.address();
         let message = format!("{method} {host}:{port}{}: {why}", self.url.path());
-        Err(RemoteError { status, message })
+        Err(RemoteError {
+            status,
+            location,
+            message,
+        })
+    }
+
+    fn redirect(&self, response: &Response<Bytes>) -> Option<String> {
+        let location = response
+            .headers()
+            .get(header::LOCATION)
+            .filter(|_| response.status().is_redirection())?;
+        let base = url::Url::parse(&self.url.to_string()).ok()?;
+        Some(base.join(location.to_str().ok()?).ok()?.into())
     }
 
     fn client(&self) -> Client {
@@ -207,22 +266,11 @@ impl Remote {
         if method == Method::POST {
             request = request.header(header::CONTENT_TYPE, "application/json");
         }
-        if let Some(value) = self.authorization()? {
+        if let Some(value) = self.credentials.authorization()? {
             request = request.header(header::AUTHORIZATION, value);
         }
         let request = request.body(body);
         request.map_err(|error| error.to_string())
-    }
-
-    fn authorization(&self) -> Result<Option<HeaderValue>, String> {
-        let Some((scheme, source)) = &self.credentials.authorization else {
-            return Ok(None);
-        };
-        let text = [scheme.as_bytes(), b" ", source.read()?.trim_ascii()].concat();
-        let value = HeaderValue::from_bytes(&text);
-        let mut value = value.map_err(|_| "the token has characters that a header cannot hold")?;
-        value.set_sensitive(true);
-        Ok(Some(value))
     }
 
     fn is_https(&self) -> bool {

@@ -63,7 +63,7 @@ impl Collector for ServerCollector {
             recovery(&mut page, recoverability)?;
         }
         clock(&mut page, replica)?;
-        decisions(&mut page, &self.broken)
+        decisions(&mut page, &self.broken, &self.replica)
     }
 }
 
@@ -487,7 +487,12 @@ fn clock(page: &mut Page, replica: &Replica) -> fmt::Result {
     }
 }
 
-fn decisions(page: &mut Page, broken: &BrokenDecisions) -> fmt::Result {
+fn decisions(page: &mut Page, broken: &BrokenDecisions, replica: &Replica) -> fmt::Result {
+    page.gauge(
+        "reckon_reconciler_set_aside_decisions",
+        "Reconciler decisions that are set aside, because servers repeatedly died in them",
+        reconcilers::set_aside::all(&replica.view(), replica.clock()).len() as u64,
+    )?;
     page.gauge(
         "reckon_reconciler_broken_decisions",
         "On the leader: reconciler decisions that panicked and are skipped until their object changes",

@@ -1,6 +1,6 @@
 //! One server as a process: its parts started in order, one HTTPS port for API, agents, peers and the plain log, and a clean stop.
 
-use crate::controller_loop::{self, BrokenDecisions, LeaderError};
+use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError};
 use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
@@ -139,6 +139,8 @@ pub async fn run_on(
 ) -> Result<(), RunError> {
     outbound::proxy::set_cluster_ranges(&[&config.service_cidr, &config.cluster_cidr]);
     let identity = tls::Identity::read(&config.identity_files())?;
+    let admission = security::admission_config::Settings::read(&config.security)
+        .map_err(RunError::Configuration)?;
     let mut background = Vec::new();
     let front_proxy = config.security.authentication.front_proxy.as_ref();
     let front_proxy =
@@ -157,7 +159,8 @@ pub async fn run_on(
         entropy: Arc::new(SystemEntropy),
         task_group: task_group.clone(),
     };
-    let parts = Parts::start(&config, seams, identity.ca_text(), None)
+    let deaths = DeathRecorder::open(&config.data_dir);
+    let parts = Parts::start(&config, seams, identity.ca_text(), deaths, None)
         .await
         .map_err(|error| {
             let damaged = error.is_corrupt();
@@ -169,7 +172,11 @@ pub async fn run_on(
             Err(error) => tracing::warn!(%error, "ignoring {USAGE_PERIOD_VARIABLE}"),
         }
     }
-    let webhooks = HttpsWebhookClient::new(parts.replica.clone(), Arc::new(parts.hub.clone()));
+    let webhooks = HttpsWebhookClient::new(
+        parts.replica.clone(),
+        Arc::new(parts.hub.clone()),
+        admission,
+    );
     parts.api.registry().set_webhook_client(Arc::new(webhooks));
     let nodes = Arc::new(parts.hub.clone());
     aggregation::start(&config, &parts.api, nodes, &mut background)
@@ -268,6 +275,7 @@ impl Parts {
         config: &Config,
         seams: Seams,
         root_ca_pem: String,
+        deaths: DeathRecorder,
         tamper: Option<Tamper>,
     ) -> Result<Self, RunError> {
         let plugins = security::admission_config::plugins(
@@ -418,6 +426,7 @@ impl Parts {
             api.clone(),
             reconcilers,
             broken.clone(),
+            deaths,
             trust.subscribe(),
         ));
         Ok(Self {

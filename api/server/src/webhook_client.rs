@@ -8,7 +8,8 @@ use http::{Request, header};
 use kinds::kind::{ClientConfig, WebhookAddress};
 use outbound::Client;
 use replica::Replica;
-use security::https::{self, Route, Via};
+use security::admission_config::{Settings, WebhookUsers};
+use security::https::{self, ClientIdentity, Route, Via};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 use std::time::Duration;
@@ -16,12 +17,13 @@ use tokio::sync::Semaphore;
 
 /// Calls in flight to one webhook. Further ones wait, so that a slow webhook cannot take all of a node's tunnels.
 const MAX_CALLS: usize = 32;
-/// Connections kept for all webhooks together. A connection to a pod holds one of its node's 256 tunnels.
+/// Connections kept for all webhooks together. A connection to a pod holds one of its node's tunnels.
 const MAX_KEPT: usize = 2 * MAX_CALLS;
 
 pub(crate) struct HttpsWebhookClient {
     replica: Replica,
     nodes: Arc<dyn NodeStreams>,
+    admission: Settings,
     /// For each webhook that has calls in flight.
     slots: Mutex<BTreeMap<WebhookAddress, Weak<Semaphore>>>,
     /// The most recently used first.
@@ -35,6 +37,7 @@ struct Peer {
     /// The name that its certificate is checked for.
     host: String,
     ca_bundle: Vec<u8>,
+    identity: Option<ClientIdentity>,
 }
 
 impl Peer {
@@ -42,14 +45,15 @@ impl Peer {
         self,
         nodes: Arc<dyn NodeStreams>,
     ) -> Result<Box<dyn https::Connection>, String> {
-        let connector = https::connector(&self.ca_bundle, None)?;
+        let connector = https::connector(&self.ca_bundle, self.identity.as_ref())?;
         https::secure(&connector, &self.host, self.via.connect(&*nodes).await?).await
     }
 }
 
 impl HttpsWebhookClient {
-    pub fn new(replica: Replica, nodes: Arc<dyn NodeStreams>) -> Self {
+    pub fn new(replica: Replica, nodes: Arc<dyn NodeStreams>, admission: Settings) -> Self {
         Self {
+            admission,
             replica,
             nodes,
             slots: Mutex::default(),
@@ -90,6 +94,7 @@ impl HttpsWebhookClient {
     async fn call(
         &self,
         config: &ClientConfig,
+        users: Option<&WebhookUsers>,
         query: &str,
         body: Bytes,
         max_answer_bytes: usize,
@@ -102,7 +107,12 @@ impl HttpsWebhookClient {
             via,
         } = Route::find(&self.replica, &config.address)?;
         let url = format!("https://{authority}{path}{query}");
+        let (identity, authorization) = match users.and_then(|users| users.find(&authority)) {
+            Some(user) => (user.identity()?, user.authorization()?),
+            None => (None, None),
+        };
         let peer = Peer {
+            identity,
             via,
             host,
             ca_bundle: config.ca_bundle.clone(),
@@ -113,8 +123,12 @@ impl HttpsWebhookClient {
                 .header(header::CONTENT_TYPE, "application/json")
                 .header(header::ACCEPT, "application/json")
                 .body(body);
-            let request = request.map_err(|error| error.to_string())?;
-            let (status, body) = self.client_of(peer).send(request, max_answer_bytes).await?;
+            let mut request = request.map_err(|error| error.to_string())?;
+            request
+                .headers_mut()
+                .extend(authorization.map(|value| (header::AUTHORIZATION, value)));
+            let response = self.client_of(peer).send(request, max_answer_bytes).await?;
+            let (status, body) = (response.status(), response.into_body());
             match status.is_success() {
                 true => Ok(body),
                 false => Err(format!(
@@ -136,17 +150,23 @@ impl WebhookClient for HttpsWebhookClient {
         body: Bytes,
         max_answer_bytes: usize,
     ) -> Result<Bytes, String> {
-        self.call(config, "", body, max_answer_bytes).await
+        self.call(config, None, "", body, max_answer_bytes).await
     }
 
-    async fn post_with_timeout(
+    async fn post_admission(
         &self,
         config: &ClientConfig,
         body: Bytes,
         max_answer_bytes: usize,
         timeout: Duration,
+        is_mutating: bool,
     ) -> Result<Bytes, String> {
         let query = format!("?timeout={}s", timeout.as_secs());
-        self.call(config, &query, body, max_answer_bytes).await
+        let users = match is_mutating {
+            true => &self.admission.mutating_webhooks,
+            false => &self.admission.validating_webhooks,
+        };
+        self.call(config, Some(users), &query, body, max_answer_bytes)
+            .await
     }
 }

@@ -1,9 +1,8 @@
 //! The signing keys of one OIDC issuer, found by discovery and fetched again when they are old or a token names an unknown one.
 
+use super::id_token::Key;
 use crate::authentication_config::Issuer;
 use crate::remote::Remote;
-use jsonwebtoken::DecodingKey;
-use jsonwebtoken::jwk::Jwk;
 use serde_json::Value;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -19,11 +18,7 @@ const MIN_INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_DOCUMENT_BYTES: usize = 1 << 20;
 const MAX_KEYS: usize = 256;
-
-pub(super) struct Key {
-    pub id: Option<String>,
-    pub key: DecodingKey,
-}
+const MAX_REDIRECTS: usize = 10;
 
 pub(super) struct KeySet {
     issuer: Issuer,
@@ -121,18 +116,18 @@ impl KeySet {
     }
 
     async fn fetch(&self) -> Result<Arc<[Key]>, String> {
-        let discovery = document(&self.discovery).await?;
+        let ca = self.issuer.certificate_authority.as_bytes();
+        let discovery = document(&self.discovery, ca).await?;
         if discovery["issuer"] != self.issuer.url {
             let named = &discovery["issuer"];
             return Err(format!("the discovery document names the issuer {named}"));
         }
-        let ca = self.issuer.certificate_authority.as_bytes();
         let remote = Remote::from_url(text(&discovery["jwks_uri"]), ca);
-        let set = document(&remote.map_err(|why| format!("jwks_uri: {why}"))?).await?;
+        let set = document(&remote.map_err(|why| format!("jwks_uri: {why}"))?, ca).await?;
         if !set["keys"].is_array() {
             return Err("jwks_uri does not serve a JSON Web Key Set".to_owned());
         }
-        let keys = items(&set["keys"]).iter().filter_map(signing_key);
+        let keys = items(&set["keys"]).iter().filter_map(Key::from_jwk);
         Ok(keys.take(MAX_KEYS).collect())
     }
 
@@ -147,20 +142,23 @@ impl State {
     }
 }
 
-async fn document(remote: &Remote) -> Result<Value, String> {
-    let body = remote.get(TIMEOUT, MAX_DOCUMENT_BYTES).await;
+/// Follows redirects, but not to plain HTTP.
+async fn document(remote: &Remote, ca: &[u8]) -> Result<Value, String> {
+    let deadline = Instant::now() + TIMEOUT;
+    let mut body = remote.get(TIMEOUT, MAX_DOCUMENT_BYTES).await;
+    for _ in 0..MAX_REDIRECTS {
+        let Some(url) = body
+            .as_ref()
+            .err()
+            .and_then(|error| error.location.as_ref())
+        else {
+            break;
+        };
+        let next = Remote::from_url(url, ca).map_err(|why| format!("redirect: {why}"))?;
+        body = next
+            .get(deadline - Instant::now(), MAX_DOCUMENT_BYTES)
+            .await;
+    }
     let body = body.map_err(|error| error.message)?;
     serde_json::from_slice(&body).map_err(|error| format!("the answer is not JSON: {error}"))
-}
-
-/// None for a key of another type or use.
-fn signing_key(value: &Value) -> Option<Key> {
-    if !matches!(text(&value["kty"]), "RSA" | "EC") || !matches!(text(&value["use"]), "" | "sig") {
-        return None;
-    }
-    let jwk: Jwk = serde_json::from_value(value.clone()).ok()?;
-    Some(Key {
-        key: DecodingKey::from_jwk(&jwk).ok()?,
-        id: jwk.common.key_id,
-    })
 }

@@ -1,6 +1,7 @@
 //! Builds the authenticators of bootstrap tokens, OIDC and the token webhook, and the rules for anonymous requests and a front proxy.
 
 mod bootstrap_token;
+mod id_token;
 mod key_set;
 mod oidc;
 mod token_upkeep;

@@ -1,21 +1,16 @@
 //! Authenticates the JWTs of the issuers in `--authentication-config`, and follows changes of that file.
 
-use super::key_set::{Key, KeySet};
+use super::id_token::IdToken;
+use super::key_set::KeySet;
 use crate::authentication_config::{Anonymous, Configuration, Issuer, Mapping};
 use crate::reload::Reloaded;
 use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
 use async_trait::async_trait;
-use jsonwebtoken::errors::ErrorKind;
-use jsonwebtoken::{AlgorithmFamily, Header, Validation, dangerous};
-use serde::Deserialize;
-use serde_json::Value;
 use std::path::Path;
 use std::sync::Arc;
 use tokio::task::AbortHandle;
 use types::access::User;
 
-/// How far an issuer's clock may be ahead, as in Kubernetes. Expiry has no such allowance.
-const NOT_BEFORE_LEEWAY_S: u64 = 300;
 /// Google's tokens may name their issuer without a scheme.
 const GOOGLE: (&str, &str) = ("accounts.google.com", "https://accounts.google.com");
 
@@ -30,11 +25,6 @@ struct Authenticator {
     issuer: Issuer,
     mapping: Mapping,
     keys: Arc<KeySet>,
-}
-
-#[derive(Deserialize)]
-struct UnverifiedClaims {
-    iss: String,
 }
 
 impl Oidc {
@@ -96,10 +86,11 @@ impl TokenAuthenticator for Oidc {
         _: &[String],
     ) -> Result<Option<Authenticated>, String> {
         // The issuer only selects the keys that must verify the token.
-        let Ok(UnverifiedClaims { iss }) = dangerous::insecure_decode_claims(token) else {
+        let Some(token) = IdToken::parse(token) else {
             return Ok(None);
         };
-        let url = if iss == GOOGLE.0 { GOOGLE.1 } else { &iss };
+        let iss = token.issuer();
+        let url = if iss == GOOGLE.0 { GOOGLE.1 } else { iss };
         let loaded = self.0.current();
         let Some(found) = loaded
             .authenticators
@@ -108,7 +99,7 @@ impl TokenAuthenticator for Oidc {
         else {
             return Ok(None);
         };
-        let user = found.user(token, &iss).await;
+        let user = found.user(&token).await;
         Ok(Some(Authenticated {
             user: user.map_err(|why| format!("oidc: {url}: {why}"))?,
             audiences: Vec::new(),
@@ -117,54 +108,13 @@ impl TokenAuthenticator for Oidc {
 }
 
 impl Authenticator {
-    async fn user(&self, token: &str, issuer: &str) -> Result<User, String> {
-        let header = jsonwebtoken::decode_header(token).map_err(|_| "invalid JWT header")?;
-        if !matches!(
-            header.alg.family(),
-            AlgorithmFamily::Rsa | AlgorithmFamily::Ec
-        ) {
-            return Err(format!("the algorithm {:?} is not allowed", header.alg));
-        }
-        let mut validation = Validation::new(header.alg);
-        validation.set_required_spec_claims(&["exp", "iss", "aud"]);
-        validation.set_issuer(&[issuer]);
-        validation.set_audience(&self.issuer.audiences);
-        validation.validate_nbf = true;
-        validation.leeway = NOT_BEFORE_LEEWAY_S;
-        // Takes the leeway off `exp` again.
-        validation.reject_tokens_expiring_in_less_than = NOT_BEFORE_LEEWAY_S;
+    async fn user(&self, token: &IdToken<'_>) -> Result<User, String> {
         for lacks_key in [false, true] {
             let keys = self.keys.keys(lacks_key).await?;
-            if let Some(claims) = verify(token, &header, &keys, &validation)? {
-                return self.mapping.user(&claims);
+            if let Some(claims) = token.verify(&keys, &self.issuer.audiences)? {
+                return self.mapping.user(claims);
             }
         }
         Err("no key of the issuer verifies the signature".to_owned())
     }
-}
-
-/// The claims, or None if no key fits the signature.
-fn verify(
-    token: &str,
-    header: &Header,
-    keys: &[Key],
-    validation: &Validation,
-) -> Result<Option<Value>, String> {
-    let may_fit = |key: &&Key| {
-        key.key.family() == header.alg.family() && (header.kid.is_none() || header.kid == key.id)
-    };
-    for key in keys.iter().filter(may_fit) {
-        let error = match jsonwebtoken::decode::<Value>(token, &key.key, validation) {
-            Ok(verified) => return Ok(Some(verified.claims)),
-            Err(error) => error,
-        };
-        return Err(match error.kind() {
-            ErrorKind::InvalidSignature => continue,
-            ErrorKind::ExpiredSignature => "the token has expired".to_owned(),
-            ErrorKind::ImmatureSignature => "the token is not valid yet".to_owned(),
-            ErrorKind::InvalidAudience => "the token is for another audience".to_owned(),
-            _ => format!("invalid token: {error}"),
-        });
-    }
-    Ok(None)
 }

@@ -16,8 +16,6 @@ use types::access::User;
 use types::json::or_default;
 
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// A transient failure is retried once, after this pause.
-const RETRY_PAUSE: Duration = Duration::from_millis(500);
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 const MAX_CACHED: usize = 8_192;
 
@@ -72,12 +70,10 @@ impl TokenWebhook {
     }
 
     async fn ask(&self, review: Bytes, audiences: &[String]) -> Result<Answer, String> {
-        let post = || self.remote.post(review.clone(), TIMEOUT, MAX_ANSWER_BYTES);
-        let mut answer = post().await;
-        if answer.as_ref().is_err_and(|error| error.is_transient()) {
-            tokio::time::sleep(RETRY_PAUSE).await;
-            answer = post().await;
-        }
+        let answer = self
+            .remote
+            .post_with_retries(review, TIMEOUT, MAX_ANSWER_BYTES)
+            .await;
         // Neither error quotes the answer, which may repeat the token.
         let answer = answer.map_err(|error| match error.status {
             Some(status) => format!("it answered {status}"),

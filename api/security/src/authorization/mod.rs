@@ -20,8 +20,6 @@ use tokio::task::AbortHandle;
 const TIMEOUT: Duration = Duration::from_secs(30);
 const AUTHORIZED_TTL: Duration = Duration::from_secs(300);
 const UNAUTHORIZED_TTL: Duration = Duration::from_secs(30);
-/// The pauses before a call is repeated after a transient failure.
-const RETRIES: [Duration; 2] = [Duration::from_millis(100), Duration::from_millis(400)];
 const MAX_ANSWER_BYTES: usize = 1 << 20;
 
 pub(super) fn start(
@@ -107,15 +105,10 @@ struct Client(Remote);
 #[async_trait]
 impl ReviewClient for Client {
     async fn post(&self, review: Bytes) -> Result<Bytes, String> {
-        let mut pauses = RETRIES.into_iter();
-        loop {
-            let answer = self.0.post(review.clone(), TIMEOUT, MAX_ANSWER_BYTES).await;
-            match (answer, pauses.next()) {
-                (Err(error), Some(pause)) if error.is_transient() => {
-                    tokio::time::sleep(pause).await
-                }
-                (answer, _) => return answer.map_err(|error| error.to_string()),
-            }
-        }
+        let answer = self
+            .0
+            .post_with_retries(review, TIMEOUT, MAX_ANSWER_BYTES)
+            .await;
+        answer.map_err(|error| error.to_string())
     }
 }

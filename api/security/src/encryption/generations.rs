@@ -7,8 +7,8 @@ use super::peers::{self, Answer};
 use super::request;
 use crate::config::EncryptionConfig;
 use apiserver::response::unavailable;
-use apiserver::secrets::Keyring;
 use apiserver::secrets::records::{Active, State};
+use apiserver::secrets::{Keyring, Provider};
 use apiserver::server_write;
 use eventstore::{Intent, Key, VERSION_CHOSEN_UID, View};
 use replica::membership::stored::unchanged;
@@ -95,6 +95,24 @@ pub(super) async fn rotate(
     }
 }
 
+/// Rotates if the keys are wrapped by a KMS that has a new key. A plugin that is down is left to the readiness check.
+pub(super) async fn follow_kms(
+    keeper: &Keeper,
+    state: &State,
+    deadline: Instant,
+) -> Result<(), StatusError> {
+    if let (State::On(active), Some(kms)) = (state, &keeper.wrappers.kms)
+        && active.provider == Provider::Kms
+        && kms
+            .key_id()
+            .await
+            .is_ok_and(|id| id != active.wrapped.key_id)
+    {
+        rotate(keeper, &mut request(&keeper.replica), deadline).await?;
+    }
+    Ok(())
+}
+
 pub(super) fn not_encrypted() -> StatusError {
     conflict("this cluster does not encrypt its Secrets; run 'reckon secrets enable' first")
 }
@@ -114,6 +132,12 @@ async fn add(
         ));
     }
     let number = match &before {
+        // The leader may have followed the KMS before an operator's script asks for it.
+        State::On(active)
+            if active.wrapped.key_id == newest && active.provider == Provider::Kms =>
+        {
+            return Ok(());
+        }
         State::On(active) if active.wrapped.key_id == newest => {
             return Err(conflict(format!(
                 "the newest key, {newest}, is in use already; first add one with 'reckon secrets new-key', or in the KMS"

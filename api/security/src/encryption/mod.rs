@@ -64,6 +64,7 @@ async fn run(keeper: Arc<Keeper>) {
     let replica = &keeper.replica;
     // The term in which this server, as the leader, has found every Secret sealed.
     let mut sealed_in = None;
+    let mut kms_fault = None;
     let mut file_checked = Instant::now();
     loop {
         let (view, status) = (replica.view(), replica.node().status());
@@ -76,6 +77,18 @@ async fn run(keeper: Arc<Keeper>) {
         let mut result = keeper.follow().await;
         if file_checked.elapsed() >= FILE_CHECK_INTERVAL {
             result = result.and(keeper.repair_file().await);
+            if status.leads() && result.is_ok() {
+                let followed =
+                    generations::follow_kms(&keeper, &state, Instant::now() + STEP_TIMEOUT).await;
+                let fault = followed.err().map(|error| error.message);
+                if let Some(error) = fault.as_ref().filter(|_| fault != kms_fault) {
+                    tracing::warn!(
+                        error,
+                        "failed to rotate to the KMS's new key; keep the old one"
+                    );
+                }
+                kms_fault = fault;
+            }
             file_checked = Instant::now();
         }
         let deadline = Instant::now() + STEP_TIMEOUT;

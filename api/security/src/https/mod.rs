@@ -19,7 +19,7 @@ use tokio_rustls::TlsConnector;
 const MAX_QUOTED_BYTES: usize = 512;
 
 /// A client certificate and its key.
-#[derive(Clone)]
+#[derive(Clone, PartialEq)]
 pub struct ClientIdentity {
     pub cert_pem: Vec<u8>,
     pub key_pem: Vec<u8>,

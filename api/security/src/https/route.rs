@@ -3,7 +3,7 @@
 //! A Service's pod is reached through a tunnel to its node, as the Service proxy does, because a server need not be on the pod network.
 
 use super::{Connection, dial};
-use agent_protocol::proto::{PodPort, TunnelRequest, tunnel_request::Target};
+use agent_protocol::proto::{PodPort, TunnelPool, TunnelRequest, tunnel_request::Target};
 use apiserver::node_streams::NodeStreams;
 use apiserver::service_endpoints::{pod_of, ready_endpoints, service_port};
 use eventstore::Key;
@@ -29,6 +29,15 @@ pub enum Via {
 }
 
 impl Via {
+    /// A tunnel counts as a webhook's, unless this makes it a user's connection to an extension API server.
+    pub fn for_aggregation(mut self, holder: &str) -> Self {
+        if let Self::Tunnel(request) = &mut self {
+            request.holder = holder.to_owned();
+            request.set_pool(TunnelPool::Aggregation);
+        }
+        self
+    }
+
     pub async fn connect(self, nodes: &dyn NodeStreams) -> Result<Box<dyn Connection>, String> {
         match self {
             Self::Tunnel(request) => {
@@ -107,6 +116,8 @@ fn endpoint(replica: &Replica, namespace: &str, name: &str, port: u16) -> Result
             namespace: namespace.to_owned(),
             pod: text(&pod["metadata"]["name"]).to_owned(),
             uid: text(&pod["metadata"]["uid"]).to_owned(),
+            holder: format!("{namespace}/{name}"),
+            pool: TunnelPool::Webhooks.into(),
             // The agent's own TLS verifies nothing, so the session runs from this server through the tunnel.
             target: Some(Target::PodPort(PodPort { port, tls: false })),
         }))

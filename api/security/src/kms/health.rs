@@ -1,4 +1,4 @@
-//! Polls a KMS plugin's status for the readiness check, and logs when the plugin changes its key.
+//! Polls a KMS plugin's status for the readiness check.
 
 use super::KmsClient;
 use apiserver::ReadinessCheck;
@@ -38,16 +38,9 @@ impl KmsHealth {
 }
 
 async fn poll(client: KmsClient, fault: watch::Sender<Option<String>>) {
-    let mut last_key = None;
     loop {
         let interval = match client.key_id().await {
-            Ok(key) => {
-                if last_key.as_ref().is_some_and(|last| *last != key) {
-                    tracing::warn!(
-                        "the KMS plugin uses a new key; keep the old one until 'reckon secrets rotate' has run"
-                    );
-                }
-                last_key = Some(key);
+            Ok(_) => {
                 fault.send_replace(None);
                 HEALTHY_INTERVAL
             }

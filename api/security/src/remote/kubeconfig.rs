@@ -10,10 +10,13 @@ use types::json::text;
 const UNSUPPORTED_OF_CLUSTER: [&str; 2] = ["insecure-skip-tls-verify", "proxy-url"];
 const UNSUPPORTED_OF_USER: [&str; 4] = ["exec", "auth-provider", "as", "as-groups"];
 
-pub(super) fn read(path: &Path) -> Result<(String, Credentials), String> {
+pub(super) fn document(path: &Path) -> Result<Value, String> {
     let content = std::fs::read(path).map_err(|error| error.to_string())?;
-    let file = encoding::yaml::file::value(&content).map_err(|error| error.redacted())?;
-    parse(&file, path.parent().unwrap_or(Path::new("")))
+    encoding::yaml::file::value(&content).map_err(|error| error.redacted())
+}
+
+pub(super) fn read(path: &Path) -> Result<(String, Credentials), String> {
+    parse(&document(path)?, path.parent().unwrap_or(Path::new("")))
 }
 
 /// Relative paths start in `folder`.
@@ -25,6 +28,14 @@ fn parse(file: &Value, folder: &Path) -> Result<(String, Credentials), String> {
     if url.is_empty() {
         return Err("cluster.server is not set for the current-context".into());
     }
+    Ok((url.to_owned(), credentials(cluster, user, folder)?))
+}
+
+pub(super) fn credentials(
+    cluster: &Value,
+    user: &Value,
+    folder: &Path,
+) -> Result<Credentials, String> {
     for (part, fields) in [
         (cluster, &UNSUPPORTED_OF_CLUSTER[..]),
         (user, &UNSUPPORTED_OF_USER[..]),
@@ -43,17 +54,16 @@ fn parse(file: &Value, folder: &Path) -> Result<(String, Credentials), String> {
         (None, None) => None,
         _ => return Err("client-certificate and client-key must be set together".into()),
     };
-    let credentials = Credentials {
+    Ok(Credentials {
         ca: pem(cluster, "certificate-authority", folder)?,
         server_name: field(cluster, "tls-server-name").map(str::to_owned),
         certificate_and_key,
         authorization: authorization(user, folder),
-    };
-    Ok((url.to_owned(), credentials))
+    })
 }
 
 /// The named context, cluster or user. An empty name need not have an entry.
-fn entry<'a>(file: &'a Value, kind: &str, name: &str) -> Result<&'a Value, String> {
+pub(super) fn entry<'a>(file: &'a Value, kind: &str, name: &str) -> Result<&'a Value, String> {
     let mut entries = file[format!("{kind}s")].as_array().into_iter().flatten();
     match entries.find(|entry| text(&entry["name"]) == name) {
         Some(entry) => Ok(&entry[kind]),

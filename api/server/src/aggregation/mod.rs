@@ -48,7 +48,11 @@ struct Connector {
 
 #[async_trait]
 impl ServiceConnector for Connector {
-    async fn connect(&self, service: &ServiceReference) -> Result<Box<dyn Connection>, String> {
+    async fn connect(
+        &self,
+        service: &ServiceReference,
+        holder: &str,
+    ) -> Result<Box<dyn Connection>, String> {
         let address = WebhookAddress::Service {
             namespace: service.namespace.clone(),
             name: service.name.clone(),
@@ -61,7 +65,11 @@ impl ServiceConnector for Connector {
             true => https::unverified_connector(&identity)?,
             false => https::connector(&service.ca_bundle, Some(&identity))?,
         };
-        let stream = route.via.connect(&*self.nodes).await?;
+        let stream = route
+            .via
+            .for_aggregation(holder)
+            .connect(&*self.nodes)
+            .await?;
         https::secure(&connector, &route.host, stream).await
     }
 }

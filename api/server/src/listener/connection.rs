@@ -30,6 +30,8 @@ use tokio_util::sync::WaitForCancellationFutureOwned;
 
 /// Requests in flight on one HTTP/2 connection (kube-apiserver: 250).
 const STREAMS_MAX: u32 = 1_000;
+/// The same for servers and agents. It is above the sum of the stream pools, so that a full pool delays no other call.
+const MEMBER_STREAMS_MAX: u32 = 8_192;
 /// What a client may send before it is read. Fixed, because an adaptive window costs a ping for nearly every message.
 const STREAM_WINDOW_BYTES: u32 = 2 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
@@ -62,7 +64,8 @@ pub(super) async fn serve(
     // Peers mostly call Raft, whose tasks run on this strand.
     let task_group = peer.as_ref().map(|_| listener.services.task_group.clone());
     let certificate = client.caller.certificate.as_deref();
-    let drain = match peer.is_some() || certificate.is_some_and(is_agent) {
+    let is_member = peer.is_some() || certificate.is_some_and(is_agent);
+    let drain = match is_member {
         true => Drain::default(),
         false => listener.services.drain.clone(),
     };
@@ -73,7 +76,10 @@ pub(super) async fn serve(
     }
     let stopping = draining.clone();
     let activity = Activity::new();
-    let builder = builder(&limits, client.allowance.is_none());
+    let mut builder = builder(&limits, client.allowance.is_none());
+    if is_member {
+        builder.http2().max_concurrent_streams(MEMBER_STREAMS_MAX);
+    }
     let used_up = client.allowance.as_deref().map(Allowance::used_up);
     let requests = activity.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {

@@ -1,5 +1,6 @@
 //! exec, attach, port-forward and proxy up to the agent, which is scripted here.
 
+use agent_protocol::proto::TunnelPool;
 use agent_protocol::proto::{
     AgentMessage, Hello, ServerMessage, StreamData, TunnelAccept, TunnelRequest, agent_message,
     server_message,
@@ -276,6 +277,7 @@ async fn only_the_asked_node_accepts_a_tunnel_and_tunnels_are_bounded() {
     create_pod(&server, "n1").await;
     let request = TunnelRequest {
         node_name: "n1".to_owned(),
+        holder: "team".to_owned(),
         ..TunnelRequest::default()
     };
     let accept = |identity: &AgentIdentity, accept: &TunnelAccept| {
@@ -299,8 +301,27 @@ async fn only_the_asked_node_accepts_a_tunnel_and_tunnels_are_bounded() {
         });
         open.push((tunnel.unwrap(), to_agent));
     }
+    let refused = hub.tunnel(request.clone()).await.err().unwrap();
     assert_eq!(
-        exec(&server, "n1").await,
-        "429 512 exec, attach, port-forward and proxy streams are already open on this server"
+        (refused.code, &*refused.message),
+        (
+            429,
+            "\"team\" already has its share of the exec, attach, port-forward and proxy streams on this server"
+        )
     );
+    for (holder, pool) in [
+        ("other", TunnelPool::Streams),
+        ("team", TunnelPool::Webhooks),
+        ("team", TunnelPool::Aggregation),
+    ] {
+        let request = TunnelRequest {
+            holder: holder.to_owned(),
+            pool: pool.into(),
+            ..request.clone()
+        };
+        let (tunnel, _) = tokio::join!(hub.tunnel(request), async {
+            accept(&identity("n1"), &agent.asked().await)
+        });
+        assert!(tunnel.is_ok(), "{holder} {pool:?}");
+    }
 }

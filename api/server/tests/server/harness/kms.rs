@@ -8,19 +8,31 @@ use security::kms::proto::{
 };
 use std::path::Path;
 use tokio::net::UnixListener;
+use tokio::sync::watch;
 use tokio_stream::wrappers::UnixListenerStream;
 use tonic::{Request, Response, Status};
 
-const KEY_ID: &str = "key-1";
+/// The ids of the plugin's keys.
+#[derive(Clone, Copy)]
+pub(crate) struct Keys {
+    pub in_status: &'static str,
+    pub encrypting: &'static str,
+    pub destroyed: &'static str,
+}
 
-struct Plugin;
+struct Plugin(watch::Receiver<Keys>);
 
 /// Serves until the runtime ends, and returns the endpoint.
-pub(crate) fn serve(socket: &Path) -> String {
+pub(crate) fn serve(socket: &Path) -> (String, watch::Sender<Keys>) {
+    let (keys, current) = watch::channel(Keys {
+        in_status: "key-1",
+        encrypting: "key-1",
+        destroyed: "",
+    });
     let incoming = UnixListenerStream::new(UnixListener::bind(socket).unwrap());
-    let service = KeyManagementServiceServer::new(Plugin);
+    let service = KeyManagementServiceServer::new(Plugin(current));
     tokio::spawn(tonic::transport::Server::builder().serve_with_incoming(service, incoming));
-    format!("unix://{}", socket.display())
+    (format!("unix://{}", socket.display()), keys)
 }
 
 #[tonic::async_trait]
@@ -29,7 +41,7 @@ impl KeyManagementService for Plugin {
         Ok(Response::new(StatusResponse {
             version: "v2".to_owned(),
             healthz: "ok".to_owned(),
-            key_id: KEY_ID.to_owned(),
+            key_id: self.0.borrow().in_status.to_owned(),
         }))
     }
 
@@ -39,7 +51,7 @@ impl KeyManagementService for Plugin {
     ) -> Result<Response<EncryptResponse>, Status> {
         Ok(Response::new(EncryptResponse {
             ciphertext: request.into_inner().plaintext.into_iter().rev().collect(),
-            key_id: KEY_ID.to_owned(),
+            key_id: self.0.borrow().encrypting.to_owned(),
             annotations: Default::default(),
         }))
     }
@@ -48,6 +60,9 @@ impl KeyManagementService for Plugin {
         &self,
         request: Request<DecryptRequest>,
     ) -> Result<Response<DecryptResponse>, Status> {
+        if request.get_ref().key_id == self.0.borrow().destroyed {
+            return Err(Status::not_found("no such key"));
+        }
         let plaintext = request.into_inner().ciphertext.into_iter().rev().collect();
         Ok(Response::new(DecryptResponse { plaintext }))
     }

@@ -213,7 +213,9 @@ pub(crate) fn start(place: Place) -> BoxFuture<'static, Server> {
             entropy: Arc::new(SystemEntropy),
             task_group: TaskGroup::new(),
         };
-        let parts = Parts::start(&config, seams, ca_pem, None).await.unwrap();
+        let parts = Parts::start(&config, seams, ca_pem, Default::default(), None)
+            .await
+            .unwrap();
         Server {
             api: parts.api.clone(),
             parts,

@@ -243,7 +243,7 @@ async fn a_bad_admission_file_stops_the_start() {
     for (plugin, expected) in [
         (
             "{name: EventRateLimit}",
-            "plugins[0].name: only PodSecurity can be configured",
+            "plugins[0].name: only PodSecurity, MutatingAdmissionWebhook, ValidatingAdmissionWebhook can be configured",
         ),
         ("{name: PodSecurity, path: none.yaml}", "plugins[0].path: "),
         (
@@ -262,7 +262,7 @@ async fn a_bad_admission_file_stops_the_start() {
             entropy: Arc::new(SystemEntropy),
             task_group: TaskGroup::new(),
         };
-        let started = Parts::start(&config, seams, String::new(), None).await;
+        let started = Parts::start(&config, seams, String::new(), Default::default(), None).await;
         let error = started.err().unwrap().to_string();
         assert!(
             error.contains(&format!("{}: {expected}", file.display())),

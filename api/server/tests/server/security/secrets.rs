@@ -1,7 +1,7 @@
 //! Encrypted Secrets on whole servers: opting in, members without the key, a member that misses a shred, the archive, and the readers.
 
 use crate::harness::{Server, Setup, cluster_of, cluster_on, server_with};
-use apiserver::secrets::{KeyFile, KeyringHeader, SECRETS, is_sealed};
+use apiserver::secrets::{KeyFile, Keyring, KeyringHeader, SECRETS, is_sealed};
 use eventstore::Key;
 use history::archive::{Archive, keyring};
 use http_body_util::BodyExt;
@@ -290,4 +290,66 @@ async fn every_verb_sees_plaintext_and_controllers_clean_up() {
         "MQ=="
     );
     assert!(stored_is_sealed(&server, "orphan"));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn servers_follow_the_key_of_a_kms() {
+    let folder = tempfile::tempdir().unwrap();
+    let (endpoint, keys) = crate::harness::kms::serve(&folder.path().join("kms"));
+    let setups = [(); 3].map(|()| {
+        let mut setup = Setup::default();
+        setup.security.encryption.kms_endpoint = Some(endpoint.clone());
+        setup
+    });
+    let wrappers = security::encryption::wrappers(&setups[0].security.encryption).unwrap();
+    let servers = cluster_of(setups.into()).await;
+    until_code(&servers[0], "/readyz", 200).await;
+    let first = write(&servers[0], "POST", "a", "MQ==").await;
+    assert!(stored_is_sealed(&servers[0], "a"));
+
+    let rotate = format!("{ENCRYPTION}/rotate");
+    keys.send_modify(|keys| keys.in_status = "key-2");
+    let refused = post(&servers[0], &rotate, 409).await;
+    assert!(
+        refused["message"]
+            .to_string()
+            .contains("but its status names"),
+        "{refused}"
+    );
+
+    keys.send_modify(|keys| keys.encrypting = "key-2");
+    let file = |server: &Server| {
+        server
+            .replica()
+            .seams()
+            .directory
+            .read_file(Keyring::FILE)
+            .unwrap()
+            .unwrap()
+    };
+    let has_rotated = |server| {
+        KeyringHeader::read(&file(server))
+            .unwrap()
+            .active
+            .wrapped
+            .key_id
+            == "key-2"
+    };
+    until("the rotation", async || servers.iter().all(has_rotated)).await;
+    keys.send_modify(|keys| keys.destroyed = "key-1");
+    // A script that rotates by hand still succeeds.
+    post(&servers[0], &rotate, 200).await;
+    write(&servers[1], "PUT", "a", "Mg==").await;
+    for server in &servers {
+        assert_eq!(server.get(&first).await.1["data"]["k"], "MQ==");
+        assert_eq!(
+            Keyring::read(&file(server), &wrappers)
+                .await
+                .unwrap()
+                .header()
+                .active
+                .number,
+            2
+        );
+    }
 }

@@ -463,7 +463,7 @@ async fn with_a_kms_the_key_opens_the_ca_and_the_secrets_need_the_kms() {
         Archive::in_memory(),
         Setup::default(),
     );
-    setup.security.encryption.kms_endpoint = Some(kms::serve(&folder.path().join("kms")));
+    setup.security.encryption.kms_endpoint = Some(kms::serve(&folder.path().join("kms")).0);
     let kms = security::encryption::wrappers(&setup.security.encryption).unwrap();
     let scene = Scene::start(&["s1"], setup).await;
     let (key, _) = scene.new_key().await;

@@ -5,3 +5,4 @@ mod chain;
 mod fixture;
 mod impersonation;
 mod tokens;
+mod webhook_calls;

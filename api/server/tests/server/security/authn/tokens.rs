@@ -5,6 +5,9 @@ use super::fixture::{
     send, start, whoami_with,
 };
 use crate::wiring::listener::fixture::ADMIN;
+use aws_lc_rs::signature::{ECDSA_P521_SHA512_FIXED_SIGNING, EcdsaKeyPair, KeyPair as _};
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD as BASE64;
 use jsonwebtoken::jwk::Jwk;
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use rcgen::KeyPair;
@@ -115,8 +118,13 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
         ("next", Algorithm::ES256),
     ]
     .map(|(id, algorithm)| SigningKey::new(id, algorithm));
+    let mut unnamed = SigningKey(ec.0.clone(), ec.1.clone());
+    unnamed.0.kid = Some(String::new());
+    let p521 = EcdsaKeyPair::generate(&ECDSA_P521_SHA512_FIXED_SIGNING).unwrap();
+    let (x, y) = p521.public_key().as_ref()[1..].split_at(66);
+    let p521_jwk = json!({"kty": "EC", "crv": "P-521", "alg": "ES512", "x": BASE64.encode(x), "y": BASE64.encode(y)});
     let keys = Arc::new(Mutex::new(
-        json!({"keys": [ec.jwk(), rsa.jwk(), hmac.jwk()]}),
+        json!({"keys": [ec.jwk(), rsa.jwk(), hmac.jwk(), p521_jwk]}),
     ));
     let (issuer_ca, fetches) = (ca("issuer"), Arc::new(AtomicUsize::new(0)));
     let (served, counted) = (keys.clone(), fetches.clone());
@@ -129,7 +137,14 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
             .strip_suffix("/.well-known/openid-configuration")
         {
             Some(name) => {
-                json!({"issuer": format!("{base}{name}"), "jwks_uri": format!("{base}/keys")})
+                json!({"issuer": format!("{base}{name}"), "jwks_uri": format!("{base}/moved")})
+            }
+            None if request.uri().path() == "/moved" => {
+                let mut moved = answer(302, &Value::Null);
+                moved
+                    .headers_mut()
+                    .insert("location", "keys".parse().unwrap());
+                return Box::pin(async { moved });
             }
             None => {
                 counted.fetch_add(1, Ordering::Relaxed);
@@ -174,7 +189,11 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
         (&forged, valid.clone(), false),
         (&ec, claims("exp", json!(now - 2)), false),
         (&ec, claims("exp", Value::Null), false),
-        (&ec, claims("nbf", json!(now + 3_600)), false),
+        (&ec, claims("exp", json!((now + 200).to_string())), true),
+        (&ec, claims("exp", json!("NaN")), false),
+        (&ec, claims("nbf", json!(now + 50)), true),
+        (&ec, claims("nbf", json!(now + 240)), false),
+        (&unnamed, valid.clone(), true),
         (&ec, claims("aud", json!("other")), false),
         (&ec, claims("aud", Value::Null), false),
         (&ec, claims("iss", json!(url("b"))), false),
@@ -186,6 +205,24 @@ async fn oidc_tokens_are_verified_and_keys_and_issuers_change_without_a_restart(
             expected,
             "{claims}"
         );
+    }
+
+    let message = |claims: &Value| {
+        format!(
+            "{}.{}",
+            BASE64.encode(r#"{"alg":"ES512"}"#),
+            BASE64.encode(claims.to_string())
+        )
+    };
+    let signature = p521
+        .sign(
+            &aws_lc_rs::rand::SystemRandom::new(),
+            message(&valid).as_bytes(),
+        )
+        .unwrap();
+    for (claims, expected) in [(&valid, Ok(ann)), (&claims("sub", json!("bob")), Err(401))] {
+        let token = format!("{}.{}", message(claims), BASE64.encode(signature.as_ref()));
+        assert_eq!(whoami_with(&mut client, &token).await, expected);
     }
 
     let (before, started) = (fetches.load(Ordering::Relaxed), Instant::now());
@@ -283,15 +320,14 @@ async fn the_token_webhook_is_cached_and_its_failure_refuses() {
         ("bad", Err(401), 1),
         ("elsewhere", Err(401), 1),
         ("nameless", Err(401), 2),
-        ("failing", Err(401), 4),
+        ("failing", Err(401), 10),
     ] {
         for _ in 0..2 {
             assert_eq!(whoami_with(&mut client, token).await, expected, "{token}");
         }
         assert_eq!(calls(token), expected_calls, "{token}");
     }
-    // The retries took a second.
-    sleep(TTL - Duration::from_secs(1)).await;
+    // The retries took longer than the TTL.
     assert_eq!(whoami_with(&mut client, "good").await, Ok(ann));
     assert_eq!(calls("good"), 2);
 }

@@ -46,7 +46,11 @@ async fn answer(request: Request<Incoming>, seen: Specs) -> http::Result<Respons
     let user = review["spec"]["user"].clone();
     review["status"] =
         json!({"allowed": user == "ann", "denied": user == "eve", "reason": "the mock says so"});
-    let response = Response::builder().status(if user == "max" { 400 } else { 200 });
+    let response = Response::builder().status(match user.as_str() {
+        Some("max") => 400,
+        Some("busy") => 503,
+        _ => 200,
+    });
     response.body(Full::new(review.to_string().into()))
 }
 
@@ -134,6 +138,17 @@ async fn a_configuration_sets_order_conditions_and_failure_policy_and_is_reloade
     let (_, review) = server.json("POST", reviews, json!({"spec": spec})).await;
     assert_eq!(review["status"]["denied"], true, "{review}");
     assert_eq!(specs.lock().unwrap().last(), Some(&spec));
+
+    get(server, "busy", MAPS, 500).await;
+    assert_eq!(
+        specs
+            .lock()
+            .unwrap()
+            .iter()
+            .filter(|spec| spec["user"] == "busy")
+            .count(),
+        5
+    );
 
     write("NoOpinion", "AlwaysAllow");
     tokio::time::sleep(Duration::from_millis(1_500)).await;

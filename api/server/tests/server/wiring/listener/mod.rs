@@ -257,3 +257,24 @@ async fn only_known_clients_may_send_a_long_url() {
         assert_eq!(client.send(Request::get(&path), "").await.0, expected);
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_post_keeps_its_http_1_connection() {
+    let server = Server::start(limits()).await;
+    let mut stream = server.tls(Some(("nobody", "none"))).await;
+    let head = "POST /api/v1/namespaces HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\nContent-Length: 2\r\n";
+    for last in ["", "", "Connection: close\r\n"] {
+        stream
+            .write_all(format!("{head}{last}\r\n").as_bytes())
+            .await
+            .unwrap();
+        // The body arrives after the refusal is decided.
+        tokio::time::sleep(Duration::from_millis(100)).await;
+        stream.write_all(b"{}").await.unwrap();
+    }
+    let mut answers = String::new();
+    tokio::io::AsyncReadExt::read_to_string(&mut stream, &mut answers)
+        .await
+        .unwrap();
+    assert_eq!(answers.matches("HTTP/1.1 403").count(), 3, "{answers}");
+}
