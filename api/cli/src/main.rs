@@ -31,7 +31,9 @@ fn main() -> ExitCode {
         Ok(code) => code,
         Err(error) => {
             logging::print_fatal(&error);
-            ExitCode::FAILURE
+            drop(std::io::Write::flush(&mut std::io::stdout()));
+            // After a failure, a thread may still be closing RocksDB. A normal exit would destroy RocksDB's globals under it, which aborts.
+            signal_hook::low_level::exit(1)
         }
     }
 }

@@ -84,6 +84,14 @@ fn entry(flag: &Arg, key: &str, value: &Value) -> Result<Vec<String>> {
     let argument = |value: &Value| match value {
         Value::String(text) => Ok(format!("--{key}={text}")),
         Value::Integer(number) => Ok(format!("--{key}={number}")),
+        Value::Boolean(is_on)
+            if flag
+                .get_possible_values()
+                .iter()
+                .any(|it| it.get_name() == "true") =>
+        {
+            Ok(format!("--{key}={is_on}"))
+        }
         other => bail!(
             "'{key}' takes a string or an integer, not a value of type {}",
             other.type_str()
@@ -122,6 +130,11 @@ mod tests {
         let join = "join = 'https://a:1'\ntoken-file = 'f'";
         for (line, file, expected) in [
             ("server", "init = true", "--init"),
+            (
+                "server --init",
+                "enable-bootstrap-token-auth = false",
+                "--enable-bootstrap-token-auth=false",
+            ),
             ("server --init", "no-load-balancer = false", ""),
             ("server --init", "node-grace = 8", "--node-grace=8"),
             (

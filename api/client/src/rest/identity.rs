@@ -79,7 +79,13 @@ fn prepare(user: &mut User) -> Result<()> {
     if let Some(path) = user.token_file.take().filter(|_| user.token.is_none()) {
         let token = std::fs::read_to_string(&path)
             .with_context(|| format!("failed to read {path}, which the kubeconfig refers to"))?;
-        user.token = Some(token.trim().to_owned().into());
+        user.token = Some(
+            token
+                .trim_start_matches('\u{feff}')
+                .trim()
+                .to_owned()
+                .into(),
+        );
     }
     // kube-rs would panic.
     let fields = serde_json::to_value(&*user)?;

@@ -24,7 +24,8 @@ impl TokenArgs {
             Some(path) => Some(super::read(path)?),
             None => self.token.clone().or_else(|| std::env::var(VARIABLE).ok()),
         };
-        text.map(|text| Token::parse(text.trim())).transpose()
+        text.map(|text| Token::parse(text.trim_start_matches('\u{feff}').trim()))
+            .transpose()
     }
 }
 
@@ -81,5 +82,15 @@ mod tests {
             assert_eq!(token.as_ref().map(|token| token.kind), expected, "{text}");
             assert!(token.is_none_or(|token| token.pin() == "pin"));
         }
+    }
+    #[test]
+    fn a_file_may_start_with_a_byte_order_mark() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, "\u{feff}agent-ab.secret.pin\r\n").unwrap();
+        let args = TokenArgs {
+            token: None,
+            token_file: Some(file.path().into()),
+        };
+        assert_eq!(args.read().unwrap().unwrap().kind, Kind::Agent);
     }
 }
