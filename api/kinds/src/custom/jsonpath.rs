@@ -184,7 +184,7 @@ fn next_step(text: &str) -> Option<(Step, usize)> {
         let literal = text[1..=length].replace(&format!("\\{quote}"), &quote.to_string());
         Some((Step::Literal(literal.into()), length + 2))
     } else {
-        let word = text.split_whitespace().next()?;
+        let word = text.split(char::is_whitespace).next()?;
         let literal = word.parse().map(Value::Bool).ok();
         Some((
             Step::Literal(literal.or_else(|| word.parse::<f64>().ok().map(Value::from))?),
