@@ -47,8 +47,8 @@ impl<'a> Records<'a> {
                     .any(|at| self.sector_state(at) == SectorState::Unwritten);
                 return if torn { Ok(at) } else { Err(at) };
             };
+            *sequence = Some(header.sequence.checked_add(1).ok_or(at)?);
             each(at, operations);
-            *sequence = Some(header.sequence + 1);
             at = end;
         }
     }
