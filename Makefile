@@ -47,8 +47,8 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit exchanges \
-	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-growth bench-console clean target sudo \
+.PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-release
 
 help:
@@ -61,6 +61,7 @@ help:
 	@echo "make build             build the program, target/debug/reckon"
 	@echo "make lint              formatting, clippy, and the linters of the scripts, the console and the dependencies"
 	@echo "make audit             check the dependencies against the security advisories; needs the internet"
+	@echo "make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
 	@echo "make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
 	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
@@ -74,6 +75,7 @@ help:
 	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
+	@echo "make bench-isolation   measure how much one team's costliest input slows another"
 	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
@@ -141,6 +143,10 @@ exchanges: build packages-run sudo
 conformance: release packages-run packages-test packages-conformance sudo
 	@api/tests/conformance/run $(RELEASE)
 
+SECONDS_EACH := 300
+fuzz: packages-build target
+	@simulations/fuzz/run $(SECONDS_EACH) $(ARGS)
+
 release: packages-build target
 	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked
 	@echo $(RELEASE)
@@ -170,7 +176,7 @@ bench-log: release-pgo
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools
 	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --profile bench --no-capture
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation
 
 bench-node: release tools
 	@$(FETCH) kubelet
@@ -178,6 +184,9 @@ bench-node: release tools
 
 bench-recovery: release tools
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
+
+bench-isolation: release tools
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_isolation
 
 bench-growth: release packages-run sudo
 	@$(FETCH) kubectl && .ci/isolated simulations/benchmarks/peers/churn.py $(RELEASE) $(ARGS)

@@ -101,6 +101,14 @@ fn nested(levels: usize) -> String {
 
 fn requests() -> Vec<Row> {
     let aliases = format!("a: &a {}\nb: [{}]", text(MIB), ["*a"; 8].join(", "));
+    let values = json!({"a": numbered(270_000, |_| json!(0))});
+    let copies = format!(
+        "a: &a {}\nb: [{}]\n---\n",
+        text(1 << 10),
+        ["*a"; 1_000].join(", ")
+    )
+    .repeat(9);
+    let copies = json!({"files": [{"name": "all.yaml", "text": copies}]});
     let manager = format!("{CONFIG_MAPS}?fieldManager={}", text(129));
     let manifests = "{apiVersion: v1, kind: ConfigMap, metadata: {name: a}}\n---\n".repeat(2_001);
     let set = json!({"files": [{"name": "all.yaml", "text": manifests}]});
@@ -134,6 +142,21 @@ fn requests() -> Vec<Row> {
             400,
             "more than 100 levels",
         ),
+        row(CONFIG_MAPS, JSON, &values, 400, "exceeds 32 MiB"),
+        row(
+            CONFIG_MAPS,
+            YAML,
+            format!("b: {values}"),
+            400,
+            "exceeds 32 MiB",
+        ),
+        row(
+            "/reckon/v1/apply",
+            JSON,
+            copies,
+            413,
+            "for all documents together",
+        ),
         row(&manager, JSON, "{}", 422, "more than 128 bytes"),
         row("/reckon/v1/apply", JSON, set, 413, "at most 2000 objects"),
     ]
@@ -141,17 +164,6 @@ fn requests() -> Vec<Row> {
 
 /// A definition whose innermost schema is the 101st message below the root.
 fn nested_protobuf() -> Vec<u8> {
-    let field = |number: usize, bytes: &[u8]| {
-        let mut encoded = Vec::new();
-        for mut varint in [(number << 3) | 2, bytes.len()] {
-            while varint >= 0x80 {
-                encoded.push(varint as u8 | 0x80);
-                varint >>= 7;
-            }
-            encoded.push(varint as u8);
-        }
-        [&encoded[..], bytes].concat()
-    };
     // From the inside: `not`, openAPIV3Schema, schema, versions, spec, and the envelope's raw.
     let numbers = std::iter::repeat_n(28, 97).chain([1, 4, 7, 2, 2]);
     let raw = numbers.fold(Vec::new(), |inner, number| field(number, &inner));
@@ -160,6 +172,19 @@ fn nested_protobuf() -> Vec<u8> {
         field(2, b"CustomResourceDefinition"),
     ];
     [b"k8s\0".to_vec(), field(1, &kind.concat()), raw].concat()
+}
+
+/// A length-delimited protobuf field.
+pub fn field(number: usize, bytes: &[u8]) -> Vec<u8> {
+    let mut encoded = Vec::new();
+    for mut varint in [(number << 3) | 2, bytes.len()] {
+        while varint >= 0x80 {
+            encoded.push(varint as u8 | 0x80);
+            varint >>= 7;
+        }
+        encoded.push(varint as u8);
+    }
+    [&encoded[..], bytes].concat()
 }
 
 fn patches() -> Vec<Row> {
@@ -215,7 +240,22 @@ fn objects() -> Vec<Row> {
         |n| json!({"name": format!("c{n}"), "expression": "true"}),
     );
     let named = |count| numbered(count, |n| json!({"name": format!("n{n}")}));
+    let containers = numbered(501, |n| json!({"name": format!("n{n}"), "image": "a"}));
+    let pod = json!({"metadata": {"name": "a"}, "spec": {"containers": containers}});
+    let labels: Value = (0..501).map(|n| (format!("l{n}"), "!")).collect();
     vec![
+        row(
+            "/api/v1/namespaces/default/pods",
+            JSON,
+            pod,
+            403,
+            "at most 500 containers",
+        ),
+        invalid(
+            CONFIG_MAPS,
+            json!({"metadata": {"labels": labels}}),
+            "more errors that are not listed",
+        ),
         invalid(
             CONFIG_MAPS,
             json!({"metadata": {"name": text(254)}}),

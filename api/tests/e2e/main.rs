@@ -43,6 +43,7 @@ mod image;
 mod ingress;
 mod install;
 mod ipv6_only;
+mod isolation;
 mod kill_loop;
 mod kubeconfigs;
 mod kubectl_input;

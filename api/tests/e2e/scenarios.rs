@@ -81,6 +81,29 @@ fn live_restore_scenarios_exit_with_0() {
 }
 
 #[test]
+fn guard_scenarios_exit_with_0() {
+    let mut cluster = one_server();
+    crate::isolation::limit_memory(&cluster, "server-1");
+    pass(
+        &cluster,
+        [
+            "apply-aliases.sh",
+            "secret-annotation.sh",
+            "reused-namespace.sh",
+        ],
+    );
+    cluster.stop();
+}
+
+#[test]
+fn full_a_large_template_gets_its_pods() {
+    let mut cluster = one_server();
+    crate::isolation::limit_memory(&cluster, "server-1");
+    pass(&cluster, ["large-template.sh"]);
+    cluster.stop();
+}
+
+#[test]
 fn recovery_scenarios_exit_with_0() {
     let mut cluster = one_server();
     // One after the other, because they start their second server on the same port.

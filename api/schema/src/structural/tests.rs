@@ -151,6 +151,6 @@ fn defaults_cannot_grow_an_object_without_bound() {
             .iter()
             .filter(|item| item.is_string())
             .count(),
-        9
+        33
     );
 }

@@ -187,6 +187,26 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
 
 /// They are looked for where a cloud's machine has them, and here nobody listens.
 #[test]
+fn a_store_without_conditional_writes_takes_backups() {
+    let Some(s3) = S3::start() else { return };
+    let mut cluster = Cluster::prepare(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &[],
+    });
+    cluster.environment(&[
+        ("AWS_ACCESS_KEY_ID", "test"),
+        ("AWS_SECRET_ACCESS_KEY", "test"),
+        ("AWS_REGION", "us-east-1"),
+        ("AWS_ENDPOINT", &format!("http://127.0.0.1:{}", s3.port)),
+        ("AWS_ALLOW_HTTP", "true"),
+        ("AWS_CONDITIONAL_PUT", "disabled"),
+    ]);
+    cluster.up();
+    made_by_hand(&cluster, 1);
+}
+
+#[test]
 fn without_credentials_it_says_what_to_set() {
     let output = Command::new(reckon())
         .args(["backup", "list", "--from", "s3://backups/reckon"])

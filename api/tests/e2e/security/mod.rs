@@ -5,4 +5,4 @@ mod history;
 mod secrets;
 mod token_cost;
 mod tokens;
-mod webhooks;
+pub mod webhooks;

@@ -71,7 +71,8 @@ fn a_webhook_in_a_pod_injects_a_sidecar() {
     cluster.stop();
 }
 
-fn install(cluster: &Cluster) {
+/// The webhook denies a pod named `denied`, and gives every other pod of the namespace `default` a sidecar.
+pub fn install(cluster: &Cluster) {
     let identity = rcgen::generate_simple_self_signed(["inject.hooks.svc".to_owned()]).unwrap();
     let (certificate, key) = (identity.cert.pem(), identity.signing_key.serialize_pem());
     let program = std::env::current_exe().unwrap();
@@ -170,7 +171,7 @@ fn serve_connection(
         let sidecar = json!({"name": "sidecar", "image": image::reference("v1"), "command": ["sleep", "1000"], "env": env});
         let patch =
             json!([{"op": "add", "path": "/spec/containers/-", "value": sidecar}]).to_string();
-        let response = json!({"uid": request["uid"], "allowed": true, "patchType": "JSONPatch", "patch": STANDARD.encode(patch)});
+        let response = json!({"uid": request["uid"], "allowed": request["name"] != "denied", "patchType": "JSONPatch", "patch": STANDARD.encode(patch)});
         let answer = json!({"apiVersion": "admission.k8s.io/v1", "kind": "AdmissionReview", "response": response}).to_string();
         write!(
             stream.get_mut(),
