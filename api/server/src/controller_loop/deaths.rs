@@ -15,6 +15,8 @@ use uuid::Uuid;
 const FILE: &str = "deciding";
 /// The controllers wait meanwhile.
 const RECORD_TIMEOUT: Duration = Duration::from_secs(1);
+/// A leader that cannot write the record, for example on a full disk, starts its controllers after this many failures.
+const MAX_FAILURES_AS_LEADER: u32 = 30;
 
 /// The default marks nothing.
 #[derive(Default)]
@@ -22,6 +24,9 @@ pub struct DeathRecorder {
     pub(super) marks: CrashMarks,
     /// The previous process's death, until the log has it.
     unrecorded: Option<Death>,
+    /// The record's revision before the last attempt, or 0 if there was no record.
+    attempted_from: Option<u64>,
+    failures_as_leader: u32,
 }
 
 struct Death {
@@ -109,33 +114,46 @@ impl DeathRecorder {
             );
             Death::parse(decision)
         });
-        Self { marks, unrecorded }
+        Self {
+            marks,
+            unrecorded,
+            attempted_from: None,
+            failures_as_leader: 0,
+        }
     }
 
-    /// Call it before this server starts its controllers. Without a leader it has no effect.
-    pub(super) async fn record(&mut self, replica: &Replica) {
+    /// False while the death is not in the log. The server must not start its controllers then: leaders that die at once commit nothing.
+    pub(super) async fn record(&mut self, replica: &Replica) -> bool {
         let Some(death) = &self.unrecorded else {
-            return;
+            return true;
         };
-        let mut was_planned = false;
+        let earlier = self.attempted_from;
         let plan = |view: &View| {
-            was_planned = true;
-            Ok((view.level >= VERSION_RETENTION)
-                .then(|| death.draft(view, replica.clock().ms()))
-                .flatten())
+            let revision = view
+                .get(&Record::key(death.uid))
+                .map_or(0, |record| record.revision());
+            // An attempt with an unknown outcome may have changed it, and one death must not count as two.
+            if view.level < VERSION_RETENTION || earlier.is_some_and(|earlier| earlier != revision)
+            {
+                return Ok(None);
+            }
+            self.attempted_from = Some(revision);
+            Ok(death.draft(view, replica.clock().ms()))
         };
         let (mut request, deadline) = (
             server_write::request(replica),
             Instant::now() + RECORD_TIMEOUT,
         );
-        let written = server_write::hidden(replica, &mut request, deadline, plan).await;
-        // A write whose outcome is unknown is not repeated, because one death must not count as two.
-        if was_planned {
-            self.unrecorded = None;
-            if let Err(error) = written {
-                tracing::warn!(%error, "failed to record the previous process's death");
+        if let Err(error) = server_write::hidden(replica, &mut request, deadline, plan).await {
+            self.failures_as_leader += u32::from(replica.node().status().leads());
+            if self.failures_as_leader < MAX_FAILURES_AS_LEADER {
+                tokio::time::sleep_until(deadline).await;
+                return false;
             }
+            tracing::warn!(%error, "failed to record the previous process's death");
         }
+        self.unrecorded = None;
+        true
     }
 }
 

@@ -107,7 +107,9 @@ pub async fn run(
         if trust.has_changed().unwrap_or(false) {
             this.set_root_ca(&trust.borrow_and_update().ca_pem);
         }
-        deaths.record(&replica).await;
+        if !deaths.record(&replica).await {
+            continue;
+        }
         this.follow_leadership().await;
         if let Some(term) = &mut this.term {
             collector.poll(&this.world, &this.wanted.kinds);
