@@ -16,6 +16,8 @@ struct Inner {
     capacity: usize,
     state: Mutex<State>,
     released: Notify,
+    /// The holders that have nothing wait here, in order, and go before all others.
+    empty_handed: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Default)]
@@ -47,6 +49,7 @@ impl Pool {
             capacity,
             state: Mutex::default(),
             released: Notify::new(),
+            empty_handed: tokio::sync::Mutex::default(),
         }))
     }
 
@@ -74,9 +77,16 @@ impl Pool {
         let mut share = self.empty_share(holder);
         let queue = self.lock().of(&share).queue.clone();
         let _first = queue.lock().await;
+        let mut turn = None;
         loop {
             let released = self.0.released.notified();
-            if share.try_grow_to(amount) {
+            let is_empty_handed = self.lock().of(&share).held == 0;
+            if is_empty_handed && turn.is_none() {
+                turn = Some(self.0.empty_handed.lock().await);
+            }
+            if (turn.is_some() || self.0.empty_handed.try_lock().is_ok())
+                && share.try_grow_to(amount)
+            {
                 return share;
             }
             released.await;
