@@ -28,7 +28,7 @@ impl Process {
         Self::spawn(Command::new("sh").args(["-c", &script, reckon()]), log)
     }
 
-    fn spawn(command: &mut Command, log: PathBuf) -> Self {
+    pub fn spawn(command: &mut Command, log: PathBuf) -> Self {
         let open = || {
             File::options()
                 .create(true)

@@ -280,11 +280,16 @@ impl<'a> Team<'a> {
     /// Opens port-forwards until one is refused.
     fn hold_port_forwards(&self) -> Forwards {
         let port = free_ports();
-        let line = format!(
-            "exec kubectl --kubeconfig={} proxy --port={port}",
-            self.kubeconfig.display()
+        let arguments = [
+            "--kubeconfig",
+            self.kubeconfig.to_str().unwrap(),
+            "proxy",
+            &format!("--port={port}"),
+        ];
+        let proxy = Process::spawn(
+            &mut self.cluster.kubectl_command(&arguments),
+            self.cluster.path("proxy.log"),
         );
-        let proxy = Process::from_shell(&line, self.cluster.path("proxy.log"));
         let mut open = Vec::new();
         loop {
             let stream = wait::until("kubectl proxy", 30, || {
