@@ -1,7 +1,9 @@
 //! Marks the decision in progress, and after a crash records in the log in which one this server died.
 
 use apiserver::server_write;
-use eventstore::{Change, Expectation, Expected, Intent, Key, Mutation, VERSION_RETENTION, View};
+use eventstore::{
+    Change, Expectation, Expected, Intent, Key, Mutation, Time, VERSION_RETENTION, View,
+};
 use reconcilers::World;
 use reconcilers::set_aside::{self, Record};
 use replica::membership::stored;
@@ -35,14 +37,17 @@ struct Death {
     version: i64,
 }
 
-/// A key without an object is not marked, because nobody could edit it.
+/// A key without an object is not marked, because nobody could edit it. Nor is one that is set aside, because it is not decided.
 pub(super) fn mark<'a>(
     marks: &'a CrashMarks,
     world: &World,
     reconciler: &str,
     key: &Key,
+    now: Time,
 ) -> Option<Mark<'a>> {
-    let cached = world.get(key)?;
+    let cached = world
+        .get(key)
+        .filter(|_| world.set_aside_until(reconciler, key, now).is_none())?;
     let (uid, version) = (cached.object.uid(), set_aside::version(cached));
     Some(marks.mark(&format!("{uid} {version} {reconciler} {key}")))
 }

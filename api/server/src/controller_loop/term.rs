@@ -116,7 +116,7 @@ impl Term {
             let mut mark = None;
             let mut begins = |reconciler, key: &_| {
                 drop(mark.take());
-                mark = deaths::mark(&marks, &own_world, reconciler, key);
+                mark = deaths::mark(&marks, &own_world, reconciler, key, now);
             };
             let mut outcome = run_observed_round(
                 &reconcilers,
@@ -170,7 +170,7 @@ impl Term {
             for answered in resumed {
                 let Decision { source, drafts } = &answered.decision;
                 let (name, key) = (source.reconciler, &source.key);
-                let _mark = deaths::mark(&marks, &world, name, key);
+                let _mark = deaths::mark(&marks, &world, name, key, now);
                 if reconcilers::confirm(&reconcilers, name, &world, key, drafts, &mut state, now) {
                     batch.resume(answered, &reconcilers, &world, now);
                 } else {
