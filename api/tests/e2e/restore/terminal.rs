@@ -62,10 +62,9 @@ fn restore_asks_before_deleting_and_prints_safe_text() {
         let said =
             said_by(&cluster.reckon(&["restore", "secret/s", "--at", &at, "--dry-run", flag]));
         assert_eq!(said.contains(first), shows_value, "{flag}: {said}");
-        assert!(
-            said.contains(r"[2K\nforged") && !said.contains('\u{1b}'),
-            "{said}"
-        );
+        // A Secret's annotations are hidden with its values.
+        assert_eq!(said.contains(r"[2K\nforged"), shows_value, "{flag}: {said}");
+        assert!(!said.contains('\u{1b}'), "{said}");
     }
     // A restore that deletes nothing does not ask.
     let output = on_terminal(&cluster, &format!("secret/s --at {at}"), "");
