@@ -1,10 +1,11 @@
 //! Compiles the protocols with protox, so that this crate needs no `protoc`.
 
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "agent.proto",
     "storage.proto",
     "plugins/csi.proto",
     "plugins/devices.proto",
+    "plugins/pod_resources.proto",
     "plugins/registration.proto",
 ];
 

@@ -4,6 +4,7 @@
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
 pub mod env;
+pub mod instruments;
 pub mod network;
 pub mod node;
 pub mod pods;

@@ -1,14 +1,19 @@
 //! gRPC over the Unix sockets of plugins. A socket is reached through its open directory, so its path may be of any length.
 
+mod headers;
+
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use futures::{Stream, StreamExt};
 use http::Uri;
 use hyper_util::rt::TokioIo;
+use tokio::io::DuplexStream;
 use tokio::net::{UnixListener, UnixStream};
+use tokio_stream::wrappers::UnixListenerStream;
 use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Request, Status};
 use tower::service_fn;
@@ -25,6 +30,11 @@ fn shorten(socket: &Path) -> io::Result<(File, PathBuf)> {
 pub fn bind(socket: &Path) -> io::Result<UnixListener> {
     let (_dir, short) = shorten(socket)?;
     UnixListener::bind(short)
+}
+
+/// The connections for a tonic server.
+pub fn incoming(listener: UnixListener) -> impl Stream<Item = io::Result<DuplexStream>> {
+    UnixListenerStream::new(listener).map(|stream| stream.map(headers::adapt))
 }
 
 pub async fn connect(socket: &Path) -> io::Result<UnixStream> {

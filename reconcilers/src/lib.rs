@@ -13,10 +13,10 @@ mod world;
 
 pub use config::{Config, all, all_indexes};
 pub use controllers::attach_detach::attachment_name;
-pub use controllers::autoscaler;
 pub use controllers::node_lease::monitors_heartbeats;
 pub use controllers::served_kinds::ServedKind;
 pub use controllers::service_cidr::FINALIZER as SERVICE_CIDR_FINALIZER;
+pub use controllers::{aggregated, autoscaler};
 pub use runtime::change;
 pub use runtime::{
     Comparison, Decided, Decision, Draft, Expansion, LOGIC, Limits, Reconciler, Reconcilers,

@@ -18,6 +18,8 @@ use tokio::sync::watch;
 pub const SERVICES: &str = "services";
 pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
 pub const NODES: &str = "nodes";
+/// Where the DNS server listens if the agent has no bridge of its own. NodeLocal DNSCache uses the same address.
+pub const LINK_LOCAL_DNS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(169, 254, 20, 10));
 
 /// The newest complete version of the cluster. `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
 pub type ClusterWatch = watch::Receiver<Option<Cluster>>;
@@ -29,6 +31,10 @@ pub struct ObjectName {
 }
 
 impl ObjectName {
+    pub fn of_dns_service() -> Self {
+        Self::new(types::network_policy::DNS_NAMESPACE, "kube-dns")
+    }
+
     pub fn new(namespace: &str, name: &str) -> Self {
         Self {
             namespace: namespace.to_owned(),
@@ -189,6 +195,44 @@ impl Cluster {
             }
             _ => Ok(()),
         }
+    }
+
+    /// Makes the node's own DNS server the endpoint of `kube-system/kube-dns`, unless that has a ready one.
+    pub(crate) fn add_local_dns(&mut self, node_name: &str, address: IpAddr) {
+        let name = ObjectName::of_dns_service();
+        let is_served = self
+            .slices_of(&name)
+            .flat_map(|slice| &slice.endpoints)
+            .any(|it| it.ready);
+        let Some(service) = self.services.get(&name).filter(|_| !is_served) else {
+            return;
+        };
+        let ports = service.ports.iter().filter(|it| it.port == 53);
+        let slice = EndpointSlice {
+            ports: ports
+                .map(|it| EndpointPort {
+                    name: it.name.clone(),
+                    protocol: it.protocol,
+                    port: it.port,
+                })
+                .collect(),
+            endpoints: vec![Endpoint {
+                address,
+                ready: true,
+                serving: true,
+                terminating: false,
+                hostname: None,
+                node_name: Some(node_name.into()),
+                for_zones: Box::default(),
+                for_nodes: Box::default(),
+            }],
+        };
+        // No object has the empty name.
+        self.set_slice(
+            &ObjectName::new(&name.namespace, ""),
+            &name.name,
+            Some(slice),
+        );
     }
 
     fn set_slice(&mut self, name: &ObjectName, service: &str, slice: Option<EndpointSlice>) {

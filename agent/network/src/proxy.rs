@@ -51,6 +51,10 @@ pub struct ProxyConfig {
     pub node_ip: IpAddr,
     /// Gets the ports of Services that are not served at the node's addresses, because the host listens on them.
     pub ports_in_use: watch::Sender<Ports>,
+    /// The address of the node's own DNS server. It is read at each check.
+    pub dns: watch::Receiver<Option<IpAddr>>,
+    /// Answers whether the rules are current, as kube-proxy's port 10256 does.
+    pub health_port: Option<u16>,
 }
 
 /// Runs until the sender of `cluster` is dropped, and retries failures. Nothing is written before the first snapshot. The rules stay in
@@ -99,10 +103,15 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         let Ok(snapshot) = cluster.wait_for(Option::is_some).await.map(|c| c.clone()) else {
             return;
         };
-        let Some(snapshot) = snapshot else { continue };
+        let Some(mut snapshot) = snapshot else {
+            continue;
+        };
+        if let Some(address) = *proxy.config.dns.borrow() {
+            snapshot.add_local_dns(&proxy.config.node_name, address);
+        }
         let closed = match proxy.sync(&snapshot).await {
             Ok(host) => {
-                health_checks.update(&snapshot, &host);
+                health_checks.update(&snapshot, &host, proxy.config.health_port);
                 retry_delay = MIN_RETRY_DELAY;
                 let changed = timeout_at(proxy.next_check, cluster.changed()).await;
                 matches!(changed, Ok(Err(_)))

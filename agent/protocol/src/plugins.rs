@@ -14,3 +14,8 @@ pub mod csi {
 pub mod devices {
     tonic::include_proto!("v1beta1");
 }
+
+#[allow(clippy::all)]
+pub mod pod_resources {
+    tonic::include_proto!("v1");
+}

@@ -3,6 +3,7 @@
 //! Tunnels share an HTTP/2 connection with the agent's session, and a few unread streams would use up that connection's window and
 //! stop the heartbeats. So each side always reads its frames, and limits the sender by credit instead.
 
+use std::net::IpAddr;
 use std::pin::pin;
 use std::time::Duration;
 
@@ -34,6 +35,16 @@ const CLIENT_LINGER: Duration = Duration::from_secs(300);
 
 /// One direction of a tunnel. It ends when the call ends or breaks.
 pub type Frames = BoxStream<'static, TunnelFrame>;
+
+/// False for the addresses that mean the machine itself or its link, such as a cloud's metadata service. No tunnel leads there.
+pub fn is_global_unicast(address: IpAddr) -> bool {
+    let address = address.to_canonical();
+    let is_link_local = match address {
+        IpAddr::V4(address) => address.is_link_local(),
+        IpAddr::V6(address) => address.is_unicast_link_local(),
+    };
+    !(is_link_local || address.is_loopback() || address.is_unspecified() || address.is_multicast())
+}
 
 /// The frames of a call up to its first error.
 pub fn until_error<E: Send + 'static>(

@@ -124,9 +124,12 @@ impl NodeNetwork {
     }
 
     fn publish(&self, attachment: Attachment) {
+        let dns = attachment
+            .dns_address()
+            .filter(|_| self.config.cluster_dns.is_empty());
+        self.dns.send_replace(dns);
         if let Some(policies) = &self.policies {
-            let serves_dns = self.config.cluster_dns.is_empty();
-            policies.set_dns(attachment.dns_address().filter(|_| serves_dns));
+            policies.set_dns(dns);
         }
         self.attachment.send_if_modified(|held| {
             let changed = *held != attachment;

@@ -2,26 +2,38 @@
 
 pub mod iptables;
 mod names;
+pub mod portmap;
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 
 use ipnet::IpNet;
-use serde_json::json;
+use serde_json::{Value, json};
+use types::json::{ensure_list, items};
 
 pub use names::Names;
 
+const VERSION: &str = "0.4.0";
 const CONFIG_FILE: &str = "10-reckon.conflist";
 
-/// The directory with the configuration (`conf/`), the node's pod CIDRs (`subnet`) and the addresses in use (`addresses/`).
+/// The directory with the configuration (`conf/`, unless it is elsewhere), links to the plugins (`bin/`), the node's pod CIDRs (`subnet`) and the addresses in use (`addresses/`).
 #[derive(Debug, Clone)]
-pub struct CniDir(PathBuf);
+pub struct CniDir {
+    path: PathBuf,
+    config_dir: PathBuf,
+}
 
 impl CniDir {
-    pub fn open(path: &Path) -> io::Result<Self> {
-        let dir = Self(path.to_owned());
+    pub fn open(path: &Path, config_dir: Option<&Path>) -> io::Result<Self> {
+        let config_dir = config_dir.map_or_else(|| Ok(path.join("conf")), std::path::absolute)?;
+        let dir = Self {
+            path: path.to_owned(),
+            config_dir,
+        };
+        fs::create_dir_all(path)?;
         fs::create_dir_all(dir.config_dir())?;
         if dir.subnets().is_empty() {
             // The last release left the configuration behind when it gave up its subnet.
@@ -31,19 +43,19 @@ impl CniDir {
     }
 
     pub fn config_dir(&self) -> PathBuf {
-        self.0.join("conf")
+        self.config_dir.clone()
     }
 
     /// The pod CIDRs that were last configured.
     pub fn subnets(&self) -> Vec<IpNet> {
-        let text = fs::read_to_string(self.0.join("subnet")).unwrap_or_default();
+        let text = fs::read_to_string(self.path.join("subnet")).unwrap_or_default();
         text.trim().split(',').flat_map(str::parse).collect()
     }
 
     /// Whether any sandbox holds an address. host-local keeps one file for each, named after it.
     pub fn has_pods(&self) -> bool {
         let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
-        entries(self.0.join("addresses"))
+        entries(self.path.join("addresses"))
             .flat_map(|network| entries(network.path()))
             .any(|file| file.file_name().to_string_lossy().parse::<IpAddr>().is_ok())
     }
@@ -54,8 +66,8 @@ impl CniDir {
             IpNet::V4(_) => json!({"dst": "0.0.0.0/0"}),
             IpNet::V6(_) => json!({"dst": "::/0"}),
         }));
-        let list = json!({
-            "cniVersion": "0.4.0",
+        let mut list = json!({
+            "cniVersion": VERSION,
             "name": names.network(),
             "plugins": [
                 {
@@ -68,7 +80,7 @@ impl CniDir {
                     "hairpinMode": true,
                     "ipam": {
                         "type": "host-local",
-                        "dataDir": self.0.join("addresses"),
+                        "dataDir": self.path.join("addresses"),
                         "ranges": ranges,
                         "routes": routes,
                     },
@@ -76,8 +88,34 @@ impl CniDir {
                 {"type": "portmap", "capabilities": {"portMappings": true}},
             ],
         });
-        self.replace(&self.0.join("subnet"), &joined(subnets))?;
-        self.replace(&self.config_dir().join(CONFIG_FILE), &format!("{list:#}"))
+        self.replace(&self.path.join("subnet"), &joined(subnets))?;
+        let file = self.config_dir.join(CONFIG_FILE);
+        let held: Value =
+            serde_json::from_slice(&fs::read(&file).unwrap_or_default()).unwrap_or_default();
+        // Add-ons such as Istio chain their plugins by editing the file.
+        let chained = items(&held["plugins"])
+            .iter()
+            .filter(|it| it["type"] != "bridge" && it["type"] != "portmap");
+        ensure_list(&mut list["plugins"]).extend(chained.cloned());
+        if held == list {
+            return Ok(());
+        }
+        self.replace(&file, &format!("{list:#}"))
+    }
+
+    /// Links the programs of all `dirs` into one directory, because containerd 1 searches only one. The first of a name wins.
+    pub fn link_plugins(&self, dirs: &[PathBuf]) -> io::Result<PathBuf> {
+        let links = self.path.join("bin");
+        fs::create_dir_all(&links)?;
+        let entries = dirs.iter().rev().flat_map(fs::read_dir).flatten().flatten();
+        for (name, program) in BTreeMap::from_iter(entries.map(|it| (it.file_name(), it.path()))) {
+            let (link, program) = (links.join(name), std::path::absolute(program)?);
+            if fs::read_link(&link).ok().as_ref() != Some(&program) {
+                let _ = fs::remove_file(&link);
+                std::os::unix::fs::symlink(program, link)?;
+            }
+        }
+        Ok(links)
     }
 
     /// containerd watches the configuration's directory, and must never read half a file. It ignores a file that is moved in from
@@ -93,14 +131,22 @@ impl CniDir {
     pub fn forget(&self) {
         // Any of them may not exist.
         let _ = fs::remove_file(self.config_dir().join(CONFIG_FILE));
-        let _ = fs::remove_dir_all(self.0.join("addresses"));
-        let _ = fs::remove_file(self.0.join("subnet"));
+        let _ = fs::remove_dir_all(self.path.join("addresses"));
+        let _ = fs::remove_file(self.path.join("subnet"));
     }
 }
 
 /// Separated by commas.
 pub fn joined(subnets: &[IpNet]) -> String {
     Vec::from_iter(subnets.iter().map(IpNet::to_string)).join(",")
+}
+
+/// The directory with the plugins of the built-in network.
+pub fn standard_plugins() -> Option<PathBuf> {
+    let plugins = ["bridge", "host-local", "loopback", "portmap"];
+    let dirs = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"].map(PathBuf::from);
+    dirs.into_iter()
+        .find(|dir| plugins.iter().all(|plugin| dir.join(plugin).exists()))
 }
 
 #[cfg(test)]
@@ -113,11 +159,11 @@ mod tests {
         let names = Names::derive("c", "a");
         let subnets =
             ["10.200.1.0/24", "fd00:0:0:1::/64"].map(|cidr| cidr.parse::<IpNet>().unwrap());
-        let dir = CniDir::open(folder.path()).unwrap();
+        let dir = CniDir::open(folder.path(), None).unwrap();
         assert!(dir.subnets().is_empty());
         dir.configure(&names, &subnets, 1450).unwrap();
 
-        let dir = CniDir::open(folder.path()).unwrap();
+        let dir = CniDir::open(folder.path(), None).unwrap();
         assert_eq!(dir.subnets(), subnets);
         let config = dir.config_dir().join(CONFIG_FILE);
         let list: serde_json::Value = serde_json::from_slice(&fs::read(&config).unwrap()).unwrap();

@@ -25,7 +25,13 @@ pub struct NetworkConfig {
     pub mode: PodNetworkMode,
     /// The pods' MTU. `None`: that of the interface with the node's address, less the encapsulation.
     pub mtu: Option<u32>,
+    /// Where the built-in network's CNI configuration goes. `None`: the data directory.
+    pub cni_config_dir: Option<PathBuf>,
+    /// Has the plugins that add-ons chain to it.
+    pub cni_bin_dir: Option<PathBuf>,
     pub service_proxy: bool,
+    /// Where load balancers ask whether the Service proxy works.
+    pub proxy_health_port: Option<u16>,
     /// Off: NetworkPolicies are left to another program.
     pub network_policy: bool,
     /// A dual-stack node's IPv6 address. Its primary address is then IPv4.
@@ -42,7 +48,10 @@ impl Default for NetworkConfig {
         Self {
             mode: PodNetworkMode::default(),
             mtu: None,
+            cni_config_dir: None,
+            cni_bin_dir: None,
             service_proxy: true,
+            proxy_health_port: None,
             network_policy: true,
             secondary_node_ip: None,
             cluster_dns: Vec::new(),

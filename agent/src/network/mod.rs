@@ -10,13 +10,13 @@ pub mod pod_network;
 mod watch;
 
 use std::io;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_dns::{HostResolver, Server, ServerConfig};
-use agent_network::cluster::{Cluster, ClusterWatch};
+use agent_network::cluster::{Cluster, ClusterWatch, LINK_LOCAL_DNS};
 use agent_network::nft;
 use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
 use agent_network::policy::{self, Policies, PolicyConfig};
@@ -25,15 +25,15 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::network::cni::portmap::Portmap;
 use crate::network::cni::{CniDir, Names};
 use crate::network::config::{NetworkConfig, PodNetworkMode};
 use crate::network::pod_network::{Attachment, PodNetwork};
 use crate::session::Seen;
 use crate::session::dial::Dialer;
 
-/// Where the DNS server listens if the agent has no bridge of its own. NodeLocal DNSCache uses the same address.
-const LINK_LOCAL_DNS: IpAddr = IpAddr::V4(Ipv4Addr::new(169, 254, 20, 10));
 const DNS_PORT: u16 = 53;
+const LINK_INTERVAL: Duration = Duration::from_secs(2);
 const BIND_RETRY: Duration = Duration::from_secs(5);
 
 pub(crate) struct NodeNetwork {
@@ -42,6 +42,10 @@ pub(crate) struct NodeNetwork {
     node_ip: IpAddr,
     names: Names,
     cni: CniDir,
+    /// Empty unless the agent's own containerd runs the built-in network.
+    plugin_dirs: Vec<PathBuf>,
+    /// The address of the agent's DNS server.
+    dns: Sender<Option<IpAddr>>,
     /// `None` with an existing CNI configuration.
     routes: Option<PodRoutes>,
     cluster: Sender<Option<Cluster>>,
@@ -86,7 +90,9 @@ impl NodeNetwork {
             routes: futures::future::OptionFuture::from(routes)
                 .await
                 .transpose()?,
-            cni: CniDir::open(dir)?,
+            cni: CniDir::open(dir, config.cni_config_dir.as_deref())?,
+            plugin_dirs: Vec::new(),
+            dns: Sender::default(),
             node_name: node_name.to_owned(),
             node_ip,
             names,
@@ -106,6 +112,35 @@ impl NodeNetwork {
         match &self.config.mode {
             PodNetworkMode::Cni { config_dir, .. } => config_dir.clone(),
             _ => self.cni.config_dir(),
+        }
+    }
+
+    /// Where the agent's own containerd finds the CNI plugins. `standard` has those of the built-in network.
+    pub fn use_plugins(&mut self, standard: &Path) -> io::Result<PathBuf> {
+        if let PodNetworkMode::Cni { bin_dir, .. } = &self.config.mode {
+            return Ok(bin_dir.clone());
+        }
+        self.plugin_dirs = std::iter::once(standard.to_owned())
+            .chain(self.config.cni_bin_dir.clone())
+            .collect();
+        self.cni.link_plugins(&self.plugin_dirs)
+    }
+
+    /// `None` with an existing CNI configuration.
+    pub fn portmap(&self) -> Option<Portmap> {
+        self.routes.as_ref()?;
+        Some(Portmap {
+            bin_dir: cni::standard_plugins()?,
+            network: self.names.network(),
+        })
+    }
+
+    async fn keep_plugins_linked(self: Arc<Self>) {
+        while self.plugin_dirs.len() > 1 {
+            sleep(LINK_INTERVAL).await;
+            if let Err(error) = self.cni.link_plugins(&self.plugin_dirs) {
+                tracing::warn!(%error, "failed to link the CNI plugins");
+            }
         }
     }
 
@@ -146,12 +181,18 @@ impl NodeNetwork {
         tasks.spawn(tasks::endless("pod-network", async move {
             network.keep_attached().await
         }));
+        tasks.spawn(tasks::finite(
+            "cni-plugins",
+            self.clone().keep_plugins_linked(),
+        ));
         if self.config.service_proxy {
             let config = ProxyConfig {
                 table: self.names.services_table(),
                 ports_in_use: self.ports_in_use.clone(),
                 node_name: self.node_name.clone(),
                 node_ip: self.node_ip,
+                dns: self.dns.subscribe(),
+                health_port: self.config.proxy_health_port,
             };
             tasks.spawn(tasks::endless(
                 "service-proxy",

@@ -74,6 +74,13 @@ impl Manager {
         disks: Disks,
         reclaimer: Reclaimer,
     ) -> Self {
+        // A rate needs the sample before the first eviction.
+        let signals = config.hard.keys().chain(config.soft.keys());
+        context
+            .instruments
+            .lock()
+            .evictions
+            .extend(signals.map(|signal| (signal.to_string(), 0)));
         Manager {
             context,
             node_name: node_name.to_owned(),
@@ -215,6 +222,13 @@ impl Manager {
         let victim = rank::first(&candidates, breach.signal)?;
         let uid = victim.pod.metadata.uid.clone();
         let view = views.iter().find(|view| uid_of(view) == uid)?;
+        *self
+            .context
+            .instruments
+            .lock()
+            .evictions
+            .entry(breach.signal.to_string())
+            .or_default() += 1;
         let message = rank::message(victim, breach);
 
         tracing::warn!(pod = victim.pod.path(), signal = %breach.signal, cause = message, "evicting a pod");

@@ -1,14 +1,18 @@
 //! The kubelet's read-only endpoints: metrics, statistics, pods, health and configuration.
 //!
-//! The agent listens on no port for them. A request arrives through a tunnel, after a server has authorized it as `nodes/proxy`.
+//! A request arrives on the kubelet's port (`listener`), or through a tunnel after a server has authorized it as `nodes/proxy`.
 //! Statistics are gathered when they are asked for, so a node that nobody scrapes does no work for them.
 
+mod access;
 mod agent_metrics;
+mod cadvisor;
 mod disks;
 mod endpoints;
 mod exposition;
 mod host;
+pub mod listener;
 mod pod_list;
+pub(crate) mod pod_resources;
 mod resource_metrics;
 mod stats;
 mod summary;
@@ -37,10 +41,16 @@ pub struct Monitor {
     /// The last report, for its CPU rates.
     usage: Mutex<Option<Usage>>,
     disks: disks::Cache,
+    certificates: listener::SharedCertificates,
 }
 
 impl Monitor {
-    pub fn new(context: Arc<NodeContext>, node_name: &str, config: Value) -> Arc<Self> {
+    pub fn new(
+        context: Arc<NodeContext>,
+        node_name: &str,
+        config: Value,
+        certificates: listener::SharedCertificates,
+    ) -> Arc<Self> {
         Arc::new(Monitor {
             started: context.now(),
             context,
@@ -49,6 +59,7 @@ impl Monitor {
             pods: Mutex::default(),
             usage: Mutex::default(),
             disks: disks::Cache::default(),
+            certificates,
         })
     }
 

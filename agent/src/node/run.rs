@@ -3,6 +3,8 @@
 
 mod background;
 mod configz;
+mod host_ports;
+mod kernel;
 mod node_config;
 mod node_loop;
 mod notices;
@@ -11,7 +13,9 @@ mod policy_events;
 mod registry_hosts;
 mod resources;
 mod service;
+mod spawn;
 mod stop;
+mod watchdog;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -30,16 +34,16 @@ use tokio::task::JoinSet;
 use crate::network::NodeNetwork;
 use crate::network::cni::Names;
 use crate::network::config::NetworkConfig;
-use crate::node::monitoring::{self, Monitor};
-use crate::node::status::{Health, Machine};
+use crate::node::monitoring::listener;
+use crate::node::status::{Health, Machine, own_address};
 use crate::pods::plugins::Plugins;
 use crate::pods::set_aside::SetAside;
 use crate::pods::worker::NodeContext;
 use crate::resources::NodeResources;
 use crate::resources::admission::Rejection;
-use crate::resources::config::{CgroupDriver, ResourcesConfig};
+use crate::resources::config::ResourcesConfig;
 use crate::runtime::configs::NodeFacts;
-use crate::runtime::containerd::{self, Containerd, ContainerdError};
+use crate::runtime::containerd::{self, ContainerdError};
 use crate::runtime::external::EndpointError;
 use crate::runtime::features::NodeFeatures;
 use crate::runtime::images::{self, ImageError};
@@ -152,6 +156,8 @@ pub enum AgentError {
     Io { path: PathBuf, error: io::Error },
     #[error("failed to set up the node's network: {0}")]
     Network(io::Error),
+    #[error("failed to listen on the kubelet's port; choose another --port, or 0 for none: {0}")]
+    Listen(io::Error),
     #[error("{0}")]
     Resources(String),
     #[error(transparent)]
@@ -171,9 +177,15 @@ pub async fn run(
     dialer: Arc<dyn Dialer>,
     shutdown: impl Future<Output = StopMode> + Send,
 ) -> Result<(), AgentError> {
-    let choice = Choice::of(&config)?;
-    let agent = Agent::prepare(config, choice).await?;
-    agent.run(dialer, shutdown).await
+    let mut shutdown = std::pin::pin!(shutdown);
+    // A new containerd may have another version and other features, so the agent starts over with it. Pods keep running.
+    loop {
+        let choice = Choice::of(&config)?;
+        let agent = watchdog::alive_during(Agent::prepare(config.clone(), choice)).await?;
+        if agent.run(dialer.clone(), &mut shutdown).await?.is_some() {
+            return Ok(());
+        }
+    }
 }
 
 struct Agent {
@@ -184,6 +196,7 @@ struct Agent {
     service: Arc<RuntimeService>,
     context: Arc<NodeContext>,
     machine: Machine,
+    listener: Option<tokio::net::TcpListener>,
 }
 
 impl Agent {
@@ -220,10 +233,17 @@ impl Agent {
         let plugins = Plugins::open(config.root_dir.as_deref(), &data, &config.node_name).await;
         let plugins = plugins.map_err(|(path, error)| AgentError::Io { path, error })?;
         let names = Names::derive(&config.cluster, &config.node_name);
-        let node_ip = *config
-            .node_ip
-            .get_or_insert_with(crate::node::status::own_address);
-        let network = NodeNetwork::open(
+        let node_ip = *config.node_ip.get_or_insert_with(|| {
+            own_address(&config.servers).unwrap_or(std::net::Ipv4Addr::LOCALHOST.into())
+        });
+        let has_ipv6 = node_ip.is_ipv6() || config.network.secondary_node_ip.is_some();
+        let listener = listener::bind(config.node.port, has_ipv6)
+            .await
+            .map_err(AgentError::Listen)?;
+        if config.node.sets_kernel_defaults {
+            kernel::apply_settings();
+        }
+        let mut network = NodeNetwork::open(
             config.network.clone(),
             &config.node_name,
             node_ip,
@@ -236,28 +256,13 @@ impl Agent {
             Choice::External(socket) => {
                 RuntimeService::external(socket, &config, &names, &network).await?
             }
-            Choice::Own(installed) => RuntimeService::Own(
-                Containerd::start(
-                    installed,
-                    &data.join("containerd"),
-                    &names.id(),
-                    containerd::Options {
-                        cni_conf: &network.cni_config_dir(),
-                        systemd_cgroups: config.resources.cgroup_driver
-                            == Some(CgroupDriver::Systemd),
-                        sandbox_image: images::PAUSE_IMAGE,
-                        registries: &containerd::registries_dir(
-                            config.registries_dir.as_deref(),
-                            &data,
-                        )?,
-                        handlers: &config.security.runtime_handlers,
-                    },
-                )
-                .await?,
-            ),
+            Choice::Own(installed) => {
+                resources::keep_driver_of_pods(&mut config, &names.cgroup_parent());
+                RuntimeService::start_own(installed, &config, &names, &mut network).await?
+            }
         };
         let runtime: Arc<dyn ContainerRuntime> = Arc::new(service.client(&names));
-        let importer = service.import_images(&config, &*runtime).await?;
+        let (importer, pause_archive) = service.import_images(&config, &*runtime).await?;
         let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
         let mut machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
         let image_volumes = match service.own() {
@@ -273,11 +278,18 @@ impl Agent {
             options: config.security.clone(),
             ..NodeFeatures::detect(&runtime.status().await?, service.snapshotter(), &data)
         };
+        machine.port = listener
+            .as_ref()
+            .and_then(|it| it.local_addr().ok())
+            .map_or(0, |it| it.port());
         machine.runtime_features = features.node_status();
         let context = Arc::new(NodeContext {
             runtime,
             runtime_name: machine.runtime_name().to_owned(),
             archives: tokio::sync::Mutex::new(importer),
+            pause_archive,
+            credential_providers: config.node.credential_providers.clone(),
+            instruments: Default::default(),
             admission: Default::default(),
             outbox: Outbox::default(),
             objects: Objects::default(),
@@ -311,6 +323,7 @@ impl Agent {
             service: Arc::new(service),
             context,
             machine,
+            listener,
         })
     }
 
@@ -323,11 +336,12 @@ impl Agent {
         machine
     }
 
+    /// `None`: it must start again.
     async fn run(
-        self,
+        mut self,
         dialer: Arc<dyn Dialer>,
         shutdown: impl Future<Output = StopMode> + Send,
-    ) -> Result<(), AgentError> {
+    ) -> Result<Option<StopMode>, AgentError> {
         let health = Arc::new(Mutex::new(background::health(&self.context).await));
         let (commands, received) = mpsc::channel(COMMAND_QUEUE);
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
@@ -365,34 +379,8 @@ impl Agent {
                 self.remember(opened),
             ),
         ));
-        let settings = configz::render(&self.config);
-        let monitor = Monitor::new(self.context.clone(), &self.config.node_name, settings);
-        tasks.spawn(tasks::finite(
-            "usage-reports",
-            monitoring::report_usage(monitor.clone()),
-        ));
-        tasks.spawn(tasks::finite(
-            "policy-events",
-            policy_events::run(self.context.clone()),
-        ));
-        tasks.spawn(tasks::endless(
-            "image-import",
-            background::import(self.context.clone()),
-        ));
-        tasks.spawn(tasks::endless(
-            "log-rotation",
-            background::rotate_logs(self.context.clone(), self.config.logs.clone()),
-        ));
-        if self.service.own().is_some() {
-            let dir = containerd::registries_dir(
-                self.config.registries_dir.as_deref(),
-                &self.config.data_dir,
-            )?;
-            tasks.spawn(tasks::endless(
-                "registry-hosts",
-                registry_hosts::run(self.context.clone(), dir),
-            ));
-        }
+        let monitor = self.spawn_monitoring(&mut tasks, dialer.clone());
+        self.spawn_upkeep(&mut tasks)?;
         let mut node = NodeLoop::new(
             self.context.clone(),
             self.machine.clone(),
@@ -408,13 +396,14 @@ impl Agent {
         ));
         let local = node.spawn_local(&mut tasks, &self.config, dialer);
         let mode = tokio::select! {
-            mode = shutdown => mode,
-            () = node.run(received, looks, local) => StopMode::LeavePods,
+            mode = shutdown => Some(mode),
+            () = self.service.outdated(&self.context) => None,
+            () = node.run(received, looks, local) => Some(StopMode::LeavePods),
         };
         self.context.set_aside.close();
         // From here on nothing is reported: what the servers know of the pods stays as it was.
         tasks.shutdown().await;
-        if mode == StopMode::RemoveAll {
+        if mode == Some(StopMode::RemoveAll) {
             let pods = node.halt(self.config.stop_grace).await;
             stop::remove_all(
                 &self.context,
@@ -425,7 +414,7 @@ impl Agent {
             )
             .await?;
         }
-        Ok(())
+        Ok(mode)
     }
 
     fn describe(

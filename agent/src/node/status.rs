@@ -3,7 +3,7 @@
 //! The server merges it with the labels, taints and `unschedulable` that others set.
 
 use std::fs;
-use std::net::{IpAddr, SocketAddr, UdpSocket};
+use std::net::{IpAddr, Ipv4Addr, ToSocketAddrs, UdpSocket};
 
 use serde_json::{Value, json};
 use types::conditions::{Condition, status_of};
@@ -28,6 +28,8 @@ pub struct Machine {
     /// A dual-stack node's IPv6 address.
     pub secondary_ip: Option<IpAddr>,
     pub pods: u32,
+    /// The kubelet's port, or 0.
+    pub port: u16,
     /// One of each IP family, separated by a comma.
     pub pod_cidr: String,
     pub runtime_version: String,
@@ -44,9 +46,10 @@ impl Machine {
     pub fn look(name: &str, resources: NodeResources, node_ip: Option<IpAddr>, pods: u32) -> Self {
         Machine {
             name: name.to_owned(),
-            ip: node_ip.unwrap_or_else(own_address).to_string(),
+            ip: node_ip.unwrap_or(Ipv4Addr::LOCALHOST.into()).to_string(),
             resources,
             secondary_ip: None,
+            port: 0,
             pods,
             pod_cidr: String::new(),
             runtime_version: String::new(),
@@ -101,7 +104,7 @@ impl Machine {
                 {"type": "Hostname", "address": self.name},
             ],
             "declaredFeatures": DECLARED_FEATURES,
-            "daemonEndpoints": {"kubeletEndpoint": {"Port": 0}},
+            "daemonEndpoints": {"kubeletEndpoint": {"Port": self.port}},
             "nodeInfo": {
                 "machineID": line("/etc/machine-id"),
                 "systemUUID": line("/sys/class/dmi/id/product_uuid"),
@@ -177,16 +180,32 @@ fn os_image() -> String {
     name.unwrap_or("Linux").trim_matches('"').to_owned()
 }
 
-/// The address that this machine has towards others; nothing is sent.
-pub(crate) fn own_address() -> IpAddr {
-    let loopback = IpAddr::from([127, 0, 0, 1]);
-    // TEST-NET-1 (RFC 5737): routed as any other, answered by nobody.
-    UdpSocket::bind("0.0.0.0:0")
-        .and_then(|socket| {
-            socket.connect(SocketAddr::from(([192, 0, 2, 1], 9)))?;
-            socket.local_addr()
+/// This machine's address on its default route, or else on the route to one of `servers`, which are URLs. Nothing is sent to them.
+pub fn own_address(servers: &[String]) -> Option<IpAddr> {
+    let towards = |host: &str| {
+        let peer = (host, 9).to_socket_addrs().ok()?.next()?;
+        let socket = UdpSocket::bind(if peer.is_ipv4() {
+            "0.0.0.0:0"
+        } else {
+            "[::]:0"
         })
-        .map_or(loopback, |address| address.ip())
+        .ok()?;
+        socket
+            .connect(peer)
+            .and_then(|()| socket.local_addr())
+            .ok()
+            .map(|own| own.ip())
+    };
+    let towards_server = |url: &String| {
+        towards(
+            url.parse::<http::Uri>()
+                .ok()?
+                .host()?
+                .trim_matches(['[', ']']),
+        )
+    };
+    // TEST-NET-1 (RFC 5737) has no route of its own.
+    towards("192.0.2.1").or_else(|| servers.iter().find_map(towards_server))
 }
 
 /// The release of Kubernetes that the API reports, and this program's. A restore knows Reckon's nodes by `-reckon-`.

@@ -21,6 +21,7 @@ use crate::{WallClock, unix_grpc};
 pub use registry::watch_sockets;
 
 const DEVICE_PLUGINS: &str = "device-plugins";
+const POD_RESOURCES: &str = "pod-resources";
 const REGISTRY: &str = "plugins_registry";
 
 #[derive(Default)]
@@ -28,6 +29,8 @@ pub struct Plugins {
     pub csi: Arc<Csi>,
     pub devices: Arc<Devices>,
     root: PathBuf,
+    /// The root directory is not the agent's private one.
+    is_public: bool,
     changed: Arc<Notify>,
     /// Pods with volumes or devices that the last snapshot did not name.
     unassigned: Mutex<BTreeSet<String>>,
@@ -50,8 +53,11 @@ impl Plugins {
             let why = "in use by a kubelet or another agent; stop it or choose another --root-dir";
             return Err((dir, io::Error::other(why)));
         }
-        root::prepare(&dir, &[DEVICE_PLUGINS, REGISTRY, "plugins", "pods"])
-            .map_err(|error| (dir.clone(), error))?;
+        root::prepare(
+            &dir,
+            &[DEVICE_PLUGINS, REGISTRY, POD_RESOURCES, "plugins", "pods"],
+        )
+        .map_err(|error| (dir.clone(), error))?;
         let changed = Arc::new(Notify::new());
         let (csi_file, devices_file) = (data_dir.join("csi.json"), data_dir.join("devices.json"));
         let csi = Csi::open(&dir, &csi_file, node_name, changed.clone());
@@ -59,10 +65,20 @@ impl Plugins {
         Ok(Plugins {
             csi: Arc::new(csi.map_err(|error| (csi_file, error))?),
             devices: Arc::new(devices.map_err(|error| (devices_file, error))?),
+            is_public: dir != data_dir.join("kubelet"),
             root: dir,
             changed,
             unassigned: Mutex::default(),
         })
+    }
+
+    /// The root directory, if add-ons may look for pods in it.
+    pub fn public_root(&self) -> Option<&Path> {
+        self.is_public.then_some(&self.root)
+    }
+
+    pub fn pod_resources_socket(&self) -> PathBuf {
+        self.root.join(POD_RESOURCES).join("kubelet.sock")
     }
 
     /// Starts to accept plugins. `sessions` changes with each session.

@@ -16,6 +16,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 use types::pod::{Container, Probe};
 
+use crate::instruments::ProbeCounts;
 use crate::pods::plan::Verdict;
 use crate::runtime::ContainerRuntime;
 pub(crate) use http_get::encrypted;
@@ -89,12 +90,14 @@ pub async fn run(
     age: Duration,
     terminating: CancellationToken,
     results: mpsc::Sender<ProbeResult>,
+    counts: Arc<ProbeCounts>,
 ) {
     let prober = Prober {
         target: &target,
         begin: Instant::now(),
         age,
         results,
+        counts,
     };
     let spec = &target.spec;
     if let Some(probe) = spec.startup_probe.as_ref().filter(|_| !from.started) {
@@ -124,9 +127,27 @@ struct Prober<'a> {
     begin: Instant,
     age: Duration,
     results: mpsc::Sender<ProbeResult>,
+    counts: Arc<ProbeCounts>,
 }
 
 impl Prober<'_> {
+    async fn measured(&self, kind: Kind, probe: &Probe) -> Response {
+        let begin = Instant::now();
+        let response = request::probe(self.target, probe).await;
+        let result = match response {
+            Response::Success | Response::Warning(_) => "successful",
+            Response::Failure(_) => "failed",
+            Response::Error(_) => "unknown",
+        };
+        let mut counts = self.counts.lock();
+        let own = counts
+            .entry((self.target.spec.name.clone(), format!("{kind:?}")))
+            .or_default();
+        *own.results.entry(result).or_default() += 1;
+        own.durations.observe(begin.elapsed().as_secs_f64());
+        response
+    }
+
     /// Runs one probe periodically. A startup or liveness probe ends with the first result that differs from `held`.
     async fn repeat(&self, kind: Kind, probe: &Probe, held: Option<bool>) -> bool {
         let delay = Duration::from_secs(u64::from(probe.initial_delay_seconds.unwrap_or(0)));
@@ -134,7 +155,7 @@ impl Prober<'_> {
         let mut counter = ProbeCounter::new(probe, held);
         loop {
             sleep_until(due).await;
-            let (passed, event) = match request::probe(self.target, probe).await {
+            let (passed, event) = match self.measured(kind, probe).await {
                 Response::Success => (counter.count(true), None),
                 Response::Warning(text) => (
                     counter.count(true),

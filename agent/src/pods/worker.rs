@@ -28,6 +28,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::Timestamp;
 use crate::env::Downward;
+use crate::instruments::ProbeCounts;
 use crate::pods::plan::{self, Failure, Input, Memory, TargetState};
 use crate::pods::probes::{self, ProbeResult};
 use crate::pods::resize::Resize;
@@ -95,6 +96,8 @@ fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::Joi
         observed: Observed::default(),
         target_state: TargetState::Run,
         probers: BTreeMap::new(),
+        probe_counts: Arc::default(),
+        has_warned_of_se_linux: false,
         storage_watch: None,
         tokens: watch::Sender::default(),
         token_refresh: None,
@@ -134,6 +137,8 @@ struct Worker {
     sent: Option<(Value, Vec<u8>)>,
     /// By container id.
     probers: BTreeMap<String, AbortHandle>,
+    probe_counts: Arc<ProbeCounts>,
+    has_warned_of_se_linux: bool,
     storage_watch: Option<AbortHandle>,
     tokens: watch::Sender<PodTokens>,
     token_refresh: Option<AbortHandle>,
@@ -219,6 +224,9 @@ impl Worker {
             let mut held = self.handle.lock();
             let refresh = std::mem::take(&mut held.refresh);
             held.keep_allocation();
+            // An ephemeral container may be the first to use a volume.
+            self.memory.volumes_ready &=
+                self.requested.spec.volumes.len() == held.pod.spec.volumes.len();
             self.requested = held.pod.clone();
             self.desired = held.clone();
             self.desired.pod = held.allocated.clone();

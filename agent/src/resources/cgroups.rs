@@ -2,6 +2,7 @@
 //!
 //! A Guaranteed pod is `ROOT/podUID`, and others are `ROOT/burstable/podUID` or `ROOT/besteffort/podUID`. Every method may block.
 
+mod counters;
 mod hierarchy;
 mod systemd;
 #[cfg(test)]
@@ -17,6 +18,7 @@ use nix::unistd::Pid;
 use types::pod::{Pod, QosClass};
 
 use super::config::CgroupDriver;
+pub use counters::{Counters, DiskIo};
 pub use hierarchy::{
     CPU_PERIOD_US, CgroupUsage, Hierarchy, Limits, MAX_SHARES, MIN_SHARES, page_size_name,
 };
@@ -95,12 +97,14 @@ impl Cgroups {
         if !self.is_managed() {
             return Ok(());
         }
+        let mut limits = limits.clone();
         if let Some(systemd) = &self.systemd {
-            systemd.apply(cgroup, limits, self.hierarchy.v2)?;
+            limits = systemd::rounded(&limits);
+            systemd.apply(cgroup, &limits, self.hierarchy.v2)?;
         }
         // Also with systemd, which applies the limits a moment later and knows no huge pages.
         self.hierarchy.create(cgroup)?;
-        self.hierarchy.set(cgroup, limits)
+        self.hierarchy.set(cgroup, &limits)
     }
 
     /// Limits all pods together, and gives BestEffort pods only the CPU time that nobody else wants.

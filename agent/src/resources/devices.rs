@@ -4,7 +4,6 @@
 
 mod allocate;
 mod edits;
-mod headers;
 mod plugin;
 mod state;
 #[cfg(test)]
@@ -68,6 +67,26 @@ impl Devices {
             status["capacity"][name] = json!(resource.devices.len().to_string());
             status["allocatable"][name] = json!(resource.healthy().len().to_string());
         }
+    }
+
+    /// Each resource with the ids of its healthy devices.
+    pub fn allocatable(&self) -> Vec<(String, Vec<String>)> {
+        self.state()
+            .resources
+            .iter()
+            .map(|(name, it)| (name.clone(), Vec::from_iter(it.healthy())))
+            .collect()
+    }
+
+    /// Each resource with the ids that the container holds.
+    pub fn of_container(&self, pod_uid: &str, container: &str) -> Vec<(String, Vec<String>)> {
+        let state = self.state();
+        let held = state
+            .assignments(pod_uid)
+            .iter()
+            .filter(|it| it.container == container);
+        held.map(|it| (it.resource.clone(), it.ids.clone()))
+            .collect()
     }
 
     /// The uids of the pods that hold devices.

@@ -47,6 +47,19 @@ struct Totals {
     pod_max_pids: Option<i64>,
 }
 
+/// The driver under which this node's containers run, if there are any.
+pub fn driver_in_use(cgroup_root: &str) -> Option<CgroupDriver> {
+    let hierarchy = Hierarchy::detect(Path::new(CGROUP_MOUNT), Vec::new());
+    let has_pods = |driver: &CgroupDriver| {
+        !Cgroups::open(hierarchy.clone(), cgroup_root, *driver)
+            .pods()
+            .is_empty()
+    };
+    [CgroupDriver::Cgroupfs, CgroupDriver::Systemd]
+        .into_iter()
+        .find(has_pods)
+}
+
 impl NodeResources {
     /// Reads the machine and checks the settings against it. Changes nothing.
     pub fn open(

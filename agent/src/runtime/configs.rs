@@ -168,7 +168,7 @@ fn namespaces(pod: &Pod) -> cri::NamespaceOption {
     }
 }
 
-fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
+pub(crate) fn port_mappings(pod: &Pod) -> Vec<cri::PortMapping> {
     let ports = pod
         .spec
         .containers

@@ -1,38 +1,33 @@
 //! Runs a private containerd from the installed binary, with its root, state, socket and CNI configuration in the agent's directory.
 //!
 //! It runs in its own session and outlives the agent; the next agent adopts it by its pid file. It is restarted when its configuration
-//! changes, which pods survive, and stopped only by `stop`.
+//! or its program changes, which pods survive, and stopped only by `stop`.
 
 mod config;
+mod daemon;
+mod drop_ins;
 mod installed;
 
 use std::fs;
 use std::io;
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
+use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
-use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
-use crate::runtime::ContainerRuntime;
-use crate::runtime::cri::CriRuntime;
 use crate::runtime::features;
 use crate::storage::volumes;
 pub use installed::{Installed, find_installed};
 
 /// A unix socket's path has at most this many bytes (sun_path, less the NUL); containerd makes one more with `.ttrpc` appended.
 const LONGEST_SOCKET: usize = 107 - 6;
-/// How long containerd may take until it answers.
-const START_TIMEOUT: Duration = Duration::from_secs(60);
-const STOP_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long shims whose sandboxes are gone may take to end by themselves.
 const SHIM_TIMEOUT: Duration = Duration::from_secs(3);
-/// Its log is put aside at a start when it is larger; one such is kept.
-const MAX_LOG_BYTES: u64 = 16 << 20;
 /// For the agent and containerd: the kernel kills any pod before them.
 const OOM_SCORE_ADJ: i32 = -999;
 
@@ -47,8 +42,12 @@ pub enum ContainerdError {
     NotRoot,
     #[error("{path}: {error}")]
     Io { path: PathBuf, error: io::Error },
-    #[error("containerd failed to start; see {log}\n{tail}")]
-    NoStart { log: PathBuf, tail: String },
+    #[error("containerd has exited; {0}")]
+    NoStart(String),
+    #[error("containerd did not answer for {0} s, and is being restarted; {1}")]
+    Silent(u64, String),
+    #[error("invalid configuration for containerd in {path}: {why}")]
+    DropIn { path: PathBuf, why: String },
     #[error("the path of the registries directory {0} must not contain a colon")]
     RegistriesPath(PathBuf),
     #[error("failed to parse containerd's version from {0:?}")]
@@ -70,6 +69,7 @@ pub struct Options<'a> {
     pub systemd_cgroups: bool,
     pub sandbox_image: &'a str,
     pub registries: &'a Path,
+    pub drop_ins: &'a Path,
     pub handlers: &'a [super::options::HandlerConfig],
 }
 
@@ -77,7 +77,12 @@ pub struct Containerd {
     installed: Installed,
     dir: PathBuf,
     run_dir: PathBuf,
-    snapshotter: &'static str,
+    snapshotter: String,
+    /// The configuration without the drop-ins, and their directory.
+    generated: String,
+    drop_ins: PathBuf,
+    /// How often it was killed since its last answer.
+    kills: AtomicU32,
 }
 
 impl Containerd {
@@ -95,6 +100,7 @@ impl Containerd {
             sandbox_image,
             registries,
             handlers,
+            drop_ins,
         } = options;
         let io = |path: &Path| {
             let path = path.to_owned();
@@ -114,7 +120,7 @@ impl Containerd {
         } else {
             "native"
         };
-        let text = config::render(&config::Settings {
+        let generated = config::render(&config::Settings {
             installed: &installed,
             root: &root,
             state: &state,
@@ -128,23 +134,33 @@ impl Containerd {
             se_linux: features::has_se_linux(),
             handlers,
         });
-        let file = dir.join("config.toml");
-        let containerd = Containerd {
+        let mut containerd = Containerd {
             installed,
             dir,
             run_dir,
-            snapshotter,
+            snapshotter: String::new(),
+            generated,
+            drop_ins: drop_ins.to_owned(),
+            kills: AtomicU32::new(0),
         };
+        let (file, config) = (containerd.config_file(), containerd.checked_config()?);
+        containerd.snapshotter = drop_ins::snapshotter(&config)
+            .unwrap_or(snapshotter)
+            .to_owned();
+        let text = format!(
+            "# Generated for {}. Put changes into {drop_ins:?}.\n{config}",
+            stamp(&containerd.installed.containerd)
+        );
         containerd.forget_foreign_pid(&file);
         // Stopped before the file is written: a crash in between must not leave a daemon whose configuration only looks current.
         if fs::read_to_string(&file).ok().as_ref() != Some(&text) {
             if containerd.pid().is_some() {
                 tracing::info!(
-                    "restarting containerd because its configuration changed; pods keep running"
+                    "restarting containerd because its program or configuration changed; pods keep running"
                 );
             }
             containerd.stop_daemon().await;
-            fs::write(&file, text).map_err(io(&file))?;
+            atomic_file::write(&file, text.as_bytes(), 0o600).map_err(io(&file))?;
         }
         containerd.clear_stale_state(&state).map_err(io(&state))?;
         // Root of a user namespace must reach its root file system. containerd keeps each bundle private.
@@ -152,18 +168,52 @@ impl Containerd {
             let traversable = std::os::unix::fs::PermissionsExt::from_mode(0o711);
             fs::set_permissions(&state, traversable).map_err(io(&state))?;
         }
-        containerd.ensure_running().await?;
+        match containerd.ensure_running().await {
+            Err(ContainerdError::Silent(..)) => containerd.ensure_running().await?,
+            outcome => outcome?,
+        }
         Ok(containerd)
     }
 
-    /// After a reboot, another process can have the pid and the start time that the pid file names.
-    fn forget_foreign_pid(&self, config: &Path) {
-        let Some(pid) = self.pid() else { return };
-        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let config = config.as_os_str().as_encoded_bytes();
-        if !line.split(|byte| *byte == 0).any(|word| word == config) {
-            let _ = fs::remove_file(self.pid_file());
+    fn config_file(&self) -> PathBuf {
+        self.dir.join("config.toml")
+    }
+
+    /// Differs after a change of containerd's program or of a drop-in.
+    pub fn inputs(&self) -> Vec<String> {
+        let files = drop_ins::files(&self.drop_ins);
+        files
+            .iter()
+            .chain([&self.installed.containerd])
+            .map(|path| stamp(path))
+            .collect()
+    }
+
+    /// The configuration with the drop-ins as they are now, if containerd can load it.
+    pub fn checked_config(&self) -> Result<toml::Table, ContainerdError> {
+        let config = drop_ins::apply(&self.generated, &self.drop_ins)?;
+        if drop_ins::files(&self.drop_ins).is_empty() {
+            return Ok(config);
         }
+        let trial = self.dir.join("config.trial.toml");
+        let dumped =
+            atomic_file::write(&trial, config.to_string().as_bytes(), 0o600).and_then(|()| {
+                std::process::Command::new(&self.installed.containerd)
+                    .arg("--config")
+                    .arg(&trial)
+                    .args(["config", "dump"])
+                    .output()
+            });
+        let _ = fs::remove_file(&trial);
+        let why = match dumped {
+            Ok(output) if output.status.success() => return Ok(config),
+            Ok(output) => String::from_utf8_lossy(&output.stderr).trim().to_owned(),
+            Err(error) => error.to_string(),
+        };
+        Err(ContainerdError::DropIn {
+            path: self.drop_ins.clone(),
+            why,
+        })
     }
 
     /// containerd's state must not outlive a reboot. It stays beside the root, where running shims have their bundles, and is emptied
@@ -191,29 +241,8 @@ impl Containerd {
         &self.installed.ctr
     }
 
-    pub fn snapshotter(&self) -> &'static str {
-        self.snapshotter
-    }
-
-    /// Starts it again if it has died. Its containers have not: their shims go on, and it finds them.
-    pub async fn ensure_running(&self) -> Result<(), ContainerdError> {
-        if self.pid().is_none() {
-            self.spawn()?;
-        }
-        let runtime = CriRuntime::new(&self.socket());
-        let begin = Instant::now();
-        while runtime.version().await.is_err() {
-            let died = self.pid().is_none();
-            if died || begin.elapsed() > START_TIMEOUT {
-                let log = self.log();
-                let text = fs::read_to_string(&log).unwrap_or_default();
-                let lines: Vec<&str> = text.lines().collect();
-                let tail = lines[lines.len().saturating_sub(5)..].join("\n");
-                return Err(ContainerdError::NoStart { log, tail });
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-        Ok(())
+    pub fn snapshotter(&self) -> &str {
+        &self.snapshotter
     }
 
     /// The shims that serve our socket: each names it on its command line.
@@ -238,71 +267,6 @@ impl Containerd {
             })
             .map(Pid::from_raw)
             .collect()
-    }
-
-    fn log(&self) -> PathBuf {
-        self.dir.join("containerd.log")
-    }
-
-    fn pid_file(&self) -> PathBuf {
-        self.dir.join("containerd.pid")
-    }
-
-    /// The pid of our containerd, if it lives. The pid file names its start time too, for pids are used again.
-    fn pid(&self) -> Option<Pid> {
-        let text = fs::read_to_string(self.pid_file()).ok()?;
-        let (pid, started) = text.trim().split_once(' ')?;
-        let pid: i32 = pid.parse().ok()?;
-        (start_time(pid)? == started).then(|| Pid::from_raw(pid))
-    }
-
-    fn spawn(&self) -> Result<(), ContainerdError> {
-        let path = self.log();
-        let io = |error| ContainerdError::Io {
-            path: path.clone(),
-            error,
-        };
-        if fs::metadata(&path).is_ok_and(|log| log.len() > MAX_LOG_BYTES) {
-            fs::rename(&path, path.with_extension("log.old")).map_err(io)?;
-        }
-        let log = fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(&path)
-            .map_err(io)?;
-        let output = log.try_clone().map_err(io)?;
-        // The agent runs without transparent huge pages. containerd and every container would inherit that.
-        let huge_pages_off = prctl::get_thp_disable().unwrap_or(false);
-        let _ = prctl::set_thp_disable(false);
-        // setsid: neither a Ctrl-C at the agent's terminal nor the agent's end may reach it.
-        let spawned = std::process::Command::new("setsid")
-            .arg(&self.installed.containerd)
-            .arg("--config")
-            .arg(self.dir.join("config.toml"))
-            .stdin(Stdio::null())
-            .stdout(output)
-            .stderr(log)
-            .current_dir("/")
-            .spawn();
-        let _ = prctl::set_thp_disable(huge_pages_off);
-        let mut child = spawned.map_err(io)?;
-        let pid = child.id() as i32;
-        let started = start_time(pid).unwrap_or_default();
-        // Its end is to be noticed, not to leave a zombie that looks alive.
-        std::thread::spawn(move || child.wait());
-        fs::write(self.pid_file(), format!("{pid} {started}\n")).map_err(io)
-    }
-
-    async fn stop_daemon(&self) {
-        for signal in [Signal::SIGTERM, Signal::SIGKILL] {
-            let Some(pid) = self.pid() else { break };
-            let _ = kill(pid, signal);
-            let begin = Instant::now();
-            while self.pid().is_some() && begin.elapsed() < STOP_TIMEOUT {
-                sleep(Duration::from_millis(20)).await;
-            }
-        }
-        let _ = fs::remove_file(self.pid_file());
     }
 
     /// Ends it and its shims, and unmounts what they left. All sandboxes must be gone, else their processes stay without a shim.
@@ -356,15 +320,10 @@ fn protect_from_oom_killer() -> bool {
     written.is_ok()
 }
 
-/// Clock ticks from boot to the process' start: with its pid, what it is. `None` too for a zombie.
-fn start_time(pid: i32) -> Option<String> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold spaces.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    if matches!(fields.first(), Some(&("Z" | "X"))) {
-        return None;
-    }
-    fields.get(19).map(|field| (*field).to_owned())
+/// Identifies a version of a file. Package managers keep a file's time of modification, but give it a new inode.
+fn stamp(path: &Path) -> String {
+    let file = fs::metadata(path).map(|it| (it.ino(), it.len(), it.mtime(), it.mtime_nsec()));
+    format!("{path:?} {:?}", file.unwrap_or_default())
 }
 
 /// Whether overlayfs can be mounted on this file system: inside many containers it can't.
@@ -419,8 +378,8 @@ mod tests {
 
     #[test]
     fn a_process_is_known_by_its_start() {
-        let own = start_time(std::process::id() as i32).unwrap();
+        let own = daemon::start_time(std::process::id() as i32).unwrap();
         assert!(own.parse::<u64>().is_ok(), "{own}");
-        assert_eq!(start_time(i32::MAX), None);
+        assert_eq!(daemon::start_time(i32::MAX), None);
     }
 }

@@ -6,6 +6,7 @@
 mod archive;
 pub mod credentials;
 mod import;
+pub mod providers;
 pub(crate) mod report;
 
 use std::fs;
@@ -28,6 +29,13 @@ pub enum ImageError {
     Io { path: PathBuf, error: io::Error },
     #[error("failed to import {path}: {reason}")]
     Import { path: PathBuf, reason: String },
+}
+
+/// Makes what the runtime has unpacked survive a power cut. Older versions of containerd cannot do so themselves.
+pub async fn sync(dir: &Path) -> io::Result<()> {
+    // The runtime may not have created it yet.
+    let dir = fs::File::open(dir.ancestors().find(|dir| dir.exists()).unwrap_or(dir))?;
+    Ok(tokio::task::spawn_blocking(move || nix::unistd::syncfs(&dir)).await??)
 }
 
 /// Builds the pause image's archive at `path`: a static busybox whose shell sleeps, and reaps what a shared process namespace

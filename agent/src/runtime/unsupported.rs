@@ -84,6 +84,25 @@ pub fn rejection(pod: &Pod, node: &NodeFeatures) -> Option<(&'static str, String
     None
 }
 
+/// Whether the pod asks for an SELinux label that restricts it, and runs without one, as under the kubelet.
+pub fn ignores_se_linux(pod: &Pod, node: &NodeFeatures) -> bool {
+    // `spc_t` is the unconfined type, and charts often set `{}`. The level `s0` only gives up the categories that keep pods apart.
+    let restricts = |options: &SeLinuxOptions| {
+        let has_label = [&options.user, &options.role, &options.kind]
+            .iter()
+            .any(|part| !part.is_empty());
+        options.kind != "spc_t" && (has_label || !matches!(options.level.as_str(), "" | "s0"))
+    };
+    let of_containers = pod
+        .spec
+        .all_containers()
+        .flat_map(|it| &it.security_context.se_linux_options);
+    !node.se_linux
+        && of_containers
+            .chain(&pod.spec.security_context.se_linux_options)
+            .any(restricts)
+}
+
 fn of_mounts(container: &Container, path: &str, handler: HandlerFeatures) -> Vec<String> {
     let cause = "Enabled needs containerd 2.0, runc 1.1 and Linux 5.12 or later";
     let mounts = container.volume_mounts.iter().enumerate();
@@ -131,7 +150,7 @@ impl Check<'_> {
             context.app_armor_profile.as_ref(),
             "spec.securityContext.appArmorProfile",
         );
-        self.se_linux(context.se_linux_options.as_ref(), "spec.securityContext");
+
         self.seccomp(context.seccomp_profile.as_ref(), "spec.securityContext");
         let allowed = &self.node.options.allowed_unsafe_sysctls;
         for (index, sysctl) in context.sysctls.iter().enumerate() {
@@ -157,29 +176,13 @@ impl Check<'_> {
                 container.name
             ),
         );
-        self.se_linux(context.se_linux_options.as_ref(), &context_path);
+
         self.seccomp(context.seccomp_profile.as_ref(), &context_path);
     }
 
     fn app_armor(&mut self, profile: Option<&Profile>, path: &str) {
         if !self.node.app_armor && profile.is_some_and(|profile| profile.kind != "Unconfined") {
             self.add(path, "AppArmor is not enabled on this node");
-        }
-    }
-
-    fn se_linux(&mut self, options: Option<&SeLinuxOptions>, context_path: &str) {
-        // `spc_t` is the unconfined type, and charts often set `{}`. The level `s0` only gives up the categories that keep pods apart.
-        let restricts = options.is_some_and(|options| {
-            let has_label = [&options.user, &options.role, &options.kind]
-                .iter()
-                .any(|part| !part.is_empty());
-            options.kind != "spc_t" && (has_label || !matches!(options.level.as_str(), "" | "s0"))
-        });
-        if restricts && !self.node.se_linux {
-            self.add(
-                &format!("{context_path}.seLinuxOptions"),
-                "SELinux is not enabled on this node, or container-selinux is not installed",
-            );
         }
     }
 

@@ -18,9 +18,9 @@ use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity
 
 use crate::proto::agents_client::AgentsClient;
 use crate::proto::{
-    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage,
-    StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame,
-    WatchClusterRequest,
+    AccessRequest, AccessReview, AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse,
+    ServerMessage, StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest,
+    TokenRequest, TunnelFrame, WatchClusterRequest,
 };
 
 /// Messages that wait to be sent on one session. Past it the sender waits.
@@ -95,6 +95,14 @@ pub trait Dialer: Send + Sync {
         &self,
         _request: MirrorPodRequest,
     ) -> Result<Option<MirrorPodResponse>, DialError> {
+        Ok(None)
+    }
+
+    /// The same for `ReviewAccess`.
+    async fn review_access(
+        &self,
+        _request: AccessRequest,
+    ) -> Result<Option<AccessReview>, DialError> {
         Ok(None)
     }
 
@@ -260,6 +268,13 @@ impl Dialer for TonicDialer {
 
     async fn issue_token(&self, request: TokenRequest) -> Result<Option<Token>, DialError> {
         unary(self.session_client().await?.issue_token(request).await)
+    }
+
+    async fn review_access(
+        &self,
+        request: AccessRequest,
+    ) -> Result<Option<AccessReview>, DialError> {
+        unary(self.session_client().await?.review_access(request).await)
     }
 
     async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {

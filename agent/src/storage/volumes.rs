@@ -15,6 +15,7 @@ mod file_system;
 pub mod hosts;
 mod image;
 mod kept;
+mod kubelet_layout;
 mod local;
 mod mount_table;
 mod ownership;
@@ -22,7 +23,9 @@ mod prepared;
 mod sources;
 mod sub_path;
 mod token_files;
+mod usage;
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::io;
 use std::os::unix::fs::{FileTypeExt, PermissionsExt};
@@ -40,10 +43,12 @@ pub use disk_usage::{DiskUsage, disk_usage};
 pub use env_file::env_file_value;
 use file_budget::FileBudget;
 pub use image::{Ctr, ImageSupport};
+pub use kubelet_layout::publish;
 pub use local::{LocalVolumes, Orders};
 pub use mount_table::{is_mount_point, mounts_below, unmount_below, unmount_below_except};
 pub use ownership::apply_fs_group;
 pub use prepared::{Prepared, is_prepared, prepared_dir, record_prepared};
+pub use usage::without_unused;
 
 #[derive(Debug, Error)]
 pub enum VolumeError {
@@ -140,9 +145,13 @@ pub fn prepare(
     }
     fs::create_dir_all(dirs.root.join("containers")).map_err(at(&dirs.root))?;
     let (mut outcome, mut budget) = (Ok(()), FileBudget::default());
+    let mut inner = usage::inner_mount_points(downward.pod);
     for volume in &downward.pod.spec.volumes {
         outcome = outcome.and(prepare_one(
-            volume,
+            (
+                volume,
+                inner.remove(volume.name.as_str()).unwrap_or_default(),
+            ),
             dirs,
             objects,
             tokens,
@@ -155,7 +164,7 @@ pub fn prepare(
 }
 
 fn prepare_one(
-    volume: &Volume,
+    (volume, mount_points): (&Volume, BTreeSet<PathBuf>),
     dirs: &PodDirs,
     objects: &Objects,
     tokens: &PodTokens,
@@ -187,6 +196,14 @@ fn prepare_one(
     fs::create_dir_all(&dir).map_err(at(&dir))?;
     if volume.config_map.is_none() {
         keep_in_memory(&dir, in_use).map_err(at(&dir))?;
+    }
+    // The runtime cannot create them, because it mounts this volume read-only. A file that exists can be mounted over.
+    for point in mount_points.iter().filter(|it| {
+        !it.ancestors()
+            .any(|path| files.contains_key(&*path.to_string_lossy()))
+    }) {
+        budget.charge(&point.to_string_lossy(), &[])?;
+        atomic::create_mount_point(&dir, point, fs_group).map_err(at(&dir))?;
     }
     atomic::write_owned(&dir, &files, &owners, fs_group).map_err(at(&dir))
 }
@@ -232,6 +249,7 @@ fn host_path(host: &HostPath) -> Result<(), VolumeError> {
 
 /// Unmounts and removes all of the pod's files. Nothing there is fine.
 pub fn clean_up(dirs: &PodDirs) -> Result<(), VolumeError> {
+    kubelet_layout::withdraw(dirs).map_err(at(&dirs.root))?;
     remove_tree(&dirs.root)
 }
 

@@ -2,10 +2,14 @@
 //!
 //! Names follow Prometheus' conventions: base units at the end, and `_total` on counters, which the library adds.
 
+mod checks;
+mod process;
+pub(crate) mod requests;
+
 use crate::catalogs::Catalogs;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::EncodeLabelSet;
-use prometheus_client::encoding::text::encode;
+use prometheus_client::encoding::text::{encode, encode_registry};
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -13,6 +17,10 @@ use prometheus_client::metrics::histogram::Histogram;
 use prometheus_client::registry::Registry;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
+
+pub(crate) const CONTENT_TYPE: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+
+type Labels = Vec<(&'static str, String)>;
 
 /// Upper bounds in seconds: a commit on a local disk is a few milliseconds, a rollout's patience a minute.
 const BUCKETS_S: [f64; 14] = [
@@ -38,6 +46,8 @@ struct Rejection {
 }
 
 pub(crate) struct Metrics {
+    pub standard: requests::Requests,
+    pub checks: checks::Checks,
     registry: Registry,
     requests: Family<Answered, Counter>,
     /// The labels of `requests`, which a `Family` cannot list.
@@ -74,7 +84,11 @@ impl Metrics {
         for collector in collectors {
             registry.register_collector(collector);
         }
+        let standard = requests::Requests::new();
+        registry.register_collector(Box::new(standard.clone()));
         Self {
+            standard,
+            checks: checks::Checks::default(),
             registry,
             requests,
             request_series: Mutex::default(),
@@ -117,6 +131,7 @@ impl Metrics {
         let mut series = series.unwrap_or_else(PoisonError::into_inner);
         series.extend(new.filter(|labels| !labels.resource.is_empty()));
         let catalog = catalogs.current();
+        self.standard.forget_deleted(&catalog);
         series.retain(|labels| {
             let exists = catalog.by_resource(&labels.resource).is_some();
             if !exists {
@@ -136,25 +151,72 @@ impl Metrics {
     }
 
     /// Counts a watch for as long as the guard is held.
-    pub fn watch_opened(&self) -> OpenWatch {
-        self.watches.inc();
-        OpenWatch(self.watches.clone())
+    pub fn watch_opened(&self) -> Open {
+        Open::new(&self.watches)
     }
 
-    pub fn print(&self, catalogs: &Catalogs) -> String {
+    /// `extensions` has each APIService's name, whether it is available, and how often it has stopped being so.
+    pub fn print(
+        &self,
+        catalogs: &Catalogs,
+        extensions: &[(String, bool, u64)],
+        nominal_seats: Vec<(String, usize)>,
+        version: &serde_json::Value,
+    ) -> String {
+        let (mut current, down, outages) = (
+            Registry::default(),
+            Family::<Labels, Gauge>::default(),
+            Family::<Labels, Gauge>::default(),
+        );
+        for (name, is_available, count) in extensions {
+            let labels = vec![("name", name.clone())];
+            down.get_or_create(&labels).set((!is_available).into());
+            outages.get_or_create(&labels).set(*count as i64);
+        }
+        current.register(
+            "aggregator_unavailable_apiservice",
+            "1 if the APIService is unavailable, else 0",
+            down,
+        );
+        // As a counter, its family would have the same name as that gauge, which OpenMetrics forbids.
+        current.register(
+            "aggregator_unavailable_apiservice_total",
+            "Times that it became unavailable",
+            outages,
+        );
+        let seats = Family::<Labels, Gauge>::default();
+        for (level, count) in nominal_seats {
+            seats
+                .get_or_create(&vec![("priority_level", level)])
+                .set(count as i64);
+        }
+        current.register(
+            "apiserver_flowcontrol_nominal_limit_seats",
+            "A priority level's share of the concurrent requests",
+            seats,
+        );
+        process::register(&mut current, version);
         self.update_series(catalogs, None);
         let mut text = String::new();
         // Writing into a String fails only if a metric's own printing does.
-        let written = encode(&mut text, &self.registry);
+        let written =
+            encode_registry(&mut text, &self.registry).and_then(|()| encode(&mut text, &current));
         debug_assert!(written.is_ok());
         text
     }
 }
 
-/// One watch is open.
-pub(crate) struct OpenWatch(Gauge);
+/// Counts in a gauge while it is held.
+pub(crate) struct Open(Gauge);
 
-impl Drop for OpenWatch {
+impl Open {
+    fn new(gauge: &Gauge) -> Self {
+        gauge.inc();
+        Self(gauge.clone())
+    }
+}
+
+impl Drop for Open {
     fn drop(&mut self) {
         self.0.dec();
     }

@@ -6,16 +6,17 @@ use crate::filters::actor::actor;
 use crate::filters::audit::Observed;
 use crate::filters::authentication;
 use crate::filters::authorization;
-use crate::filters::requester::{Annotations, ApiRequester, Warnings};
-use crate::filters::{own_routes, past};
+use crate::filters::requester::{Annotations, ApiRequester, Waits, Warnings};
+use crate::filters::{measure, own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
-    aggregated, component_status, connect, create, delete, delete_collection, discovery, log,
-    patch, read, resource_metrics, subresources, update, virtual_kinds, watch,
+    aggregated, component_status, connect, create, delete, delete_collection, discovery, health,
+    log, patch, read, resource_metrics, subresources, update, virtual_kinds, watch,
 };
 use crate::memory::ServerMemory;
 use crate::metrics::Metrics;
+use crate::metrics::requests::Answer;
 use crate::node_streams::NodeStreams;
 use crate::registry::Registry;
 use crate::registry::read_at::Moment;
@@ -111,6 +112,18 @@ impl Api {
         &self.0.state
     }
 
+    pub fn weak_state(&self) -> std::sync::Weak<ApiState> {
+        Arc::downgrade(&self.0.state)
+    }
+
+    /// The first fault that `/readyz` would report.
+    pub async fn unready(&self) -> Option<String> {
+        health::readiness(self.state())
+            .await
+            .into_iter()
+            .find_map(|(_, fault)| fault)
+    }
+
     pub fn registry(&self) -> &Registry {
         self.0.state.registry()
     }
@@ -175,6 +188,18 @@ impl Api {
         let memory = self.0.memory.for_request(user.as_ref().ok());
         let annotations = Annotations::default();
         let warnings = Warnings::default();
+        let (waits, is_dry_run, is_refused) = (
+            Waits::default(),
+            query.text("dryRun") == "All",
+            OnceLock::new(),
+        );
+        if let Some(ends_s) = caller.credential.as_ref().and_then(|it| it.ends_s) {
+            state
+                .metrics
+                .standard
+                .certificate_lifetimes
+                .observe((ends_s - state.replica().now().s()) as f64);
+        }
         opened.actor = actor(user.as_ref().ok(), &parts.headers, &caller);
         let catalog = state.catalogs().current();
         let (flow_control, mut flow_headers) = (&self.0.flow_control, HeaderMap::new());
@@ -224,6 +249,7 @@ impl Api {
             };
             observed.body.get_or_init(|| body.clone());
             let call = RequestContext {
+                address: caller.address.ip(),
                 api: state.clone(),
                 catalog: catalog.clone(),
                 info: info.clone(),
@@ -236,6 +262,7 @@ impl Api {
                     annotations: annotations.clone(),
                     questions: Default::default(),
                     warnings: warnings.clone(),
+                    waits: waits.clone(),
                     memory: memory.clone(),
                 }),
                 user,
@@ -243,7 +270,9 @@ impl Api {
                 deadline,
             };
             let admitted = flow_control.admit(&call, &attributes, &memory, &mut flow_headers);
-            let admitted = admitted.await?;
+            let (queued, admitted) = (Instant::now(), admitted.await);
+            waits.add(queued.elapsed());
+            let admitted = admitted.inspect_err(|_| *is_refused.get_or_init(|| ()))?;
             Ok((call, unread, service, admitted))
         };
         let finish = |answer: Result<Reply, StatusError>| {
@@ -256,7 +285,8 @@ impl Api {
                 (reply, error) = (Reply::error_for(&accept, &refusal), Some(refusal));
             }
             let record = observed.answered(record, &mut reply, error.as_ref());
-            if let Some(warning) = kind_of(&catalog, &info).and_then(Kind::deprecation_warning) {
+            let deprecation = kind_of(&catalog, &info).and_then(Kind::deprecation_warning);
+            if let Some(warning) = deprecation {
                 reply.warnings.insert(0, warning.to_owned());
             }
             if let Ok(mut warnings) = warnings.lock() {
@@ -277,6 +307,21 @@ impl Api {
                     _ => LongRunning::Stream,
                 });
             }
+            let answer = Answer {
+                code: response.status().as_u16(),
+                is_dry_run,
+                is_deprecated: deprecation.is_some(),
+                is_terminated: is_refused.get().is_some()
+                    || error.is_some_and(|error| error.code == 504),
+                took: took.map(|took| (took, waits.total())),
+                bytes: http_body::Body::size_hint(response.body()).exact(),
+            };
+            let response = measure::record(
+                &state.metrics.standard,
+                measure::route(&catalog, &info, &parts.headers),
+                &answer,
+                response,
+            );
             match record {
                 Some(record) => record.follow(response, info.long_running()),
                 None => response,
@@ -293,6 +338,8 @@ impl Api {
                 finish(Err(error))
             }
             Ok((call, unread, service, admitted)) => {
+                let _counted = (!info.long_running())
+                    .then(|| state.metrics.standard.in_flight(!parts.method.is_safe()));
                 let respond = async {
                     finish(match (unread, service) {
                         (Some(request), Some(service)) => {

@@ -159,6 +159,15 @@ impl Pki {
         self.pair(node, &format!("system:node:{node}"), "system:nodes", None)
     }
 
+    pub fn agent_serving(&self, node: &str, address: IpAddr) -> Result<Pair> {
+        self.pair(
+            &format!("{node}-serving"),
+            &format!("system:node:{node}"),
+            "system:nodes",
+            Some(vec![address.to_string()]),
+        )
+    }
+
     pub fn simulated_nodes(&self) -> Result<Pair> {
         self.pair(
             "simulated-nodes",

@@ -4,8 +4,10 @@
 //! `session_liveness` tells the leader which sessions live. `route` follows the fold and sends each node what is its own; `report` makes
 //! proposals of what agents say; `streams` carries logs and tunnels. The gRPC shell is `service`; the simulation calls `Hub::serve` without it.
 
+mod access;
 mod cluster_watch;
 mod identity;
+mod kubelets;
 mod outbound;
 mod own_node;
 mod pods;
@@ -23,6 +25,7 @@ mod usage;
 mod volumes;
 
 pub use identity::AgentIdentity;
+pub use kubelets::Kubelets;
 pub use outbound::outbound;
 pub use session::SessionEnd;
 pub use static_pod::validate_static_pod;
@@ -61,6 +64,9 @@ impl WeakHub {
 struct Inner {
     registry: Registry,
     service_accounts: OnceLock<Arc<ServiceAccounts>>,
+    reviewer: OnceLock<access::Reviewer>,
+    /// The simulation has none.
+    kubelets: OnceLock<Arc<Kubelets>>,
     grace: Duration,
     usage_period_ms: AtomicU32,
     sessions: Mutex<BTreeMap<String, Session>>,
@@ -93,6 +99,8 @@ impl Hub {
         let hub = Self(Arc::new(Inner {
             registry,
             service_accounts: OnceLock::new(),
+            reviewer: OnceLock::new(),
+            kubelets: OnceLock::new(),
             grace,
             usage_period_ms: AtomicU32::new(usage::DEFAULT_PERIOD_MS),
             sessions: Mutex::default(),
@@ -127,6 +135,16 @@ impl Hub {
     /// Only the first call has an effect.
     pub fn set_service_accounts(&self, accounts: Arc<ServiceAccounts>) {
         self.0.service_accounts.get_or_init(|| accounts);
+    }
+
+    /// Only the first call has an effect.
+    pub fn set_kubelets(&self, kubelets: Kubelets) {
+        self.0.kubelets.get_or_init(|| Arc::new(kubelets));
+    }
+
+    /// None for a node that has an agent.
+    fn kubelet(&self, node: &str) -> Option<kubelets::Kubelet> {
+        self.0.kubelets.get()?.find(&self.replica().view(), node)
     }
 
     pub fn downgrade(&self) -> WeakHub {

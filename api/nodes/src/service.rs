@@ -6,9 +6,9 @@ use super::outbound::outbound;
 use super::session::SessionEnd;
 use agent_protocol::proto::agents_server::{Agents, AgentsServer};
 use agent_protocol::proto::{
-    AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse, ServerMessage,
-    StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest, TokenRequest, TunnelFrame,
-    WatchClusterRequest, tunnel_frame,
+    AccessRequest, AccessReview, AgentMessage, ClusterUpdate, MirrorPodRequest, MirrorPodResponse,
+    ServerMessage, StorageRequest, StorageResponse, Token, TokenKeys, TokenKeysRequest,
+    TokenRequest, TunnelFrame, WatchClusterRequest, tunnel_frame,
 };
 use agent_protocol::tunnel::until_error;
 use apiserver::service_accounts::ServiceAccounts;
@@ -87,6 +87,15 @@ impl Agents for Hub {
         let (accounts, identity) = (self.service_accounts()?, identity(&request)?);
         let token = super::tokens::issue(accounts, &identity, request.get_ref()).await?;
         Ok(Response::new(token))
+    }
+
+    async fn review_access(
+        &self,
+        request: Request<AccessRequest>,
+    ) -> Result<Response<AccessReview>, Status> {
+        self.review(&identity(&request)?, request.into_inner())
+            .await
+            .map(Response::new)
     }
 
     async fn write_mirror_pod(

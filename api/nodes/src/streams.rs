@@ -63,6 +63,9 @@ pub(super) enum Open {
 impl Hub {
     /// The log, from whichever server holds the node's session.
     async fn open_logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
+        if let Some(kubelet) = self.kubelet(&request.node) {
+            return kubelet.logs(&request).await;
+        }
         if let Some(stream) = self.logs_here(&request) {
             return first_checked(stream).await;
         }

@@ -74,7 +74,16 @@ impl Hub {
         let asked = holders
             .iter()
             .map(|peer| self.usage_of_peer(peer, query, deadline));
-        let remote = join_all(asked).await.into_iter().flatten();
+        let of_kubelets = self
+            .0
+            .kubelets
+            .get()
+            .map(|it| it.usage(query, self.usage_period(), deadline));
+        let (remote, of_kubelets) = futures::join!(
+            join_all(asked),
+            futures::future::OptionFuture::from(of_kubelets)
+        );
+        let remote = remote.into_iter().chain(of_kubelets).flatten();
         let local = seams::blocking(|| Vec::from_iter(self.usage_here(query.clone())));
         let mut newest: BTreeMap<String, Usage> = BTreeMap::new();
         for usage in local.into_iter().chain(remote) {

@@ -18,6 +18,10 @@ pub struct SecurityConfig {
     pub admission_control_file: Option<std::path::PathBuf>,
     pub audit: audit::AuditConfig,
     pub signing: SigningConfig,
+    /// Verifies kubelets. None: the cluster's CA.
+    pub kubelet_ca: Option<std::path::PathBuf>,
+    /// The certificate and the key that kubelets are shown. None: the server's own.
+    pub kubelet_client: Option<(std::path::PathBuf, std::path::PathBuf)>,
     pub authentication: AuthenticationConfig,
     pub authorization: AuthorizationConfig,
     /// The web console, with the way in which it signs users in. None serves no console.

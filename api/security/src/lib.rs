@@ -12,6 +12,7 @@ pub mod config;
 pub mod encryption;
 pub mod https;
 pub mod kms;
+pub mod node_addresses;
 pub mod peer_certificates;
 mod policy_status;
 pub(crate) mod reload;

@@ -4,7 +4,7 @@ mod acceptor;
 mod front_proxy;
 mod verifier;
 
-pub use acceptor::Acceptor;
+pub use acceptor::{Acceptor, credential};
 pub use front_proxy::FrontProxyCa;
 
 use apiserver::request::ClientCertificate;
@@ -71,6 +71,13 @@ impl Identity {
             certificate: text(&self.cert_pem),
             key: text(&self.key_pem),
         }
+    }
+
+    /// For a node's port.
+    pub fn http1_config(&self) -> Result<rustls::ServerConfig, TlsError> {
+        let mut config = (**self.acceptor(None)?.tls.config()).clone();
+        config.alpn_protocols = vec![b"http/1.1".to_vec()];
+        Ok(config)
     }
 
     pub fn acceptor(&self, front_proxy: Option<&FrontProxyCa>) -> Result<Acceptor, TlsError> {

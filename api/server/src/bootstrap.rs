@@ -4,6 +4,7 @@
 //! an upgraded cluster gets the objects that its first release lacked, and those that are deleted come back, as in Kubernetes.
 
 mod default_objects;
+mod new_cluster;
 mod roles;
 mod storage_class;
 
@@ -112,6 +113,7 @@ async fn bootstrap(
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
     warn_if_refused(default_objects::ensure(registry, config)).await?;
     reconcile_roles(registry, Scope::Cluster, unreconciled).await?;
+    warn_if_refused(new_cluster::ensure(registry, &config.service_cidr)).await?;
     if config.default_storage_class {
         warn_if_refused(storage_class::ensure(registry)).await?;
     }

@@ -186,6 +186,18 @@ impl Config {
             .collect()
     }
 
+    /// For calls to stock kubelets.
+    pub(crate) fn kubelet_files(&self) -> security::tls::IdentityFiles {
+        let mut files = self.identity_files();
+        files.ca = self.security.kubelet_ca.clone().unwrap_or(files.ca);
+        (files.cert, files.key) = self
+            .security
+            .kubelet_client
+            .clone()
+            .unwrap_or((files.cert, files.key));
+        files
+    }
+
     /// The first members. Their ids are their places, from 1.
     pub fn peers(&self) -> Vec<Peer> {
         let peers = self

@@ -45,9 +45,7 @@ impl Credentials {
     pub fn start(self, identity: Identity) -> tokio::task::AbortHandle {
         let ca_key = read_ca_key(&self.config).unwrap_or_default();
         let revocations = self.connections.revocations(&self.replica.view());
-        if !revocations.all.is_empty() {
-            self.reconnect_peers(&identity, &revocations);
-        }
+        self.reconnect_peers(&identity, &revocations);
         let authority = self.trust.borrow().authority.clone();
         self.publish(&identity, authority);
         let loaded = Loaded { identity, ca_key };

@@ -14,6 +14,7 @@ pub mod log;
 mod members;
 mod metrics;
 pub mod peers;
+mod readiness;
 mod recovery;
 pub mod server;
 mod webhook_client;

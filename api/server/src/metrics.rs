@@ -88,6 +88,12 @@ fn raft(page: &mut Page, replica: &Replica) -> fmt::Result {
         "1 if this server is the leader and a majority responds to it, else 0",
         u64::from(leads),
     )?;
+    page.gauges(
+        "leader_election_master_status",
+        "1 if this server runs the scheduler and the controllers, else 0",
+        "name",
+        &["kube-controller-manager", "kube-scheduler"].map(|name| (name, u64::from(leads))),
+    )?;
     page.counter(
         "reckon_raft_leader_changes",
         "Leader changes seen by this server",
@@ -200,6 +206,12 @@ fn history(page: &mut Page, replica: &Replica) -> fmt::Result {
     )?;
     // A disk that can't say how much it holds is better off without a number.
     if let Ok(bytes) = replica.store().disk_usage() {
+        page.gauges(
+            "apiserver_storage_size_bytes",
+            "Approximate size of state and history on disk",
+            "storage_cluster_id",
+            &[("reckon", bytes)],
+        )?;
         page.gauge(
             "reckon_history_size_bytes",
             "Approximate size of state and history on disk",
@@ -307,6 +319,24 @@ fn objects(page: &mut Page, replica: &Replica, catalogs: &Catalogs) -> fmt::Resu
         .map(|resource| (&**resource, view.count(resource) as u64))
         .filter(|(resource, count)| *count > 0 || exists(resource))
         .collect();
+    let dotted = |name: &str| {
+        name.split_once('/')
+            .map_or(name.to_owned(), |(group, plural)| {
+                format!("{plural}.{group}")
+            })
+    };
+    let served = Vec::from_iter(
+        objects
+            .iter()
+            .filter(|(name, _)| !name.starts_with('~'))
+            .map(|(name, count)| (dotted(name), *count)),
+    );
+    page.gauges(
+        "apiserver_storage_objects",
+        "Stored objects, by resource",
+        "resource",
+        &Vec::from_iter(served.iter().map(|(name, count)| (name.as_str(), *count))),
+    )?;
     page.gauges(
         "reckon_objects",
         "Stored objects, by resource",

@@ -1,6 +1,6 @@
 //! One server as a process: its parts started in order, one HTTPS port for API, agents, peers and the plain log, and a clean stop.
 
-use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError};
+use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError, LoopMetrics};
 use crate::credentials::Credentials;
 use crate::listener::{self, Drain, Limits, Services};
 use crate::log::Log;
@@ -15,7 +15,7 @@ use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::{FirstStartError, begin};
-use nodes::Hub;
+use nodes::{Hub, Kubelets};
 use raft::DiskIdentity;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
@@ -181,6 +181,17 @@ pub async fn run_on(
     let nodes = Arc::new(parts.hub.clone());
     aggregation::start(&config, &parts.api, nodes, &mut background)
         .map_err(RunError::Configuration)?;
+    let kubelets = Kubelets::new(
+        parts.api.registry().clone(),
+        config.kubelet_files(),
+        parts.connections.clone(),
+    );
+    parts
+        .hub
+        .set_kubelets(kubelets.map_err(RunError::Configuration)?);
+    parts
+        .hub
+        .review_access_with(&parts.api, parts.connections.clone());
     let credentials = Credentials {
         config: config.clone(),
         replica: parts.replica.clone(),
@@ -195,6 +206,7 @@ pub async fn run_on(
         trust: parts.trust.clone(),
         connections: parts.connections.clone(),
         duration_s: config.security.signing.duration_s,
+        has_load_balancer: config.load_balancer,
     };
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
@@ -227,6 +239,13 @@ pub async fn run_on(
         "listener",
         listener::accept(socket, current_acceptor, services, limits()),
     ));
+    background.push(
+        tokio::spawn(tasks::finite(
+            "readiness",
+            crate::readiness::notify(parts.api.clone()),
+        ))
+        .abort_handle(),
+    );
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
@@ -361,6 +380,7 @@ impl Parts {
         )
         .map_err(RunError::Configuration)?;
         let accounts = security.service_accounts.clone();
+        let loop_metrics = LoopMetrics::default();
         let mut extensions = Extensions {
             security,
             node_streams: Arc::new(hub.clone()),
@@ -371,7 +391,7 @@ impl Parts {
                 Box::new(CheckpointRoutes(config.identity_files())),
             ],
             readiness: vec![bootstrap::readiness()],
-            collectors: vec![Box::new(collector)],
+            collectors: vec![Box::new(collector), Box::new(loop_metrics.clone())],
         };
         if let Some(endpoint) = &config.security.encryption.kms_endpoint {
             let client =
@@ -428,6 +448,7 @@ impl Parts {
             broken.clone(),
             deaths,
             trust.subscribe(),
+            loop_metrics,
         ));
         Ok(Self {
             replica,

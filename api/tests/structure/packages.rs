@@ -34,7 +34,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("outbound", ""),
     (
         "apiserver",
-        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares types",
+        "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks types",
     ),
     (
         "history",
@@ -46,7 +46,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "nodes",
-        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security shares tasks types",
+        "admission agent-protocol agent-streaming apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security shares tasks types",
     ),
     (
         "server",

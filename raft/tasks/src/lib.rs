@@ -6,6 +6,7 @@
 
 mod crash_marks;
 mod inject;
+pub mod process;
 
 pub use crash_marks::{CrashMarks, Mark};
 

@@ -3,6 +3,7 @@
 //! Owners are identified by uid, so a recreated owner does not inherit dependents. An owner counts as gone only if that can be proven;
 //! a reference that cannot be resolved keeps its dependent. Follows Kubernetes' pkg/controller/garbagecollector.
 
+use super::aggregated;
 use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{Write, delete, delete_with, unchanged, update};
@@ -41,6 +42,8 @@ impl Reconciler for GarbageCollector {
             .watches(resource::ANY, dependents_of_deleted)
             .watches(DEFINITIONS, affected_by_definition)
             .when(serving_changed)
+            .watches(aggregated::API_SERVICES, aggregated::affected)
+            .watches(resource::NAMESPACES, aggregated::affected)
     }
 
     fn indexes(&self) -> Vec<Index> {
@@ -72,6 +75,7 @@ fn ownership_changed(delta: &Delta) -> bool {
     delta.update().is_none_or(|(before, after)| {
         before.object.uid() != after.object.uid()
             || before.meta.owners != after.meta.owners
+            || aggregated::is_swept(before) != aggregated::is_swept(after)
             || before.meta.finalizers != after.meta.finalizers
             || before.object.is_terminating() != after.object.is_terminating()
     })
@@ -262,7 +266,7 @@ fn orphan(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObject>) -> Deci
         });
     }
     if drafts.is_empty() {
-        drafts.push(without_finalizer(owner, ORPHAN));
+        return release(world, owner, ORPHAN);
     }
     Decision {
         drafts,
@@ -292,7 +296,14 @@ fn wait_for_dependents(world: &World, kinds: &ServedKinds, owner: &Arc<CachedObj
     if left > 0 {
         return Decision::wait(Waiting::Dependents { left });
     }
-    Decision::propose(without_finalizer(owner, FOREGROUND))
+    release(world, owner, FOREGROUND)
+}
+
+fn release(world: &World, owner: &CachedObject, finalizer: &str) -> Decision {
+    match aggregated::awaited(world, owner) {
+        Some(services) => Decision::wait(Waiting::AggregatedObjects { services }),
+        None => Decision::propose(without_finalizer(owner, finalizer)),
+    }
 }
 
 fn waits_for_dependents(cached: &CachedObject) -> bool {

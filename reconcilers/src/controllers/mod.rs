@@ -1,6 +1,7 @@
 //! The controllers, one file or folder each. `claim` is shared by those that have label selectors,
 //! and `served_kinds` by those that handle objects of any kind.
 
+pub mod aggregated;
 pub mod attach_detach;
 pub mod autoscaler;
 mod claim;

@@ -4,10 +4,11 @@
 //! creation expects its namespace to be active. The namespace's conditions report what remains.
 //! Follows Kubernetes' pkg/controller/namespace.
 
+use super::aggregated;
 use super::served_kinds::{ESTABLISHED, ServedKinds, serving_changed};
 use crate::runtime::change::{delete, finalize, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting};
-use crate::world::{CachedObject, Index, World, resource};
+use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -56,6 +57,8 @@ impl Reconciler for Namespaces {
                 terminating.map(|namespace| namespace.key.clone()).collect()
             })
             .when(serving_changed)
+            .watches(aggregated::API_SERVICES, affected_namespaces)
+            .watches(resource::NAMESPACES, affected_namespaces)
     }
 
     fn indexes(&self) -> Vec<Index> {
@@ -75,7 +78,10 @@ impl Reconciler for Namespaces {
         };
         let contents = self.contents(world, &key.name);
         if contents.is_empty() {
-            return finish(cached, &namespace, now);
+            return match aggregated::awaited(world, cached) {
+                Some(services) => await_sweep(cached, Waiting::AggregatedObjects { services }, now),
+                None => finish(cached, &namespace, now),
+            };
         }
         let mut drafts = Vec::new();
         for cached in contents
@@ -136,6 +142,29 @@ impl Namespaces {
             contents.extend(all.filter(|cached| self.kinds.serves(world, cached)));
         }
         contents
+    }
+}
+
+fn affected_namespaces(delta: &Delta, world: &World) -> Vec<Key> {
+    aggregated::affected(delta, world)
+        .into_iter()
+        .filter(|key| key.resource == resource::NAMESPACES)
+        .collect()
+}
+
+fn await_sweep(cached: &CachedObject, why: Waiting, now: Time) -> Decision {
+    let (mut object, condition) = (
+        cached.object.to_value(),
+        Condition::new(
+            "NamespaceContentRemaining",
+            "True",
+            "SomeResourcesRemain",
+            why.to_string(),
+        ),
+    );
+    match conditions::set(&mut object["status"], &condition, &Value::Null, now) {
+        true => Decision::propose(write_status(cached, object)).waiting(why),
+        false => Decision::wait(why),
     }
 }
 

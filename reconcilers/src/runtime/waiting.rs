@@ -77,6 +77,8 @@ pub enum Waiting {
     Released { why: String },
     /// Objects that remain in the namespace.
     Content { left: usize },
+    /// These APIServices may still have objects in the namespace, or dependents of the owner.
+    AggregatedObjects { services: String },
     /// Dependents that block their owner's deletion.
     Dependents { left: usize },
     /// The autoscaler cannot give its target the size that the metrics ask for.
@@ -147,6 +149,7 @@ impl Waiting {
             Self::Unbound { .. } => "Unbound",
             Self::Released { .. } => "Released",
             Self::Content { .. } => "Content",
+            Self::AggregatedObjects { .. } => "AggregatedObjects",
             Self::Dependents { .. } => "Dependents",
             Self::Autoscaling { .. } => "Autoscaling",
             Self::PodCidr => "PodCidr",
@@ -250,6 +253,10 @@ impl fmt::Display for Waiting {
             Self::InUse { by } => write!(f, "still in use by {by}"),
             Self::Unbound { why } => write!(f, "not bound: {why}"),
             Self::Released { why } => write!(f, "the volume is released: {why}"),
+            Self::AggregatedObjects { services } => write!(
+                f,
+                "the APIServices {services} may still have objects for it"
+            ),
             Self::Content { left } => write!(f, "{left} objects are still in the namespace"),
             Self::Dependents { left } => write!(f, "{left} dependents block the deletion"),
             Self::Autoscaling { why } => f.write_str(why),

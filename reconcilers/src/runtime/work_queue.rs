@@ -30,6 +30,8 @@ pub struct WorkQueue {
     expiring_back_offs: BTreeMap<QueueKey, i64>,
     /// Group keys that are not expanded before this time: see `Expansion::pause_ms`.
     paused: BTreeMap<QueueKey, Time>,
+    /// Keys enqueued since `take_counts`, by reconciler.
+    added: BTreeMap<usize, u64>,
     /// When the current round began.
     now: Time,
 }
@@ -58,20 +60,26 @@ impl WorkItem {
 }
 
 impl WorkQueue {
-    /// Folds an event into the world, and enqueues the keys that the reconcilers' triggers name for its changes.
-    pub fn fold(&mut self, reconcilers: &Reconcilers, world: &mut World, event: &Event) {
-        for change in world.fold(event) {
+    /// Folds an event into the world, and enqueues the keys that the reconcilers' triggers name for its changes, which it returns.
+    pub fn fold(
+        &mut self,
+        reconcilers: &Reconcilers,
+        world: &mut World,
+        event: &Event,
+    ) -> Vec<WorldChange> {
+        let changes = world.fold(event);
+        for change in &changes {
             match change {
                 WorldChange::Object(delta) => {
-                    for queue_key in reconcilers.keys_for(&delta, world) {
-                        let cause = WakeCause::of(&delta, &queue_key.1);
+                    for queue_key in reconcilers.keys_for(delta, world) {
+                        let cause = WakeCause::of(delta, &queue_key.1);
                         self.enqueue(reconcilers, queue_key, cause);
                     }
-                    self.retry_if_quota_changed(reconcilers, &delta);
+                    self.retry_if_quota_changed(reconcilers, delta);
                 }
                 WorldChange::Session { node, revision } => {
-                    for queue_key in reconcilers.keys_for_session(&node, world) {
-                        self.enqueue(reconcilers, queue_key, WakeCause::indirect(revision));
+                    for queue_key in reconcilers.keys_for_session(node, world) {
+                        self.enqueue(reconcilers, queue_key, WakeCause::indirect(*revision));
                     }
                 }
             }
@@ -85,6 +93,7 @@ impl WorkQueue {
             // Schedules follow calendar time.
             self.resync(reconcilers);
         }
+        changes
     }
 
     /// Keeps each timer's remaining time across a step of the clock.
@@ -225,6 +234,20 @@ impl WorkQueue {
         self.queued.len()
     }
 
+    /// Each reconciler's name, its queued keys, and those enqueued since the last call.
+    pub fn take_counts(&mut self, reconcilers: &Reconcilers) -> Vec<(&'static str, u64, u64)> {
+        let mut counts = Vec::from_iter(
+            reconcilers
+                .iter()
+                .enumerate()
+                .map(|(number, it)| (it.name(), 0, self.added.remove(&number).unwrap_or(0))),
+        );
+        self.queued
+            .keys()
+            .for_each(|(number, _)| counts[*number].1 += 1);
+        counts
+    }
+
     pub fn is_empty(&self) -> bool {
         self.queued.is_empty() && self.resync.is_done()
     }
@@ -361,6 +384,7 @@ impl WorkQueue {
         }
         let reconciler = reconcilers.get(queue_key.0);
         let normal_priority = reconciler.is_none_or(|reconciler| !reconciler.high_priority());
+        *self.added.entry(queue_key.0).or_default() += 1;
         let position = self.order.push(normal_priority, queue_key.clone());
         self.queued.insert(queue_key, (position, cause));
     }

@@ -163,3 +163,13 @@ fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {
 fn is_pending(cached: &CachedObject, world: &World) -> bool {
     indexes::unbound(cached).is_some_and(|pod| handles(world, &pod.scheduler))
 }
+
+/// The queue of kube-scheduler that a pending pod would be in.
+pub fn queue_of(cached: &CachedObject, world: &World) -> Option<&'static str> {
+    let pod = cached.pod().filter(|_| is_pending(cached, world))?;
+    Some(match (pod.gates.is_empty(), indexes::is_parked(cached)) {
+        (false, _) => "gated",
+        (true, true) => "unschedulable",
+        (true, false) => "active",
+    })
+}

@@ -1,5 +1,5 @@
 //! Serves `healthCheckNodePort`, which tells a load balancer whether this node has ready endpoints of a Service whose external traffic
-//! policy is `Local`. Status, headers and body are kube-proxy's.
+//! policy is `Local`. Status, headers and body are kube-proxy's. For other Services it asks the proxy's own health port.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -30,7 +30,8 @@ const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Clone)]
 struct Health {
-    service: ObjectName,
+    /// `None` for the proxy's own port.
+    service: Option<ObjectName>,
     local_endpoints: usize,
     rules_current: bool,
 }
@@ -43,8 +44,18 @@ pub struct HealthChecks {
 
 impl HealthChecks {
     /// Call it after the rules for `cluster` were written.
-    pub fn update(&mut self, cluster: &Cluster, host: &Host) {
-        let wanted = health_by_port(cluster, host);
+    pub fn update(&mut self, cluster: &Cluster, host: &Host, own_port: Option<u16>) {
+        let mut wanted = health_by_port(cluster, host);
+        wanted.extend(own_port.map(|port| {
+            (
+                port,
+                Health {
+                    service: None,
+                    local_endpoints: 0,
+                    rules_current: true,
+                },
+            )
+        }));
         self.servers.retain(|port, _| wanted.contains_key(port));
         for (port, health) in wanted {
             if let Some((sender, _)) = self.servers.get(&port) {
@@ -83,7 +94,7 @@ fn health_by_port(cluster: &Cluster, host: &Host) -> BTreeMap<u16, Health> {
             .flat_map(|port| Endpoints::of(cluster, name, port, host.family).ready_on(host));
         let pods: BTreeSet<_> = ready.map(|endpoint| endpoint.ip()).collect();
         ports.entry(port).or_insert(Health {
-            service: name.clone(),
+            service: Some(name.clone()),
             local_endpoints: pods.len(),
             rules_current: true,
         });
@@ -143,8 +154,16 @@ async fn bind(family: Family, port: u16) -> io::Result<TcpListener> {
 }
 
 fn response(health: &Health) -> Response<String> {
+    let Some(service) = &health.service else {
+        let mut response =
+            Response::new(serde_json::json!({"healthy": health.rules_current}).to_string());
+        if !health.rules_current {
+            *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE;
+        }
+        return response;
+    };
     let body = serde_json::json!({
-        "service": {"namespace": health.service.namespace, "name": health.service.name},
+        "service": {"namespace": service.namespace, "name": service.name},
         "localEndpoints": health.local_endpoints,
         "serviceProxyHealthy": health.rules_current,
     });

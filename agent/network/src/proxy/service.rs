@@ -5,7 +5,9 @@ use std::fmt;
 use std::net::{IpAddr, SocketAddr};
 
 use super::host::Host;
-use crate::cluster::{Cluster, Endpoint, ObjectName, Protocol, Service, ServicePort, ServiceType};
+use crate::cluster::{
+    Cluster, Endpoint, LINK_LOCAL_DNS, ObjectName, Protocol, Service, ServicePort, ServiceType,
+};
 use crate::family::Family;
 
 /// The rules and set elements of one Service. Each port repeats its addresses, source ranges and endpoints.
@@ -140,7 +142,11 @@ impl<'a> Endpoints<'a> {
             for endpoint in &slice.endpoints {
                 match endpoint.address {
                     address if !family.has(address) => {}
-                    address if is_routable(address) => {
+                    address
+                        if is_routable(address)
+                            || (address == LINK_LOCAL_DNS
+                                && *service == ObjectName::of_dns_service()) =>
+                    {
                         usable.push((SocketAddr::new(address, target.port), endpoint));
                     }
                     address => unroutable.push(address),

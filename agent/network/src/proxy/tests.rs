@@ -48,6 +48,8 @@ fn host(cluster: &Cluster) -> Host {
 
 fn host_of(family: Family, cluster: &Cluster) -> Host {
     let config = ProxyConfig {
+        dns: tokio::sync::watch::channel(None).1,
+        health_port: None,
         ports_in_use: Default::default(),
         table: "services".to_owned(),
         node_name: "here".to_owned(),

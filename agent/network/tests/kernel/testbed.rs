@@ -123,6 +123,8 @@ impl<'a> Proxy<'a> {
     pub fn start(host: &'a Namespace, node_name: &str, node_ip: &str) -> Self {
         let table = format!("services-{node_name}");
         let config = ProxyConfig {
+            dns: tokio::sync::watch::channel(None).1,
+            health_port: None,
             ports_in_use: Default::default(),
             table: table.clone(),
             node_name: node_name.to_owned(),

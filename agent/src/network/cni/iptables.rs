@@ -83,7 +83,7 @@ fn program(family: Family) -> &'static str {
     }
 }
 
-fn list(family: Family, table: &str) -> String {
+pub(super) fn list(family: Family, table: &str) -> String {
     output(program(family), &["-w", "5", "-t", table, "-S"]).unwrap_or_default()
 }
 

@@ -3,10 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tasks::process::Process;
+
 use super::disks::{Disks, FileSystem};
 use super::exposition::{Page, seconds};
-use super::host::Process;
+
 use super::{Monitor, lock};
+use crate::instruments::Figures;
 use crate::node::status::kubelet_version;
 use crate::pods::worker::View;
 use crate::runtime::observed::State;
@@ -71,8 +74,10 @@ pub(super) fn render(monitor: &Monitor, disks: &Disks) -> String {
     page.histogram(
         "kubelet_pod_start_duration_seconds",
         "Time from a pod's arrival on the node until all its containers have started.",
-        &start_durations,
-    );
+    )
+    .buckets(&[], &start_durations);
+    work(&mut page, &monitor.context.instruments.lock());
+    certificates(&mut page, monitor);
     storage(&mut page, &views, disks);
     page.gauge(
         "process_start_time_seconds",
@@ -83,6 +88,87 @@ pub(super) fn render(monitor: &Monitor, disks: &Disks) -> String {
         process(&mut page, &own);
     }
     page.finish()
+}
+
+fn work(page: &mut Page, figures: &Figures) {
+    page.histogram(
+        "kubelet_pleg_relist_duration_seconds",
+        "Time to list the runtime's containers.",
+    )
+    .buckets(&[], &figures.list_durations);
+    page.histogram(
+        "kubelet_pleg_relist_interval_seconds",
+        "Time between two such lists.",
+    )
+    .buckets(&[], &figures.list_intervals);
+    page.histogram(
+        "kubelet_pod_worker_duration_seconds",
+        "Time to create a pod's sandbox, or to start or update its containers.",
+    );
+    for (operation, durations) in &figures.worker_durations {
+        page.buckets(&[("operation_type", operation)], durations);
+    }
+    page.counter("kubelet_evictions", "Pods evicted under node pressure.");
+    for (signal, count) in &figures.evictions {
+        page.sample(&[("eviction_signal", signal)], count);
+    }
+}
+
+fn certificates(page: &mut Page, monitor: &Monitor) {
+    let all = monitor.certificates.lock();
+    for (state, lifetime, errors) in [
+        (
+            all.client,
+            "kubelet_certificate_manager_client_ttl_seconds",
+            "kubelet_certificate_manager_client_expiration_renew_errors",
+        ),
+        (
+            all.serving,
+            "kubelet_certificate_manager_server_ttl_seconds",
+            "kubelet_server_expiration_renew_errors",
+        ),
+    ] {
+        if let Some(ends_s) = state.ends_s {
+            page.gauge(lifetime, "Time until the certificate expires.")
+                .sample(&[], ends_s - monitor.context.now().timestamp());
+        }
+        page.counter(errors, "Failed renewals of the certificate.")
+            .sample(&[], state.failed_renewals);
+    }
+}
+
+/// `/metrics/probes`.
+pub(super) fn probes(views: &[Arc<View>]) -> String {
+    let (mut totals, mut durations) = (Page::default(), Page::default());
+    totals.counter("prober_probe_total", "Probes of a container, by result.");
+    durations.histogram(
+        "prober_probe_duration_seconds",
+        "Time until a probe's answer.",
+    );
+    let mut timed = std::collections::BTreeSet::new();
+    for view in views {
+        let meta = &view.pod.metadata;
+        // A deleted pod may still be stopping beside a new one of its name.
+        let is_first = timed.insert(view.pod.path());
+        for ((container, kind), figures) in &*view.probes.lock() {
+            let labels = [
+                ("container", container.as_str()),
+                ("namespace", &meta.namespace),
+                ("pod", &meta.name),
+                ("probe_type", kind),
+            ];
+            if is_first {
+                durations.buckets(&labels, &figures.durations);
+            }
+            for (result, count) in &figures.results {
+                totals.sample(
+                    &[&labels[..], &[("pod_uid", &meta.uid), ("result", result)]].concat(),
+                    count,
+                );
+            }
+        }
+    }
+    totals.finish() + &durations.finish()
 }
 
 fn pods(page: &mut Page, views: &[Arc<View>]) {
@@ -144,20 +230,7 @@ fn process(page: &mut Page, own: &Process) {
         "CPU time that the agent has used.",
     )
     .sample(&[], seconds(own.cpu_ns));
-    for (name, help, value) in [
-        (
-            "process_resident_memory_bytes",
-            "Resident memory of the agent.",
-            own.resident_bytes,
-        ),
-        (
-            "process_virtual_memory_bytes",
-            "Virtual memory of the agent.",
-            own.virtual_bytes,
-        ),
-        ("process_open_fds", "Open files.", own.open_files),
-        ("process_max_fds", "Limit of open files.", own.max_files),
-    ] {
+    for (name, help, value) in own.gauges() {
         page.gauge(name, help).sample(&[], value);
     }
 }

@@ -15,10 +15,12 @@ use super::{Monitor, lock};
 use crate::Timestamp;
 use crate::pods::worker::{NodeContext, View};
 use crate::runtime::logs;
-use crate::storage::volumes::{PodDirs, disk_usage, prepared_dir};
+use crate::storage::volumes::{DiskUsage, PodDirs, prepared_dir};
 
 /// A measurement is reused for this long.
 const MAX_AGE: Duration = Duration::from_secs(30);
+/// A slow one is reused for this many times its duration.
+const AGE_PER_DURATION: u32 = 20;
 /// A request waits this long for a new measurement, and then takes the previous one.
 const MAX_WAIT: Duration = Duration::from_secs(3);
 
@@ -29,7 +31,7 @@ pub(super) struct FileSystem {
     pub used_bytes: u64,
     pub inodes: u64,
     pub inodes_free: u64,
-    /// None for a directory, whose files are not counted.
+    /// None if they are not counted.
     pub inodes_used: Option<u64>,
 }
 
@@ -62,6 +64,7 @@ pub(super) struct VolumeUsage {
 
 #[derive(Default)]
 pub(super) struct Cache {
+    /// With the time until which it is reused.
     latest: Mutex<Option<(Instant, Arc<Disks>)>>,
     measuring: Arc<tokio::sync::Mutex<()>>,
 }
@@ -112,7 +115,11 @@ impl FileSystem {
 
     fn of_directory(path: &Path) -> Option<Self> {
         let whole = Self::of(path)?;
-        Some(whole.share(disk_usage(path).min(whole.capacity_bytes), None))
+        let below = DiskUsage::of(path);
+        Some(whole.share(
+            below.bytes.min(whole.capacity_bytes),
+            Some(below.inodes.saturating_add(1)),
+        ))
     }
 }
 
@@ -121,8 +128,10 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
     let cache = &monitor.disks;
     let refresh = async {
         let turn = cache.measuring.clone().lock_owned().await;
-        let age = lock(&cache.latest).as_ref().map(|(at, _)| at.elapsed());
-        if age.is_some_and(|age| age < MAX_AGE) {
+        if lock(&cache.latest)
+            .as_ref()
+            .is_some_and(|(until, _)| Instant::now() < *until)
+        {
             return;
         }
         let context = &monitor.context;
@@ -132,12 +141,14 @@ pub(super) async fn current(monitor: &Arc<Monitor>) -> Arc<Disks> {
         );
         let monitor = monitor.clone();
         let measuring = tokio::task::spawn_blocking(move || {
+            let begin = Instant::now();
             let mut disks = measure(&monitor.context, &monitor.views(), &reported);
             disks.images = images.ok().flatten().and_then(|images| {
                 let whole = FileSystem::of(&images.mountpoint)?;
                 Some(whole.share(images.used_bytes, Some(images.inodes_used)))
             });
-            *lock(&monitor.disks.latest) = Some((Instant::now(), Arc::new(disks)));
+            let until = Instant::now() + MAX_AGE.max(begin.elapsed() * AGE_PER_DURATION);
+            *lock(&monitor.disks.latest) = Some((until, Arc::new(disks)));
             drop(turn);
         });
         let _ = measuring.await;
@@ -175,7 +186,12 @@ fn measure_pod(context: &NodeContext, view: &View, reported: &Reported) -> PodDi
         let claim = volume.claim_name(&meta.name);
         let usage = match reported.get(&(meta.uid.clone(), volume.name.clone())) {
             Some(usage) => FileSystem::from_driver(usage),
-            None if claim.is_some() => FileSystem::of(&prepared_dir(&dirs, &volume.name)?)?,
+            None if claim.is_some() => match prepared_dir(&dirs, &volume.name)? {
+                built_in if built_in.starts_with(&context.local_volumes.root) => {
+                    FileSystem::of_directory(&built_in)?
+                }
+                other => FileSystem::of(&other)?,
+            },
             // A walk would read the whole of a remote file system or an image.
             None if volume.nfs.is_some() || volume.csi.is_some() || volume.image.is_some() => {
                 return None;

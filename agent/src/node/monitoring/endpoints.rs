@@ -1,4 +1,4 @@
-//! Answers the HTTP request that a server sends through a tunnel to the agent itself.
+//! Answers an authorized request to the node's endpoints.
 
 use std::convert::Infallible;
 use std::sync::Arc;
@@ -13,12 +13,14 @@ use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::io::DuplexStream;
 
-use super::{Monitor, agent_metrics, disks, exposition, lock, resource_metrics, stats, summary};
+use super::{
+    Monitor, agent_metrics, cadvisor, disks, exposition, lock, resource_metrics, stats, summary,
+};
 
-const TEXT: &str = "text/plain; charset=utf-8";
-const PATHS: &str = "/configz, /healthz, /metrics, /metrics/resource, /pods and /stats/summary";
+pub(super) const TEXT: &str = "text/plain; charset=utf-8";
+const PATHS: &str = "/configz, /healthz, /metrics, /metrics/cadvisor, /metrics/probes, /metrics/resource, /metrics/slis, /pods and /stats/summary";
 
-type Answer = Response<Full<Bytes>>;
+pub(super) type Answer = Response<Full<Bytes>>;
 
 /// Runs until the connection closes.
 pub(crate) async fn serve(monitor: Arc<Monitor>, connection: DuplexStream) {
@@ -32,7 +34,7 @@ pub(crate) async fn serve(monitor: Arc<Monitor>, connection: DuplexStream) {
     }
 }
 
-async fn answer(monitor: &Arc<Monitor>, method: &Method, uri: &Uri) -> Answer {
+pub(super) async fn answer(monitor: &Arc<Monitor>, method: &Method, uri: &Uri) -> Answer {
     if method != Method::GET && method != Method::HEAD {
         let message = "the node's endpoints are read-only\n".to_owned();
         let mut refusal = respond(StatusCode::METHOD_NOT_ALLOWED, TEXT, message);
@@ -52,6 +54,22 @@ async fn answer(monitor: &Arc<Monitor>, method: &Method, uri: &Uri) -> Answer {
             let disks = disks::current(monitor).await;
             Ok(metrics(agent_metrics::render(monitor, &disks)))
         }
+        "/metrics/cadvisor" => {
+            let monitor = monitor.clone();
+            let page = tokio::task::spawn_blocking(move || cadvisor::render(&monitor)).await;
+            page.map(metrics).map_err(|panic| panic.to_string())
+        }
+        "/metrics/probes" => Ok(metrics(agent_metrics::probes(&monitor.views()))),
+        "/metrics/slis" => {
+            let (is_healthy, mut page) =
+                (health(monitor).await.is_ok(), exposition::Page::default());
+            page.gauge("kubernetes_healthcheck", "1 if the check passes, else 0.")
+                .sample(
+                    &[("name", "runtime"), ("type", "healthz")],
+                    u8::from(is_healthy),
+                );
+            Ok(metrics(page.finish()))
+        }
         "/metrics/resource" => {
             let stats = stats::gather(monitor).await;
             stats.map(|stats| metrics(resource_metrics::render(&stats)))
@@ -65,7 +83,6 @@ async fn answer(monitor: &Arc<Monitor>, method: &Method, uri: &Uri) -> Answer {
     outcome.unwrap_or_else(|error| respond(StatusCode::INTERNAL_SERVER_ERROR, TEXT, error + "\n"))
 }
 
-/// That the request arrived shows that the agent's main loop runs, so only the runtime is left to check.
 async fn health(monitor: &Monitor) -> Result<Answer, String> {
     let status = monitor.context.runtime.status().await;
     match status.map_or_else(|error| Some(error.to_string()), |status| status.not_ready) {
@@ -92,7 +109,7 @@ fn json(body: &Value) -> Answer {
     respond(StatusCode::OK, "application/json", body.to_string())
 }
 
-fn respond(code: StatusCode, content_type: &'static str, body: String) -> Answer {
+pub(super) fn respond(code: StatusCode, content_type: &'static str, body: String) -> Answer {
     let mut response = Response::new(Full::from(body));
     *response.status_mut() = code;
     let content_type = HeaderValue::from_static(content_type);

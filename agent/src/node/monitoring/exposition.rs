@@ -2,6 +2,8 @@
 
 use std::fmt::{Display, Write};
 
+use crate::instruments::Histogram;
+
 pub(super) const CONTENT_TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
 
 #[derive(Default)]
@@ -9,32 +11,6 @@ pub(super) struct Page {
     text: String,
     /// Of the family that is being written.
     name: &'static str,
-}
-
-#[derive(Debug, Clone)]
-pub(super) struct Histogram {
-    /// Upper bounds, each with the observations up to it.
-    buckets: Vec<(f64, u64)>,
-    count: u64,
-    sum: f64,
-}
-
-impl Histogram {
-    pub fn new(bounds: &[f64]) -> Self {
-        Histogram {
-            buckets: bounds.iter().map(|bound| (*bound, 0)).collect(),
-            count: 0,
-            sum: 0.0,
-        }
-    }
-
-    pub fn observe(&mut self, value: f64) {
-        for (bound, count) in &mut self.buckets {
-            *count += u64::from(value <= *bound);
-        }
-        self.count += 1;
-        self.sum += value;
-    }
 }
 
 impl Page {
@@ -46,14 +22,21 @@ impl Page {
         self.family(name, "counter", help)
     }
 
-    pub fn histogram(&mut self, name: &'static str, help: &str, histogram: &Histogram) {
-        self.family(name, "histogram", help);
-        for (bound, count) in &histogram.buckets {
-            self.line("_bucket", &[("le", &bound.to_string())], count);
+    pub fn histogram(&mut self, name: &'static str, help: &str) -> &mut Self {
+        self.family(name, "histogram", help)
+    }
+
+    /// A series of the histogram that was opened last.
+    pub fn buckets(&mut self, labels: &[(&str, &str)], histogram: &Histogram) {
+        let buckets = histogram
+            .buckets
+            .iter()
+            .map(|(bound, count)| (bound.to_string(), *count));
+        for (bound, count) in buckets.chain([("+Inf".to_owned(), histogram.count)]) {
+            self.line("_bucket", &[labels, &[("le", &bound)]].concat(), &count);
         }
-        self.line("_bucket", &[("le", "+Inf")], &histogram.count);
-        self.line("_sum", &[], &histogram.sum);
-        self.line("_count", &[], &histogram.count);
+        self.line("_sum", labels, &histogram.sum);
+        self.line("_count", labels, &histogram.count);
     }
 
     /// A sample of the family that was opened last.
@@ -106,7 +89,7 @@ mod tests {
         }
         page.gauge("a", "A.")
             .sample_at(&[("x", "\"\\\n"), ("y", "z")], 1.5, 7);
-        page.histogram("b", "B.", &histogram);
+        page.histogram("b", "B.").buckets(&[], &histogram);
         let expected = r#"# HELP a A.
 # TYPE a gauge
 a{x="\"\\\n",y="z"} 1.5 7

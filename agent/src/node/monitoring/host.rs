@@ -1,9 +1,7 @@
-//! Reads the counters of the machine and of the agent's process from /proc, which has them alike under cgroup v1 and v2.
+//! Reads the counters of the machine from /proc, which has them alike under cgroup v1 and v2.
 
-use std::fs;
+use tasks::process::{TICK_NS, field, read};
 
-/// /proc counts CPU time in hundredths of a second on every architecture that Linux supports for containers.
-const TICK_NS: u64 = 10_000_000;
 /// Links that the agent, a CNI plugin or Docker creates for containers.
 const VIRTUAL_LINKS: [&str; 5] = ["lo", "veth", "cni", "docker", "reckon"];
 
@@ -39,21 +37,12 @@ pub(super) struct Interface {
     pub name: String,
     pub rx_bytes: u64,
     pub rx_errors: u64,
+    pub rx_packets: u64,
+    pub rx_dropped: u64,
     pub tx_bytes: u64,
     pub tx_errors: u64,
-}
-
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
-pub(super) struct Process {
-    pub cpu_ns: u64,
-    pub resident_bytes: u64,
-    pub virtual_bytes: u64,
-    pub open_files: u64,
-    pub max_files: u64,
-}
-
-fn read(name: &str) -> String {
-    fs::read_to_string(format!("/proc/{name}")).unwrap_or_default()
+    pub tx_packets: u64,
+    pub tx_dropped: u64,
 }
 
 impl Host {
@@ -91,34 +80,6 @@ impl Host {
     }
 }
 
-impl Process {
-    pub fn read() -> Option<Self> {
-        let open_files = fs::read_dir("/proc/self/fd").ok()?.count() as u64;
-        Self::parse(&read, open_files)
-    }
-
-    fn parse(file: &dyn Fn(&str) -> String, open_files: u64) -> Option<Self> {
-        let (stat, status, limits) = (file("self/stat"), file("self/status"), file("self/limits"));
-        // The program's name is in parentheses and may contain spaces. utime and stime are the 12th and 13th field after it.
-        let times = stat.rsplit_once(')')?.1.split_whitespace().skip(11).take(2);
-        let ticks: Option<u64> = times.map(|ticks| ticks.parse::<u64>().ok()).sum();
-        Some(Process {
-            cpu_ns: ticks? * TICK_NS,
-            resident_bytes: field(&status, "VmRSS:")? * 1024,
-            virtual_bytes: field(&status, "VmSize:")? * 1024,
-            open_files,
-            max_files: field(&limits, "Max open files").unwrap_or(0),
-        })
-    }
-}
-
-/// The number that follows `name` at the start of a line.
-fn field(text: &str, name: &str) -> Option<u64> {
-    let mut rests = text.lines().filter_map(|line| line.strip_prefix(name));
-    let rest = rests.find(|rest| rest.starts_with(char::is_whitespace))?;
-    rest.split_whitespace().next()?.parse().ok()
-}
-
 /// The time that all CPUs spent in user mode, niced, in the kernel, and in hard and soft interrupts.
 fn busy_ns(stat: &str) -> Option<u64> {
     let line = stat.lines().next()?.strip_prefix("cpu ")?;
@@ -127,7 +88,7 @@ fn busy_ns(stat: &str) -> Option<u64> {
     busy.into_iter().sum::<Option<u64>>()?.checked_mul(TICK_NS)
 }
 
-fn interfaces(devices: &str, routes: &str) -> Vec<Interface> {
+pub(super) fn interfaces(devices: &str, routes: &str) -> Vec<Interface> {
     let default = routes.lines().find_map(|route| {
         let mut columns = route.split_whitespace();
         let name = columns.next()?;
@@ -143,6 +104,10 @@ fn interfaces(devices: &str, routes: &str) -> Vec<Interface> {
             rx_errors: counter(2)?,
             tx_bytes: counter(8)?,
             tx_errors: counter(10)?,
+            rx_packets: counter(1)?,
+            rx_dropped: counter(3)?,
+            tx_packets: counter(9)?,
+            tx_dropped: counter(11)?,
         })
     };
     let is_default = |one: &Interface| Some(one.name.as_str()) == default;
@@ -170,9 +135,6 @@ mod tests {
                 "Inter-| Receive\n face |bytes\n lo: 1 1 0 0 0 0 0 0 1 1 0 0\n eth0: 2 0 0 0 0 0 0 0 3 0 0 0\n eth1: 10 0 1 0 0 0 0 0 20 0 2 0\nveth12: 1 1 0 0 0 0 0 0 1 1 0 0\n"
             }
             "net/route" => "Iface\tDestination\neth0\t000200C0\neth1\t00000000\n",
-            "self/stat" => "7 (a (b) c) S 1 7 7 0 -1 4194560 9 0 0 0 150 50 0 0 20",
-            "self/status" => "VmSize:\t 2048 kB\nVmRSS:\t 1024 kB\n",
-            "self/limits" => "Max processes  9  9\nMax open files   1024   4096   files\n",
             _ => "",
         };
         text.to_owned()
@@ -187,6 +149,7 @@ mod tests {
                 rx_errors,
                 tx_bytes,
                 tx_errors,
+                ..Interface::default()
             };
         let expected = Host {
             boot_time: 1_700_000_000,
@@ -212,17 +175,5 @@ mod tests {
         assert_eq!(Host::parse(&file), Some(expected));
         assert_eq!(Host::parse(&|_| String::new()), None);
         assert_eq!(busy_ns("cpu  1 2"), None);
-    }
-
-    #[test]
-    fn the_process_is_read_from_proc() {
-        let expected = Process {
-            cpu_ns: 2_000_000_000,
-            resident_bytes: 1 << 20,
-            virtual_bytes: 2 << 20,
-            open_files: 5,
-            max_files: 1024,
-        };
-        assert_eq!(Process::parse(&file, 5), Some(expected));
     }
 }

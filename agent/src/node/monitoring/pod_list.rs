@@ -7,8 +7,8 @@ use chrono::TimeDelta;
 use serde_json::{Value, json};
 use types::json::text;
 
-use super::exposition::Histogram;
 use crate::Timestamp;
+use crate::instruments::Histogram;
 use crate::pods::worker::View;
 
 /// A pod is kept this long although no worker reports on it.

@@ -23,7 +23,12 @@ async fn node_with_a_pod() -> (Arc<Monitor>, tempfile::TempDir) {
     let dir = tempfile::tempdir().unwrap();
     let context = NodeContext::for_tests(Arc::new(FakeRuntime::default()), dir.path());
     let context = Arc::new(context);
-    let monitor = Monitor::new(context.clone(), "n1", json!({"kubeletconfig": {}}));
+    let monitor = Monitor::new(
+        context.clone(),
+        "n1",
+        json!({"kubeletconfig": {}}),
+        Arc::default(),
+    );
     let object = json!({
         "metadata": {"name": "web", "namespace": "shop", "uid": "u1", "managedFields": [{}]},
         "spec": {
@@ -31,7 +36,7 @@ async fn node_with_a_pod() -> (Arc<Monitor>, tempfile::TempDir) {
             "priorityClassName": "high",
             "containers": [
                 {"name": "a", "image": "i", "resources": {"limits": {"memory": "1000"}}},
-                {"name": "b", "image": "i"},
+                {"name": "b", "image": "i", "readinessProbe": {"exec": {"command": ["true"]}}},
             ],
             "volumes": [{"name": "scratch", "emptyDir": {}}],
         },
@@ -71,6 +76,21 @@ async fn each_path_answers_and_nothing_can_be_changed() {
         ("GET /metrics", 200, "\nprocess_resident_memory_bytes "),
         ("GET /metrics/resource", 200, "\nresource_scrape_error 0\n"),
         ("GET /stats/summary", 200, r#""fs":{"time":"#),
+        (
+            "GET /metrics",
+            200,
+            "worker_duration_seconds_count{operation_type=\"create\"} 1\n",
+        ),
+        (
+            "GET /metrics/probes",
+            200,
+            r#"pod="web",probe_type="Readiness",pod_uid="u1",result="successful"} 1"#,
+        ),
+        (
+            "GET /metrics/slis",
+            200,
+            r#"kubernetes_healthcheck{name="runtime",type="healthz"} 1"#,
+        ),
         ("GET /pods/", 200, r#""priorityClassName":"high""#),
         ("GET /pods", 200, r#""phase":"Running""#),
         ("GET /exec/shop/web/a", 404, "the node serves /configz"),
@@ -173,4 +193,34 @@ async fn a_claim_that_two_pods_share_has_one_series() {
     let line =
         r#"kubelet_volume_stats_used_bytes{namespace="shop",persistentvolumeclaim="orders"} 42"#;
     assert_eq!(page.finish().matches(line).count(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_pod_resources_api_lists_and_finds_pods() {
+    use agent_protocol::plugins::pod_resources::{
+        self as api, pod_resources_lister_client::PodResourcesListerClient,
+    };
+    let (monitor, dir) = node_with_a_pod().await;
+    tokio::time::resume();
+    let socket = dir.path().join("kubelet.sock");
+    tokio::spawn(pod_resources::serve(monitor, socket.clone()));
+    tokio::task::yield_now().await;
+    let mut client = PodResourcesListerClient::new(crate::unix_grpc::channel(&socket));
+    let pods = client.list(api::Empty {}).await.unwrap().into_inner().pods;
+    assert_eq!((&*pods[0].name, &*pods[0].containers[1].name), ("web", "b"));
+    for (name, expected) in [
+        ("web", Ok(Some(pods[0].clone()))),
+        ("other", Err(tonic::Code::NotFound)),
+    ] {
+        let found = client
+            .get(api::PodName {
+                name: name.into(),
+                namespace: "shop".into(),
+            })
+            .await;
+        assert_eq!(
+            found.map(|it| it.into_inner().pod).map_err(|it| it.code()),
+            expected
+        );
+    }
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::mpsc;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::service::RuntimeService;
 use crate::node::status::Health;
@@ -52,10 +52,22 @@ pub(super) async fn list(
     looks: mpsc::Sender<RuntimeSnapshot>,
 ) {
     loop {
-        if looks.send(look(&context, &service).await).await.is_err() {
+        let begin = Instant::now();
+        let snapshot = look(&context, &service).await;
+        context
+            .instruments
+            .lock()
+            .list_durations
+            .observe(begin.elapsed().as_secs_f64());
+        if looks.send(snapshot).await.is_err() {
             return;
         }
         sleep(LIST_INTERVAL).await;
+        context
+            .instruments
+            .lock()
+            .list_intervals
+            .observe(begin.elapsed().as_secs_f64());
     }
 }
 

@@ -1,9 +1,12 @@
-//! The agent's settings that tie it to its machine: the container runtime, static pods and shutdown.
+//! The agent's settings that tie it to its machine: the container runtime, static pods, shutdown and the kubelet's port.
 
 use std::path::PathBuf;
+use std::sync::Arc;
 
+use crate::node::monitoring::listener::{Port, SharedCertificates};
 use crate::node::shutdown::Period;
 use crate::pods::static_pods::StaticPodsConfig;
+use crate::runtime::images::providers::Providers;
 
 #[derive(Clone, Default)]
 pub struct NodeConfig {
@@ -12,4 +15,10 @@ pub struct NodeConfig {
     pub static_pods: Option<StaticPodsConfig>,
     /// Empty: the agent does not delay a shutdown of the machine.
     pub shutdown_periods: Vec<Period>,
+    /// Drop-ins for the agent's own containerd. `None`: `containerd.d` in the data directory.
+    pub containerd_config_dir: Option<PathBuf>,
+    pub credential_providers: Arc<Providers>,
+    pub sets_kernel_defaults: bool,
+    pub port: Port,
+    pub certificates: SharedCertificates,
 }

@@ -27,7 +27,7 @@ use crate::resources::admission::is_static_uid;
 use crate::runtime::PodSummary;
 use crate::runtime::images;
 use crate::session::{Command, ObjectKey};
-use crate::storage::volumes::Orders;
+use crate::storage::volumes::{Orders, without_unused};
 use local::LocalEvent;
 
 const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
@@ -131,7 +131,10 @@ impl NodeLoop {
                 },
                 Some(event) = local.recv() => self.handle_local(event),
                 Some(look) = looks.recv() => self.looked(look),
-                _ = report.tick() => self.report(),
+                _ = report.tick() => {
+                    super::watchdog::ready();
+                    self.report();
+                }
                 () = context.plugins.changed() => self.report(),
                 Ok(()) = pressures.changed() => self.report(),
                 Ok(()) = ports_in_use.changed() => self.report(),
@@ -229,7 +232,7 @@ impl NodeLoop {
     fn assign(&mut self, object: &Value, revision: u64) {
         self.monitor.record_pod(object);
         let pod = match Pod::parse(object) {
-            Ok(pod) => pod,
+            Ok(pod) => without_unused(pod),
             Err(error) => {
                 let meta = &object["metadata"];
                 tracing::error!(pod = %meta["name"], %error, "failed to parse a pod; it will not run on this node");

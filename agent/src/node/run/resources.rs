@@ -38,6 +38,20 @@ pub(super) async fn open(
         .map_err(AgentError::Resources)
 }
 
+/// A cgroup cannot move, so another driver takes effect at the first start without pods.
+pub(super) fn keep_driver_of_pods(config: &mut AgentConfig, cgroup_root: &str) {
+    let wanted = config.resources.cgroup_driver.unwrap_or_default();
+    if let Some(used) = crate::resources::driver_in_use(cgroup_root).filter(|used| *used != wanted)
+    {
+        tracing::warn!(
+            ?used,
+            ?wanted,
+            "keeping the cgroup driver of the running pods; reboot the machine to change it"
+        );
+        config.resources.cgroup_driver = Some(used);
+    }
+}
+
 fn choose_driver(
     flag: Option<CgroupDriver>,
     reported: Option<CgroupDriver>,

@@ -1,6 +1,6 @@
 //! The process behind the agent's CRI connection: a containerd of its own, or a runtime that somebody else runs.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use tokio::net::UnixStream;
 
@@ -8,11 +8,16 @@ use super::{AgentConfig, AgentError};
 use crate::network::NodeNetwork;
 use crate::network::cni::Names;
 use crate::network::config::PodNetworkMode;
+use crate::pods::worker::NodeContext;
+use crate::resources::config::CgroupDriver;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::containerd::{self, Containerd, ContainerdError, Installed};
 use crate::runtime::cri::CriRuntime;
 use crate::runtime::external::{self, EndpointError, Settings};
 use crate::runtime::images::{self, Importer};
+
+/// A package replaces several files, so a change must be this old before it is used.
+const SETTLE_TIME: std::time::Duration = std::time::Duration::from_secs(3);
 
 /// What the agent is about to use.
 pub(super) enum Choice {
@@ -38,16 +43,62 @@ impl Choice {
                 false => Err(ContainerdError::NotRoot.into()),
             };
         }
-        let mut installed = containerd::find_installed()?;
-        if let PodNetworkMode::Cni { bin_dir, .. } = &config.network.mode {
-            installed.cni_bin = bin_dir.clone();
-        }
+        let installed = containerd::find_installed()?;
         images::static_busybox().ok_or(images::ImageError::NoBusybox)?;
         Ok(Self::Own(installed))
     }
 }
 
 impl RuntimeService {
+    pub async fn start_own(
+        mut installed: Installed,
+        config: &AgentConfig,
+        names: &Names,
+        network: &mut NodeNetwork,
+    ) -> Result<Self, AgentError> {
+        let data = &config.data_dir;
+        installed.cni_bin = network
+            .use_plugins(&installed.cni_bin)
+            .map_err(AgentError::Network)?;
+        let options = containerd::Options {
+            cni_conf: &network.cni_config_dir(),
+            systemd_cgroups: config.resources.cgroup_driver == Some(CgroupDriver::Systemd),
+            sandbox_image: images::PAUSE_IMAGE,
+            registries: &containerd::registries_dir(config.registries_dir.as_deref(), data)?,
+            handlers: &config.security.runtime_handlers,
+            drop_ins: &config
+                .node
+                .containerd_config_dir
+                .clone()
+                .unwrap_or_else(|| data.join("containerd.d")),
+        };
+        Ok(Self::Own(
+            Containerd::start(installed, &data.join("containerd"), &names.id(), options).await?,
+        ))
+    }
+
+    /// Resolves when the agent's own containerd has a new program or new drop-ins, and these are usable.
+    pub async fn outdated(&self, context: &NodeContext) {
+        let Some(containerd) = self.own() else {
+            return std::future::pending().await;
+        };
+        let mut checked = containerd.inputs();
+        loop {
+            let before = containerd.inputs();
+            tokio::time::sleep(SETTLE_TIME).await;
+            if before == checked || before != containerd.inputs() {
+                continue;
+            }
+            let Err(error) = containerd::find_installed().and_then(|_| containerd.checked_config())
+            else {
+                return;
+            };
+            tracing::warn!(%error, "failed to update containerd; it keeps running as it is");
+            context.node_event("Warning", "InvalidContainerdConfig", error.to_string());
+            checked = before;
+        }
+    }
+
     pub async fn external(
         socket: PathBuf,
         config: &AgentConfig,
@@ -80,12 +131,12 @@ impl RuntimeService {
         }
     }
 
-    /// Imports the archives that are there, and the pause image if the runtime uses the agent's.
+    /// Imports the archives that are there, and the pause image if the runtime uses the agent's. Also returns that image's archive.
     pub async fn import_images(
         &self,
         config: &AgentConfig,
         runtime: &dyn ContainerRuntime,
-    ) -> Result<Importer, AgentError> {
+    ) -> Result<(Importer, Option<PathBuf>), AgentError> {
         let (data, dir) = (&config.data_dir, config.images_dir.clone());
         let (mut importer, needs_pause) = match self {
             Self::Own(containerd) => {
@@ -121,11 +172,18 @@ impl RuntimeService {
                 )
             }
         };
-        if needs_pause {
-            import_pause(&importer, runtime, &data.join("pause.tar")).await?;
+        importer.unpacked = runtime
+            .image_filesystem()
+            .await
+            .ok()
+            .flatten()
+            .map(|it| it.mountpoint);
+        let pause = needs_pause.then(|| data.join("pause.tar"));
+        if let Some(archive) = &pause {
+            importer.provide_pause(runtime, archive).await?;
         }
         importer.scan().await;
-        Ok(importer)
+        Ok((importer, pause))
     }
 
     pub fn own(&self) -> Option<&Containerd> {
@@ -143,20 +201,6 @@ impl RuntimeService {
             }
         }
     }
-}
-
-async fn import_pause(
-    importer: &Importer,
-    runtime: &dyn ContainerRuntime,
-    archive: &Path,
-) -> Result<(), AgentError> {
-    if !archive.exists() {
-        images::build_pause(archive)?;
-    }
-    if runtime.image(images::PAUSE_IMAGE).await?.is_none() {
-        importer.import(archive).await?;
-    }
-    Ok(())
 }
 
 /// `containerd://1.6.20` gives 1.

@@ -2,11 +2,10 @@
 //! the node, or to the agent's own endpoints (proxy), and then carries the bytes over a `Tunnel` call.
 
 use std::fmt;
-use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_protocol::tunnel::{BACKEND_LINGER, CHUNK_BYTES, FRAME_QUEUE, pump};
+use agent_protocol::tunnel::{BACKEND_LINGER, CHUNK_BYTES, FRAME_QUEUE, is_global_unicast, pump};
 use agent_streaming::{Channels, Service};
 use k8s_cri::v1 as cri;
 use tokio::net::TcpStream;
@@ -156,14 +155,6 @@ async fn connect_to_node(address: &str, to: PodPort) -> Result<Backend, StreamEr
         return Err(StreamError::new(400, "address not allowed".to_owned()));
     }
     connect_to("node", address, to).await
-}
-
-fn is_global_unicast(address: IpAddr) -> bool {
-    let is_link_local = match address {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
-    };
-    !(is_link_local || address.is_loopback() || address.is_unspecified() || address.is_multicast())
 }
 
 async fn connect_to(noun: &str, address: &str, to: PodPort) -> Result<Backend, StreamError> {

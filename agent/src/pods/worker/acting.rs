@@ -15,6 +15,8 @@ impl Worker {
         let only_stops = actions
             .iter()
             .all(|action| matches!(action, Action::StopContainers(_)));
+        let operation = if self.has_sandbox() { "sync" } else { "create" };
+        let begin = tokio::time::Instant::now();
         let interrupt = CancellationToken::new();
         let runner = ActionRunner {
             context: self.context.clone(),
@@ -51,6 +53,16 @@ impl Worker {
         };
         memory.verdicts = std::mem::take(&mut self.memory.verdicts);
         self.memory = memory;
+        // A stop takes as long as the pod's grace period allows.
+        if !only_stops && self.should_run() {
+            self.context
+                .instruments
+                .lock()
+                .worker_durations
+                .entry(operation)
+                .or_default()
+                .observe(begin.elapsed().as_secs_f64());
+        }
         if outcome == Outcome::Gone {
             self.say_gone();
         }

@@ -169,6 +169,11 @@ impl ActionRunner {
             let downward = context.downward(&pod, &ips);
             volumes::prepare(&dirs, &context.objects, &tokens, &downward, in_use)?;
             volumes::prepare_claims(&dirs, &pod, &context.objects, &context.local_volumes)?;
+            if let Some(root) = context.plugins.public_root()
+                && let Err(error) = volumes::publish(root, &dirs, &pod, &context.objects)
+            {
+                tracing::warn!(pod = pod.path(), %error, "failed to show the pod's volumes below the root directory");
+            }
             // The sandbox of an adopted pod has its address already.
             if ips.is_empty() {
                 Ok(())
@@ -235,6 +240,7 @@ impl ActionRunner {
         let isolation = volumes::hosts::check_hostname(&self.pod, facts.network.cluster_domain())
             .and_then(|()| Isolation::choose(&self.pod, &self.dirs, objects, &facts.features))
             .map_err(RuntimeError::Failed)?;
+        self.provide_pause_image().await?;
         let config = self.sandbox_config(attempt);
         let marker = self.dirs.limits_marker();
         std::fs::write(&marker, "")

@@ -9,12 +9,14 @@ use types::pod::Pod;
 
 use super::Handle;
 use crate::env::Downward;
+use crate::instruments::{Instruments, ProbeCounts};
 use crate::pods::plugins::Plugins;
 use crate::pods::set_aside::SetAside;
 use crate::resources::admission::Admission;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::images::Importer;
+use crate::runtime::images::providers::Providers;
 use crate::runtime::observed::Observed;
 use crate::session::objects::Objects;
 use crate::session::outbox::Outbox;
@@ -29,6 +31,10 @@ pub struct NodeContext {
     pub runtime_name: String,
     /// Where images come from without a registry.
     pub archives: tokio::sync::Mutex<Importer>,
+    /// Set if the runtime's sandboxes use the agent's pause image.
+    pub pause_archive: Option<PathBuf>,
+    pub credential_providers: Arc<Providers>,
+    pub instruments: Instruments,
     pub admission: Admission,
     pub outbox: Outbox,
     pub objects: Objects,
@@ -73,6 +79,7 @@ pub struct View {
     pub handle: Handle,
     pub observed: Observed,
     pub status: Value,
+    pub probes: Arc<ProbeCounts>,
 }
 
 impl NodeContext {
@@ -118,6 +125,9 @@ impl NodeContext {
                 "native",
                 dir.join("imported.json"),
             )),
+            pause_archive: None,
+            credential_providers: Arc::default(),
+            instruments: Instruments::default(),
             admission: Admission::default(),
             outbox: Outbox::default(),
             objects: Objects::default(),

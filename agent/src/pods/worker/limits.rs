@@ -25,6 +25,14 @@ impl Worker {
             self.event("Warning", "UnsupportedField", message, "");
         }
         self.memory.unsupported = message;
+        if !self.has_warned_of_se_linux
+            && self.is_active()
+            && unsupported::ignores_se_linux(&self.desired.pod, &self.context.facts.features)
+        {
+            self.has_warned_of_se_linux = true;
+            let message = "seLinuxOptions is ignored: SELinux is not enabled on this node, or container-selinux is not installed";
+            self.event("Warning", "SELinuxOptionsIgnored", message, "");
+        }
     }
 
     pub(super) fn watch_storage(&mut self) {

@@ -49,6 +49,7 @@ impl Worker {
                 age.unwrap_or_default(),
                 self.terminating.clone(),
                 self.findings.clone(),
+                self.probe_counts.clone(),
             );
             self.probers.insert(
                 container.id.clone(),

@@ -32,6 +32,7 @@ impl Worker {
         self.handle.lock().terminated =
             !self.should_run() && !self.input(now).has_live_containers();
         let view = View {
+            probes: self.probe_counts.clone(),
             pod: self.desired.pod.clone(),
             handle: self.handle.clone(),
             observed: self.observed.clone(),

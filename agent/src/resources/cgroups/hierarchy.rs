@@ -91,7 +91,7 @@ impl Hierarchy {
         }
     }
 
-    fn dir(&self, controller: &str, cgroup: &str) -> PathBuf {
+    pub(super) fn dir(&self, controller: &str, cgroup: &str) -> PathBuf {
         let top = self.mount.join(if self.v2 { "" } else { controller });
         top.join(cgroup.trim_start_matches('/'))
     }
@@ -109,7 +109,7 @@ impl Hierarchy {
     }
 
     /// The names of the cgroups directly below it.
-    pub(super) fn children(&self, cgroup: &str) -> BTreeSet<String> {
+    pub fn children(&self, cgroup: &str) -> BTreeSet<String> {
         let dirs = self.existing_dirs(cgroup);
         let below = dirs.iter().flat_map(|dir| subdirectories(dir));
         below

@@ -40,7 +40,14 @@ impl Systemd {
         let (unit, properties) = (unit(cgroup), properties(limits, v2));
         let properties = Vec::from_iter(properties.iter().map(String::as_str));
         let start = ["StartTransientUnit", "ssa(sv)a(sa(sv))", unit, "replace"];
-        let Err(not_started) = self.call(&[&start[..], &properties[..], &["0"]].concat()) else {
+        // As the kubelet's slices. It can be set only at the start.
+        let (more, count) = (
+            ["DefaultDependencies", "b", "false"],
+            (properties.len() / 3 + 1).to_string(),
+        );
+        let Err(not_started) =
+            self.call(&[&start[..], &[&count], &properties[1..], &more, &["0"]].concat())
+        else {
             return Ok(());
         };
         let update = ["SetUnitProperties", "sba(sv)", unit, "true"];
@@ -67,6 +74,17 @@ impl Systemd {
             true => Ok(()),
             false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
         }
+    }
+}
+
+/// The limits as systemd applies them.
+pub(super) fn rounded(limits: &Limits) -> Limits {
+    let step = QUOTA_STEP_US as i64 * CPU_PERIOD_US / 1_000_000;
+    Limits {
+        cpu_quota_us: limits
+            .cpu_quota_us
+            .map(|quota| quota.saturating_add(step - 1) / step * step),
+        ..limits.clone()
     }
 }
 

@@ -235,18 +235,27 @@ fn the_systemd_driver_starts_updates_and_stops_a_slice() {
     let (unit, max) = ("r_1-besteffort-poda_b.slice", u64::MAX);
     let properties = |tasks: u64| {
         format!(
-            "6 CPUWeight t 39 CPUQuotaPerSecUSec t {max} MemoryMax t {max} TasksMax t {tasks} MemoryAccounting b true TasksAccounting b true"
+            "CPUWeight t 39 CPUQuotaPerSecUSec t {max} MemoryMax t {max} TasksMax t {tasks} MemoryAccounting b true TasksAccounting b true"
         )
     };
     assert_eq!(
         Vec::from_iter(fs::read_to_string(calls).unwrap().lines()),
         [
             format!(
-                "StartTransientUnit ssa(sv)a(sa(sv)) {unit} replace {} 0",
+                "StartTransientUnit ssa(sv)a(sa(sv)) {unit} replace 7 {} DefaultDependencies b false 0",
                 properties(max)
             ),
-            format!("SetUnitProperties sba(sv) {unit} true {}", properties(50)),
+            format!("SetUnitProperties sba(sv) {unit} true 6 {}", properties(50)),
             format!("StopUnit ss {unit} replace"),
         ]
     );
+}
+
+#[test]
+fn a_quota_is_rounded_as_systemd_does() {
+    let limits = Limits {
+        cpu_quota_us: Some(80_500),
+        ..Limits::default()
+    };
+    assert_eq!(systemd::rounded(&limits).cpu_quota_us, Some(81_000));
 }

@@ -12,16 +12,14 @@ use std::time::Duration;
 use agent_protocol::plugins::devices::device_plugin_client::DevicePluginClient;
 use agent_protocol::plugins::devices::registration_server::{Registration, RegistrationServer};
 use agent_protocol::plugins::devices::{Device, Empty, RegisterRequest};
-use futures::StreamExt;
 use tokio::net::UnixListener;
 use tokio::time::{Instant, sleep};
-use tokio_stream::wrappers::UnixListenerStream;
 use tokio_util::task::AbortOnDropHandle;
 use tonic::{Request, Response, Status};
 use types::names;
 
+use super::Devices;
 use super::state::{Link, Plugin};
-use super::{Devices, headers};
 use crate::unix_grpc::{self, channel, describe, within};
 
 const VERSION: &str = "v1beta1";
@@ -56,7 +54,7 @@ impl Devices {
             dir,
             watches: Mutex::default(),
         });
-        let incoming = UnixListenerStream::new(listener).map(|stream| stream.map(headers::adapt));
+        let incoming = unix_grpc::incoming(listener);
         let router = tonic::transport::Server::builder().add_service(service);
         if let Err(error) = router.serve_with_incoming(incoming).await {
             tracing::error!(%error, "failed to serve the registration of device plugins");

@@ -211,4 +211,8 @@ async fn a_plugin_may_send_its_sockets_path_as_the_authority() {
     let registered = tokio::time::timeout(Duration::from_secs(30), bed.devices.changed.notified());
     registered.await.unwrap();
     assert_eq!(bed.counts(), "1/1");
+    assert_eq!(
+        bed.devices.allocatable(),
+        [(WIDGETS.to_owned(), vec!["a".to_owned()])]
+    );
 }

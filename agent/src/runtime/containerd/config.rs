@@ -92,6 +92,9 @@ pub(super) fn render(settings: &Settings<'_>) -> String {
         quote(settings.registries),
     );
 
+    // Without these, a power cut leaves the files of a new image empty. Versions that lack them ignore them.
+    config.set(&images, "image_pull_with_sync_fs", true);
+    config.set(&plugin("service.v1.diff-service"), "sync_fs", true);
     let (image, snapshotter) = (
         toml_string(settings.sandbox_image),
         toml_string(settings.snapshotter),
@@ -184,7 +187,8 @@ mod tests {
             assert_eq!(config["version"], 2);
             assert_eq!(config["root"], "/d \"x\"/root");
             assert_eq!(config["grpc"]["address"], "/d/c.sock");
-            let expected = json!({"io.containerd.grpc.v1.cri": {
+            let expected = json!({"io.containerd.service.v1.diff-service": {"sync_fs": true}, "io.containerd.grpc.v1.cri": {
+                "image_pull_with_sync_fs": true,
                 "sandbox_image": "localhost/pause:1", "restrict_oom_score_adj": false, "enable_selinux": true, "disable_hugetlb_controller": false,
                 "stream_server_address": "127.0.0.1", "stream_server_port": "0",
                 "containerd": {"snapshotter": "native", "default_runtime_name": "runc", "runtimes": runtimes()},
@@ -206,7 +210,9 @@ mod tests {
             assert_eq!(config["version"], 3);
             let mut expected = json!({
                 "io.containerd.grpc.v1.cri": {"stream_server_address": "127.0.0.1", "stream_server_port": "0"},
+                "io.containerd.service.v1.diff-service": {"sync_fs": true},
                 "io.containerd.cri.v1.images": {
+                    "image_pull_with_sync_fs": true,
                     "snapshotter": "native", "pinned_images": {"sandbox": "localhost/pause:1"},
                     "registry": {"config_path": "/d/registries"},
                 },

@@ -30,15 +30,10 @@ pub fn find_installed() -> Result<Installed, ContainerdError> {
     need("runc", "runc")?;
     need("iptables", "iptables")?;
     need("ip", "iproute2")?;
-    let plugins = ["bridge", "host-local", "loopback", "portmap"];
-    let cni_bin = ["/usr/lib/cni", "/opt/cni/bin", "/usr/libexec/cni"]
-        .map(PathBuf::from)
-        .into_iter()
-        .find(|dir| plugins.iter().all(|plugin| dir.join(plugin).exists()))
-        .ok_or(ContainerdError::NotInstalled {
-            missing: "the CNI plugins (bridge, host-local, loopback, portmap)".to_owned(),
-            package: "containernetworking-plugins",
-        })?;
+    let cni_bin = crate::network::cni::standard_plugins().ok_or(ContainerdError::NotInstalled {
+        missing: "the CNI plugins (bridge, host-local, loopback, portmap)".to_owned(),
+        package: "containernetworking-plugins",
+    })?;
     if !nix::unistd::geteuid().is_root() {
         return Err(ContainerdError::NotRoot);
     }

@@ -24,7 +24,7 @@ struct DockerConfig {
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Entry {
+pub(super) struct Entry {
     username: String,
     password: String,
     /// `username:password` in base64. It overrides the two fields.
@@ -51,6 +51,10 @@ impl Keyring {
                 error.column()
             )
         })?;
+        self.extend(entries)
+    }
+
+    pub(super) fn extend(&mut self, entries: BTreeMap<String, Entry>) -> Result<(), String> {
         let mut outcome = Ok(());
         for (server, entry) in entries {
             match entry.credential() {
@@ -106,7 +110,7 @@ impl Entry {
 }
 
 /// A server's URL without its scheme and API version: `https://r.example/v2/team` is `r.example/team`.
-fn location(server: &str) -> String {
+pub(super) fn location(server: &str) -> String {
     let server = server.split_once("://").map_or(server, |(_, rest)| rest);
     let (host, path) = server.split_once('/').unwrap_or((server, ""));
     match path
@@ -120,7 +124,7 @@ fn location(server: &str) -> String {
 }
 
 /// An image's full name without tag and digest: `redis:7` is `docker.io/library/redis`.
-fn repository(image: &str) -> String {
+pub(super) fn repository(image: &str) -> String {
     let name = image.split_once('@').map_or(image, |(name, _)| name);
     let (host, path) = match name.split_once('/') {
         Some((DOCKER_HUB_LOGIN, path)) => ("docker.io", path),
@@ -136,7 +140,7 @@ fn repository(image: &str) -> String {
 }
 
 /// The ports are equal, the host names match label by label, and the pattern's path is a prefix of the repository's.
-fn covers(pattern: &str, repository: &str) -> bool {
+pub(super) fn covers(pattern: &str, repository: &str) -> bool {
     let (pattern_labels, pattern_port, prefix) = split(pattern);
     let (labels, port, path) = split(repository);
     pattern_port == port

@@ -11,6 +11,7 @@ use tokio::process::Command;
 use tokio::time::timeout;
 
 use super::ImageError;
+use crate::runtime::ContainerRuntime;
 
 /// An archive of some gigabytes on a slow disk.
 const IMPORT_TIMEOUT: Duration = Duration::from_secs(600);
@@ -28,6 +29,8 @@ pub struct Importer {
     needs_local_flag: bool,
     /// Below containerd's root, so that it goes with the images.
     record: PathBuf,
+    /// On the file system that the runtime unpacks to.
+    pub unpacked: Option<PathBuf>,
     /// File name to size and time of change.
     done: BTreeMap<String, (u64, u64)>,
 }
@@ -50,6 +53,7 @@ impl Importer {
             socket,
             snapshotter: snapshotter.to_owned(),
             is_containerd: true,
+            unpacked: None,
             needs_local_flag: false,
             record,
             done,
@@ -83,6 +87,19 @@ impl Importer {
                 tracing::warn!(%error, "failed to save the list of imported archives; they will be imported again at the next start");
             }
         }
+    }
+
+    /// Builds the pause image at `archive` and imports it, unless the runtime has it.
+    pub async fn provide_pause(
+        &self,
+        runtime: &dyn ContainerRuntime,
+        archive: &Path,
+    ) -> Result<(), ImageError> {
+        if let Ok(Some(_)) = runtime.image(super::PAUSE_IMAGE).await {
+            return Ok(());
+        }
+        super::build_pause(archive)?;
+        self.import(archive).await
     }
 
     fn new_files(&self) -> Vec<(String, (u64, u64))> {
@@ -151,6 +168,11 @@ impl Importer {
             .map_err(|_| failed(format!("timed out after {IMPORT_TIMEOUT:?}")))?
             .map_err(|error| failed(error.to_string()))?;
         if output.status.success() {
+            if let Some(dir) = &self.unpacked {
+                super::sync(dir).await.map_err(|error| {
+                    failed(format!("failed to sync {}: {error}", dir.display()))
+                })?;
+            }
             return Ok(());
         }
         if let Ok(Err(error)) = feed.await

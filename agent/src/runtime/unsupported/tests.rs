@@ -104,11 +104,6 @@ fn pod_fields_are_named() {
             0,
         ),
         (
-            context(json!({"seLinuxOptions": {"level": "s0:c1"}})),
-            "securityContext.seLinuxOptions",
-            0,
-        ),
-        (
             context(json!({"sysctls": [{"name": "net.core.somaxconn"}]})),
             "securityContext.sysctls[0]",
             1,
@@ -150,10 +145,32 @@ fn container_fields_are_named() {
     });
     let paths = [
         "spec.initContainers[0].securityContext.appArmorProfile",
-        "spec.initContainers[0].securityContext.seLinuxOptions",
         "spec.initContainers[0].securityContext.seccompProfile.localhostProfile",
         "metadata.annotations[container.apparmor.security.beta.kubernetes.io/c]",
         "spec.containers[0].volumeMounts[1].recursiveReadOnly",
     ];
     check(pod, &paths, 1);
+}
+
+#[test]
+fn a_label_is_ignored_without_se_linux() {
+    for (options, se_linux, is_ignored) in [
+        (json!({"level": "s0:c1"}), false, true),
+        (json!({"level": "s0:c1"}), true, false),
+        (json!({"type": "spc_t"}), false, false),
+    ] {
+        let pod = Pod::parse(
+            &json!({"spec": {"containers": [{"securityContext": {"seLinuxOptions": options}}]}}),
+        )
+        .unwrap();
+        let node = NodeFeatures {
+            se_linux,
+            ..NodeFeatures::default()
+        };
+        assert_eq!(
+            (ignores_se_linux(&pod, &node), fields(&pod, &node).len()),
+            (is_ignored, 0),
+            "{options}"
+        );
+    }
 }

@@ -42,6 +42,13 @@ impl Agents for Greeter {
         Err(Status::unimplemented("not part of this test"))
     }
 
+    async fn review_access(
+        &self,
+        _: Request<crate::proto::AccessRequest>,
+    ) -> Result<Response<crate::proto::AccessReview>, Status> {
+        Err(Status::unimplemented("not part of this test"))
+    }
+
     async fn issue_token(&self, _: Request<TokenRequest>) -> Result<Response<Token>, Status> {
         Err(Status::unimplemented("not part of this test"))
     }

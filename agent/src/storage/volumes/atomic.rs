@@ -29,56 +29,95 @@ pub fn write_owned(
     let version = version_of(files);
     let data = dir.join("..data");
     let old = fs::read_link(&data).ok();
-    if old.as_deref() != Some(Path::new(&version)) {
-        let target = dir.join(&version);
+    let (target, is_current) = (
+        dir.join(&version),
+        old.as_deref() == Some(Path::new(&version)),
+    );
+    if !is_current {
         // A version that was being written when the agent died.
-        if target.exists() {
-            fs::remove_dir_all(&target)?;
-        }
+        remove_version(&target)?;
+    }
+    if !target.exists() {
         fs::create_dir(&target)?;
         share_dir(dir, group)?;
         share_dir(&target, group)?;
-        for (path, (content, mode)) in files {
-            for (end, _) in path.match_indices('/') {
-                fs::create_dir_all(target.join(&path[..end]))?;
-                share_dir(&target.join(&path[..end]), group)?;
-            }
-            write_file(&target.join(path), content, *mode, group)?;
-            if let Some(owner) = owners.get(path) {
-                chown(target.join(path), Some(*owner), None)?;
-            }
+    }
+    for (path, (content, mode)) in files {
+        // The version's name proves nothing, because a power cut can leave its files empty.
+        if is_current && fs::read(target.join(path)).is_ok_and(|held| held == *content) {
+            continue;
         }
+        for (end, _) in path.match_indices('/') {
+            fs::create_dir_all(target.join(&path[..end]))?;
+            share_dir(&target.join(&path[..end]), group)?;
+        }
+        write_file(&target.join(path), content, *mode, group)?;
+        if let Some(owner) = owners.get(path) {
+            chown(target.join(path), Some(*owner), None)?;
+        }
+    }
+    if !is_current {
         let swap = dir.join("..data_tmp");
         let _ = fs::remove_file(&swap);
         symlink(&version, &swap)?;
         fs::rename(&swap, &data)?;
         if let Some(old) = old {
-            fs::remove_dir_all(dir.join(old))?;
+            remove_version(&dir.join(old))?;
         }
     }
     link_names(dir, files)
 }
 
-/// A link for each first component of the paths, and none besides.
-fn link_names(dir: &Path, files: &Files) -> io::Result<()> {
-    let names: BTreeSet<&str> = files
-        .keys()
-        .filter_map(|path| path.split('/').next())
-        .collect();
-    for name in &names {
-        let link = dir.join(name);
-        if fs::symlink_metadata(&link).is_err() {
-            symlink(Path::new("..data").join(name), &link)?;
+fn remove_version(dir: &Path) -> io::Result<()> {
+    match fs::remove_dir_all(dir) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        outcome => outcome,
+    }
+}
+
+/// Creates a directory that outlives every version, for another volume to be mounted on.
+pub(super) fn create_mount_point(dir: &Path, below: &Path, group: Option<u32>) -> io::Result<()> {
+    let mut path = dir.to_owned();
+    for part in below {
+        path.push(part);
+        if fs::symlink_metadata(&path).is_err() {
+            fs::create_dir(&path)?;
+            share_dir(&path, group)?;
         }
     }
-    for entry in fs::read_dir(dir)? {
-        let entry = entry?;
-        let name = entry.file_name();
-        let stale = name
-            .to_str()
-            .is_some_and(|name| !name.starts_with("..") && !names.contains(name));
-        if stale && entry.file_type()?.is_symlink() {
-            fs::remove_file(entry.path())?;
+    Ok(())
+}
+
+/// A link for each first component of the paths, and none besides. A directory that leads to a mount point has the links inside.
+fn link_names(dir: &Path, files: &Files) -> io::Result<()> {
+    let mut prefixes = vec![String::new()];
+    while let Some(prefix) = prefixes.pop() {
+        let below = files
+            .range(prefix.clone()..)
+            .map_while(|(path, _)| path.strip_prefix(&prefix));
+        let mut missing: BTreeSet<&str> = below.filter_map(|path| path.split('/').next()).collect();
+        for entry in fs::read_dir(dir.join(&prefix))? {
+            let entry = entry?;
+            let (name, kind) = (
+                entry.file_name().to_string_lossy().into_owned(),
+                entry.file_type()?,
+            );
+            let is_wanted = missing.remove(name.as_str());
+            if prefix.is_empty() && name.starts_with("..") {
+                continue;
+            }
+            if kind.is_dir() {
+                prefixes.push(format!("{prefix}{name}/"));
+            } else if kind.is_symlink() && !is_wanted {
+                fs::remove_file(entry.path())?;
+            }
+        }
+        let up = "../".repeat(prefix.matches('/').count());
+        for name in missing {
+            symlink(
+                format!("{up}..data/{prefix}{name}"),
+                dir.join(&prefix).join(name),
+            )?;
         }
     }
     Ok(())
@@ -94,7 +133,8 @@ fn share_dir(dir: &Path, group: Option<u32>) -> io::Result<()> {
 fn write_file(path: &Path, content: &[u8], mode: u32, group: Option<u32>) -> io::Result<()> {
     let mut file = fs::OpenOptions::new()
         .write(true)
-        .create_new(true)
+        .create(true)
+        .truncate(true)
         .mode(0o600)
         .open(path)?;
     file.write_all(content)?;

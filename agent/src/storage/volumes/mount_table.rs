@@ -101,18 +101,22 @@ pub fn unmount_below_except(dir: &Path, kept: Option<&Path>) -> io::Result<()> {
     if mounted.is_empty() {
         return Ok(());
     }
-    // Outermost first, and private: unmounting inside a bind mount of a shared host directory would unmount the host's own mounts too.
-    for path in mounted.iter().rev() {
-        let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
-        if mount(None::<&str>, path, None::<&str>, private, None::<&str>).is_ok() {
-            let _ = umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
-        }
-    }
+    // Outermost first.
+    mounted.iter().rev().for_each(|path| detach(path));
     match find()?.first() {
         Some(left) => Err(io::Error::other(format!(
             "failed to unmount {}",
             left.display()
         ))),
         None => Ok(()),
+    }
+}
+
+/// Does nothing unless `path` is a mount point.
+pub(super) fn detach(path: &Path) {
+    // Unmounting inside a bind mount of a shared host directory would unmount the host's own mounts too.
+    let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
+    if mount(None::<&str>, path, None::<&str>, private, None::<&str>).is_ok() {
+        let _ = umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
     }
 }

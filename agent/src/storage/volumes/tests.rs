@@ -1,5 +1,6 @@
 //! Volumes in temporary directories.
 
+mod as_the_kubelet;
 mod container;
 
 use std::collections::BTreeMap;

@@ -13,6 +13,7 @@ pub use config::PodSecurityConfig;
 use crate::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
 use eventstore::Key;
 use kinds::kind::Checked;
+use kinds::resources::core::pod::workload::template_path;
 use policy::{Level, PREFIX, Policy, Standard};
 use serde_json::Value;
 use subject::{Subject, Violation};
@@ -92,20 +93,6 @@ impl PodSecurity {
             Origin::Client => Vec::from_iter(would_violate(policy.warn)),
             _ => Vec::new(),
         })
-    }
-}
-
-fn template_path(resource: &str) -> Option<&'static str> {
-    match resource {
-        "podtemplates" => Some("/template"),
-        "batch/cronjobs" => Some("/spec/jobTemplate/spec/template"),
-        "replicationcontrollers"
-        | "apps/replicasets"
-        | "apps/deployments"
-        | "apps/statefulsets"
-        | "apps/daemonsets"
-        | "batch/jobs" => Some("/spec/template"),
-        _ => None,
     }
 }
 

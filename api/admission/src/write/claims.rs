@@ -35,6 +35,12 @@ pub fn api_service_address(service_cidr: &str) -> Checked<IpAddr> {
     Ok(AddressRange::parse_all(service_cidr)?[0].at(1))
 }
 
+/// The tenth, which charts and kubelets expect the Service `kube-system/kube-dns` at. None if the range is too small.
+pub fn dns_service_address(service_cidr: &str) -> Checked<Option<IpAddr>> {
+    let range = AddressRange::parse_all(service_cidr)?[0];
+    Ok(Some(range.at(10)).filter(|address| range.holds(*address)))
+}
+
 /// At most `max` writes that bring the IPAddress objects into line with the claims. One that names the wrong Service is deleted by
 /// one call and created by the next.
 pub fn address_repairs(view: &View, max: usize) -> Vec<(Key, Operation)> {

@@ -48,6 +48,11 @@ impl Pending {
     }
 
     fn create(&mut self, env: &Environment, cluster: &Overlay) -> Result<Effect, Refusal> {
+        if self.has_stray_version {
+            return Err(Stage::Precondition.refuses(StatusError::unknown(
+                "resourceVersion should not be set on objects to be created",
+            )));
+        }
         if let Some(existing) = cluster.base().get(&self.key).or(cluster.get(&self.key)) {
             let (group, plural, name) = (&self.kind.group, &self.kind.plural, &self.key.name);
             let generated = self.has_generated_name;

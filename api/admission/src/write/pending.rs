@@ -32,6 +32,7 @@ pub struct Pending {
     pub(super) is_optional: bool,
     pub(super) options: RequestOptions,
     pub(super) skips_review: bool,
+    pub(super) has_stray_version: bool,
     /// What policies and webhooks have changed, in order.
     pub(super) mutations: Vec<Mutation>,
 }
@@ -177,6 +178,7 @@ impl Pending {
             is_optional,
             options: write.options,
             skips_review: write.skips_review,
+            has_stray_version: write.has_stray_version,
             mutations: Vec::new(),
         })
     }

@@ -41,7 +41,12 @@ fn check_update(write: &Pending, current: &Object, is_patch: bool) -> Checked<()
         kind.plural,
         current.uid()
     );
-    Err(conflict(write, &why))
+    Err(StatusError::conflict(
+        &kind.group,
+        &kind.plural,
+        &key.name,
+        &why,
+    ))
 }
 
 fn check_delete(write: &Pending, current: &Object, options: &DeleteOptions) -> Checked<()> {
@@ -66,6 +71,7 @@ fn check_delete(write: &Pending, current: &Object, options: &DeleteOptions) -> C
     Ok(())
 }
 
+/// For a deletion, Kubernetes names the kind and not the resource.
 fn conflict(write: &Pending, why: &str) -> StatusError {
-    StatusError::conflict(&write.kind.group, &write.kind.plural, &write.key.name, why)
+    StatusError::conflict(&write.kind.group, &write.kind.kind, &write.key.name, why)
 }

@@ -55,6 +55,8 @@ pub struct Write {
     pub options: RequestOptions,
     /// Policies and webhooks do not see it, because it is a step that Kubernetes takes below admission, as an eviction's deletion is.
     pub skips_review: bool,
+    /// A `POST` named a resource version. As in Kubernetes, that is refused after admission.
+    pub has_stray_version: bool,
 }
 
 /// The query parameters that a review shows in `options`, besides `dryRun`. Empty if they were not given.
@@ -78,6 +80,7 @@ impl Write {
             expectations: Vec::new(),
             options: RequestOptions::default(),
             skips_review: false,
+            has_stray_version: false,
         }
     }
 }

@@ -2,8 +2,8 @@
 
 use super::{Aggregator, ApiService, Documents, lock};
 use bytes::Bytes;
-use http::{HeaderMap, HeaderName, HeaderValue, Request, StatusCode, header};
-use http_body_util::{BodyExt, Empty, Limited};
+use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, header};
+use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use std::sync::Arc;
@@ -98,12 +98,34 @@ impl Aggregator {
         user: &User,
         path: &str,
     ) -> Result<(StatusCode, Value), String> {
+        self.send_as(service, user, Method::GET, path, None).await
+    }
+
+    /// The same with any method. The body of a PATCH is a merge patch.
+    pub async fn send_as(
+        &self,
+        service: &ApiService,
+        user: &User,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(StatusCode, Value), String> {
         let exchange = async {
-            let mut request = Request::get(path)
+            let content_type = if method == Method::PATCH {
+                "application/merge-patch+json"
+            } else {
+                "application/json"
+            };
+            let mut request = Request::builder()
+                .method(method)
+                .uri(path)
+                .header(header::CONTENT_TYPE, content_type)
                 .header(header::HOST, service.authority())
                 .header(header::ACCEPT, "application/json")
                 .header(header::CONNECTION, "close")
-                .body(Empty::<Bytes>::new())?;
+                .body(Full::<Bytes>::from(
+                    body.map(Value::to_string).unwrap_or_default(),
+                ))?;
             request.headers_mut().extend(identity_headers(user)?);
             let io = TokioIo::new(self.connect(service, "system:apiserver").await?);
             let (mut sender, connection) = hyper::client::conn::http1::handshake(io).await?;

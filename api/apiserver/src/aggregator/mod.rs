@@ -80,6 +80,21 @@ impl Aggregator {
         services.1.clone()
     }
 
+    pub(crate) fn availability(&self) -> Vec<(String, bool, u64)> {
+        self.services()
+            .values()
+            .map(|it| (it.name.clone(), it.is_available(), it.outages))
+            .collect()
+    }
+
+    /// The service's `APIResourceList`, if the last request for it succeeded.
+    pub fn resources(&self, service: &ApiService) -> Option<Arc<Value>> {
+        lock(&self.documents)
+            .get(&service.name)
+            .filter(|it| it.is_current)
+            .map(|it| it.resources.clone())
+    }
+
     pub(crate) fn find(&self, group: &str, version: &str) -> Option<Arc<ApiService>> {
         let found = self.services().get(&format!("{version}.{group}")).cloned();
         found.filter(|service| service.is_proxied() && service.group == group)
@@ -152,8 +167,14 @@ fn read(view: &View, known: &Services) -> Services {
     Services::from_iter(objects.map(|object| {
         let same = known.get(&*object.key.name);
         let same = same.filter(|service| service.revision == object.revision());
-        let service = same.cloned();
-        let service = service.unwrap_or_else(|| Arc::new(ApiService::of(object)));
+        let service = same.cloned().unwrap_or_else(|| {
+            let mut service = ApiService::of(object);
+            if let Some(before) = known.get(&service.name) {
+                service.outages =
+                    before.outages + u64::from(before.is_available() && !service.is_available());
+            }
+            Arc::new(service)
+        });
         (service.name.clone(), service)
     }))
 }

@@ -19,6 +19,8 @@ pub struct ApiService {
     /// The status, reason and message of the condition `Available`.
     pub available: [String; 3],
     pub(super) revision: u64,
+    /// How often this server has seen it become unavailable.
+    pub(super) outages: u64,
     pub(super) group_priority: i64,
     pub(super) version_priority: i64,
 }
@@ -55,6 +57,7 @@ impl ApiService {
             available: ["status", "reason", "message"]
                 .map(|field| condition.map_or("", |found| text(&found[field])).to_owned()),
             revision: object.revision(),
+            outages: 0,
             group_priority: spec["groupPriorityMinimum"].as_i64().unwrap_or_default(),
             version_priority: spec["versionPriority"].as_i64().unwrap_or_default(),
         }

@@ -82,7 +82,7 @@ pub(crate) async fn identify(
 }
 
 /// None if the request has no credentials.
-async fn authenticate(
+pub async fn authenticate(
     api: &ApiState,
     caller: &Caller,
     headers: &HeaderMap,

@@ -6,8 +6,10 @@ pub(crate) mod authentication;
 pub mod authorization;
 mod front_proxy;
 mod impersonation;
+pub(crate) mod measure;
 pub mod own_routes;
 pub(crate) mod past;
 pub(crate) mod requester;
 
 pub use crate::bearer;
+pub use authentication::authenticate;

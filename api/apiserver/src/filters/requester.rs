@@ -6,6 +6,8 @@ use crate::state::ApiState;
 use futures::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio::time::Instant;
 use types::access::{Access, Decision, HeldRules, Requester, User};
 use types::error::StatusError;
 
@@ -18,6 +20,7 @@ pub(crate) type Warnings = Arc<Mutex<Vec<String>>>;
 const MAX_WARNINGS: usize = 100;
 
 pub(crate) struct ApiRequester {
+    pub waits: Waits,
     pub api: Arc<ApiState>,
     pub user: User,
     pub annotations: Annotations,
@@ -47,6 +50,10 @@ impl ApiRequester {
 }
 
 impl Requester for ApiRequester {
+    fn waited(&self, time: Duration) {
+        self.waits.add(time);
+    }
+
     fn user(&self) -> &User {
         &self.user
     }
@@ -110,5 +117,26 @@ impl Requester for ApiRequester {
         let annotations = self.annotations.lock();
         let mut annotations = annotations.unwrap_or_else(PoisonError::into_inner);
         annotations.insert(key.to_owned(), value);
+    }
+}
+
+/// How long a request has waited in queues and for webhooks, and when its last wait ended.
+#[derive(Clone, Default)]
+pub(crate) struct Waits(Arc<Mutex<(Duration, Option<Instant>)>>);
+
+impl Waits {
+    /// For a wait that ends now. Waits that overlap count once.
+    pub fn add(&self, time: Duration) {
+        if let Ok(mut waits) = self.0.lock() {
+            let new = waits
+                .1
+                .replace(Instant::now())
+                .map_or(time, |ended| time.min(ended.elapsed()));
+            waits.0 += new;
+        }
+    }
+
+    pub fn total(&self) -> Duration {
+        self.0.lock().map(|waits| waits.0).unwrap_or_default()
     }
 }

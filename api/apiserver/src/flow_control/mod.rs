@@ -49,6 +49,15 @@ pub(crate) struct Admitted {
     is_list: bool,
 }
 
+/// The seats of each limited priority level.
+pub(crate) fn nominal_seats(view: &View) -> Vec<(String, usize)> {
+    Config::read(view)
+        .levels
+        .into_iter()
+        .map(|(name, limits)| (name, limits.nominal))
+        .collect()
+}
+
 impl FlowControl {
     pub fn new(view: &View) -> Self {
         let (config, seats) = (Config::read(view), Seats::default());

@@ -18,11 +18,6 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     commit::check_reply(call)?;
     let options = WriteOptions::read(call, "CreateOptions")?;
     let (mut object, warnings) = body::decode_body(call, target.kind.schema(), options.validation)?;
-    if names_a_version(&object) {
-        return Err(StatusError::unknown(
-            "resourceVersion should not be set on objects to be created",
-        ));
-    }
     body::put_in_namespace(target, &mut object)?;
     let created = create(call, target, object, &options, Intent::Create).await?;
     created.after_warnings(warnings).reply(call, target, 201)
@@ -54,6 +49,7 @@ pub(super) async fn create(
     let mut planner = |_: &View| {
         let write = Write {
             manager: commit::field_manager(options, &intent),
+            has_stray_version: call.info.verb == "create" && names_a_version(&object),
             ..Write::new(&target.kind, key.clone(), Operation::Create(object.clone()))
         };
         Ok(Plan::new(intent.clone(), vec![write]))

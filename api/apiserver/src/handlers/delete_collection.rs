@@ -8,7 +8,7 @@ use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
 use crate::response::Reply;
 use encoding::weight;
-use eventstore::{Intent, json};
+use eventstore::Intent;
 use futures::{StreamExt, TryStreamExt};
 use types::error::StatusError;
 
@@ -21,7 +21,9 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     let include = call.include()?;
     let options = DeleteRequest::read(call)?;
     let selection = Selection::read(&call.query, target)?;
-    let moment = Moment::now(read::view(call, None).await?);
+    let view = read::view(call, None).await?;
+    let metadata = read::list_metadata(view.revision);
+    let moment = Moment::now(view);
     let objects = read::select(&moment, target, &selection).await?;
     let request = call.request();
     let deletions = (0..).zip(&objects).map(|(number, object)| {
@@ -36,10 +38,10 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             match delete::delete(&own, &one, &options, Intent::DeleteCollection).await {
                 Ok(deleted) => {
                     own.requester.warn(deleted.warnings);
-                    Ok(Some(deleted.object.to_value().to_string()))
+                    Ok(())
                 }
                 // Somebody else was quicker: it is what was asked for.
-                Err(error) if error.code == 404 => Ok(None),
+                Err(error) if error.code == 404 => Ok(()),
                 Err(error) => Err(error),
             }
         }
@@ -55,14 +57,16 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         true => 1,
         false => (WEIGHT_AT_ONCE / heaviest.max(1)).clamp(1, AT_ONCE),
     };
-    let deleted: Vec<Option<String>> = futures::stream::iter(deletions)
+    futures::stream::iter(deletions)
         .buffered(at_once)
-        .try_collect()
+        .try_collect::<()>()
         .await?;
-    let deleted = deleted
-        .into_iter()
-        .filter_map(|text| json::parse(text?.as_bytes(), json::MAX_DEPTH).ok());
-    let metadata = read::list_metadata(call.replica().view().revision);
+    // The answer is the list as it was before. A Secret whose key is lost is deleted too, but cannot be shown.
+    let deleted = objects
+        .iter()
+        .filter_map(|object| call.registry().secrets().open(object).ok())
+        .map(|object| object.to_value());
+
     let reply = Reply::decoded_list(
         accept,
         &target.kind,

@@ -48,26 +48,27 @@ impl DeleteRequest {
 
     /// From a DeleteOptions object.
     pub fn from_value(value: &Value) -> Result<Self, StatusError> {
-        let invalid = |error: FieldError| options_invalid("DeleteOptions", &[error]);
+        let mut errors = Vec::new();
         let policy = value["propagationPolicy"].as_str();
         let orphans = value["orphanDependents"].as_bool();
         if policy.is_some() && orphans.is_some() {
-            return Err(invalid(FieldError::invalid(
+            errors.push(FieldError::invalid(
                 "propagationPolicy",
                 policy.unwrap_or_default(),
                 "orphanDependents and deletionPropagation cannot be both set",
-            )));
+            ));
         }
         let propagation = match (policy, orphans) {
             (Some("Foreground"), _) => Some(Propagation::Foreground),
             (Some("Background"), _) | (None, Some(false)) => Some(Propagation::Background),
             (Some("Orphan"), _) | (None, Some(true)) => Some(Propagation::Orphan),
             (Some(other), _) => {
-                return Err(invalid(FieldError::not_supported(
+                errors.push(FieldError::not_supported(
                     "propagationPolicy",
                     other,
                     &["Foreground", "Background", "Orphan", "nil"],
-                )));
+                ));
+                None
             }
             (None, None) => None,
         };
@@ -76,13 +77,12 @@ impl DeleteRequest {
             match mode.as_str().unwrap_or_default() {
                 "All" => dry_run = true,
                 other => {
-                    return Err(invalid(FieldError::not_supported(
-                        "dryRun",
-                        other,
-                        &["All"],
-                    )));
+                    errors.push(FieldError::not_supported("dryRun", other, &["All"]));
                 }
             }
+        }
+        if !errors.is_empty() {
+            return Err(options_invalid("DeleteOptions", &errors));
         }
         let text = |field: &str| value["preconditions"][field].as_str().map(str::to_owned);
         let options = DeleteOptions {
@@ -111,28 +111,38 @@ impl DeleteRequest {
     }
 }
 
-/// A DELETE's body, whatever kind it calls itself.
+/// A DELETE's body. A mistyped `dryRun` or precondition must not be ignored, because the object would be deleted.
 fn read_body(call: &RequestContext) -> Result<Value, StatusError> {
     let refuse = |error: String| {
         StatusError::bad_request(format!(
             "couldn't get version/kind; json parse error: {error}"
         ))
     };
-    match body_encoding(&call.content_type())? {
+    let schema = SchemaSet::builtin()
+        .get(DELETE_OPTIONS)
+        .expect("the schema table has the options of a DELETE: a test reads them");
+    let value = match body_encoding(&call.content_type())? {
         Encoding::Protobuf => {
-            let schema = SchemaSet::builtin()
-                .get(DELETE_OPTIONS)
-                .expect("the schema table has the options of a DELETE: a test reads them");
-            let read = protobuf::open(&call.body)
-                .and_then(|envelope| protobuf::read(schema, envelope.message));
-            read.map_err(StatusError::bad_request)
+            let envelope = protobuf::open(&call.body).map_err(StatusError::bad_request)?;
+            check_kind(&envelope.kind)?;
+            return protobuf::read(schema, envelope.message).map_err(StatusError::bad_request);
         }
-        Encoding::Json => json_schema::parse(&call.body)
-            .map(|parsed| parsed.value)
-            .map_err(refuse),
-        Encoding::Yaml => yaml::parse(&call.body)
-            .map(|(value, _)| value)
-            .map_err(refuse),
+        Encoding::Json => json_schema::parse(&call.body).map_err(refuse)?.value,
+        Encoding::Yaml => yaml::parse(&call.body).map_err(refuse)?.0,
+    };
+    check_kind(value["kind"].as_str().unwrap_or_default())?;
+    if !value.is_null() {
+        schema::decode::convert(schema, value.clone()).map_err(StatusError::bad_request)?;
+    }
+    Ok(value)
+}
+
+fn check_kind(kind: &str) -> Result<(), StatusError> {
+    match kind {
+        "" | "DeleteOptions" => Ok(()),
+        _ => Err(StatusError::bad_request(format!(
+            "the body of a DELETE must be DeleteOptions, not {kind}"
+        ))),
     }
 }
 

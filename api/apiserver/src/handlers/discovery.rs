@@ -1,20 +1,15 @@
 //! The non-resource paths: discovery and OpenAPI, from the request's catalog, and version, health and metrics.
 
-use super::openapi;
 use super::resource_metrics::{self, discovery::with_group};
+use super::{health, openapi};
 use crate::request::RequestContext;
 use crate::request::negotiate::{Accept, Encoding};
 use crate::request::request_info::ResourcePath;
 use crate::response::Reply;
 use kinds::discovery::{self, Aggregated, version};
 use serde_json::{Value, json};
-use std::time::Duration;
-use tokio::time::Instant;
 use types::error::StatusError;
 use types::json::items;
-
-/// Less than those who probe wait for an answer.
-const READY_WAIT: Duration = Duration::from_secs(2);
 
 pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_end_matches('/');
@@ -73,14 +68,57 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
             call,
             &version::document(types::build::current(), &platform()),
         ),
-        ["healthz" | "livez" | "readyz", check @ ..] => Ok(health(call, parts[0], check).await),
+        ["healthz" | "livez" | "readyz", check @ ..] => Ok(health::serve(call, parts[0], check)
+            .await
+            .unwrap_or_else(not_found_page)),
+        ["metrics", "slis"] => Ok(health::indicators(call).await),
+        [] => document(call, &index(call)),
         ["metrics"] => Ok(Reply::new(
             200,
-            "application/openmetrics-text; version=1.0.0; charset=utf-8",
-            call.api.metrics().print(call.api.catalogs()),
+            crate::metrics::CONTENT_TYPE,
+            call.api.metrics().print(
+                call.api.catalogs(),
+                &call.api.aggregator().availability(),
+                crate::flow_control::nominal_seats(&call.replica().view()),
+                &version::document(types::build::current(), &platform()),
+            ),
         )),
         _ => Ok(not_found_page()),
     }
+}
+
+/// The document at `/`.
+fn index(call: &RequestContext) -> Value {
+    let fixed = [
+        "/api",
+        "/api/v1",
+        "/apis",
+        "/apis/",
+        "/metrics",
+        "/metrics/slis",
+        "/openapi/v2",
+        "/openapi/v3",
+        "/openapi/v3/",
+        "/version",
+    ];
+    let mut paths = Vec::from_iter(
+        fixed
+            .map(str::to_owned)
+            .into_iter()
+            .chain(health::paths(&call.api)),
+    );
+    for group in items(&all_groups(call, call.catalog.discovery().groups())["groups"]) {
+        let versions = items(&group["versions"])
+            .iter()
+            .map(|version| &version["groupVersion"]);
+        paths.extend(
+            versions
+                .chain([&group["name"]])
+                .map(|name| format!("/apis/{}", types::json::text(name))),
+        );
+    }
+    paths.sort();
+    json!({"paths": paths})
 }
 
 /// `/apis` in either form, with the groups that are not in the catalog.
@@ -142,64 +180,4 @@ fn platform() -> String {
         other => other,
     };
     format!("{}/{architecture}", std::env::consts::OS)
-}
-
-/// `ok`, or what is wrong. Live: the process answers, and its log is sound. Ready and healthy: a majority confirms its leader too, for load
-/// balancers ask `healthz`, and must not send clients to a server that serves nobody; and a new cluster has the namespaces that they create
-/// their objects in.
-async fn health(call: &RequestContext, endpoint: &str, check: &[&str]) -> Reply {
-    let further = &call.api.readiness;
-    let mut names = vec!["ping", "log"];
-    if endpoint != "livez" {
-        names.extend(["leader", "secrets-key"]);
-        names.extend(further.iter().map(|check| check.name));
-    }
-    let excluded: Vec<&str> = call.query.all("exclude").collect();
-    let mut checks: Vec<(&str, Option<String>)> = Vec::new();
-    for name in &names {
-        // Only what is asked for is run: `healthz/ping` must not wait for a leader.
-        if excluded.contains(name) || check.first().is_some_and(|one| one != name) {
-            continue;
-        }
-        let fault = match *name {
-            "log" => call.replica().node().status().failed,
-            "leader" => {
-                let deadline = call.deadline.min(Instant::now() + READY_WAIT);
-                let confirmed = call.replica().linearizable(deadline).await;
-                confirmed.err().map(|error| error.to_string())
-            }
-            "secrets-key" => call.registry().secrets().fault(&call.replica().view()),
-            name => {
-                let check = further.iter().find(|check| check.name == name);
-                check.and_then(|check| (check.fault)(call.replica()))
-            }
-        };
-        checks.push((*name, fault));
-    }
-    if let [one] = check {
-        return match checks.iter().find(|(name, _)| name == one) {
-            None => not_found_page(),
-            Some((_, None)) => Reply::text(200, "ok"),
-            Some((_, Some(fault))) => Reply::text(500, format!("internal server error: {fault}\n")),
-        };
-    }
-    if !check.is_empty() {
-        return not_found_page();
-    }
-    let failed = checks.iter().any(|(_, fault)| fault.is_some());
-    if !failed && call.query.get("verbose").is_none() {
-        return Reply::text(200, "ok");
-    }
-    let lines: String = checks
-        .iter()
-        .map(|(name, fault)| match fault {
-            None => format!("[+]{name} ok\n"),
-            Some(fault) => format!("[-]{name} failed: {fault}\n"),
-        })
-        .collect();
-    let last = if failed { "failed" } else { "passed" };
-    Reply::text(
-        if failed { 500 } else { 200 },
-        format!("{lines}{endpoint} check {last}\n"),
-    )
 }

@@ -15,6 +15,7 @@ pub(crate) mod delete_collection;
 mod delete_options;
 pub(crate) mod discovery;
 mod eviction;
+pub(crate) mod health;
 pub(crate) mod log;
 mod openapi;
 pub(crate) mod patch;

@@ -88,8 +88,13 @@ impl Reviewer<'_> {
             (Some(answer), _) => answer,
             (None, Webhooks::Defer) => return Err(Halt::Deferred),
             (None, Webhooks::Call { deadline }) => {
-                self.call(invocation, question, deadline, ignores_failure)
-                    .await?
+                let (started, answer) = (
+                    Instant::now(),
+                    self.call(invocation, question, deadline, ignores_failure)
+                        .await?,
+                );
+                review.requester.waited(started.elapsed());
+                answer
             }
         };
         match answer {
@@ -183,9 +188,12 @@ impl Reviewer<'_> {
                 }
             }
         };
-        self.registry
-            .webhook_metrics()
-            .observe(webhook, outcome, started.elapsed());
+        self.registry.webhook_metrics().observe(
+            webhook,
+            types::json::text(&invocation.request["operation"]),
+            outcome,
+            started.elapsed(),
+        );
         self.answers.keep(question, &answer, bytes);
         Ok(answer)
     }

@@ -33,6 +33,8 @@ impl Caller {
 #[derive(Debug)]
 pub struct Credential {
     pub id: String,
+    /// When the certificate expires, in Unix seconds.
+    pub ends_s: Option<i64>,
     /// Empty if the subject has none. An error if it is ambiguous.
     pub uid: Result<String, String>,
 }

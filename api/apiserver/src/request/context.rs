@@ -26,6 +26,8 @@ pub struct RequestContext {
     pub query: Query,
     pub headers: HeaderMap,
     pub body: Bytes,
+    /// The connection's other end. No header changes it.
+    pub address: std::net::IpAddr,
     pub user: User,
     /// The same user, for admission.
     pub requester: Arc<dyn Requester>,
@@ -92,6 +94,7 @@ impl RequestContext {
             query: self.query.clone(),
             headers: self.headers.clone(),
             body: self.body.clone(),
+            address: self.address,
             user: self.user.clone(),
             requester: self.requester.clone(),
             request: Mutex::new(request),

@@ -3,6 +3,7 @@
 mod cloud;
 mod cluster_name;
 mod credentials;
+mod defaults;
 mod logs;
 mod network;
 mod node;
@@ -10,6 +11,7 @@ mod plugins;
 mod resources;
 mod rotation;
 mod security;
+mod serving;
 
 pub use cloud::Provider;
 
@@ -106,6 +108,8 @@ pub struct Args {
     node: node::Flags,
     #[command(flatten)]
     security: security::Flags,
+    #[command(flatten)]
+    serving: serving::Flags,
     /// Run this many simulated nodes instead of a real one. They report pods as running but start no containers
     #[arg(long, value_name = "N", conflicts_with = "remove")]
     simulated: Option<u32>,
@@ -161,7 +165,7 @@ async fn simulated(args: Args, count: u32) -> Result<ExitCode> {
 
 async fn real(args: Args) -> Result<ExitCode> {
     let resources = args.resources.to_config().map_err(anyhow::Error::msg)?;
-    let node_config = args.node.to_config()?;
+    let mut node_config = args.node.to_config()?;
     let mut stop = Box::pin(client::signal::shutdown_signal()?);
     let mut removal =
         signal(SignalKind::user_defined1()).context("failed to install the signal handlers")?;
@@ -171,25 +175,43 @@ async fn real(args: Args) -> Result<ExitCode> {
     };
     let cluster = match args.cluster {
         Some(cluster) => cluster,
-        None => std::fs::read(&node.ca)
+        None => std::fs::read(&node.files.ca)
             .map_err(anyhow::Error::from)
             .and_then(|bundle| cluster_name::of(&args.data_dir, &bundle))
             .with_context(|| {
                 format!(
                     "failed to read a PEM certificate from {}",
-                    node.ca.display()
+                    node.files.ca.display()
                 )
             })?,
     };
     let node_ip = args.node_ip.map(|ips| ips.primary);
+    let mut defaults = defaults::of_node(&args.data_dir, args.plugins.root_dir.as_deref())?;
+    // Another runtime reads the directory that its administrator has configured.
+    defaults.has_cni_dir &= node_config.runtime_endpoint.is_none();
+    let address = node_ip.or_else(|| agent::node::status::own_address(&node.servers));
+    if !args.remove {
+        let address = address
+            .context("this machine has no default route and no route to a server; set --node-ip")?;
+        if node_ip.is_none() && address.is_loopback() {
+            tracing::warn!(%address, "this machine has no default route, so other nodes cannot reach this one; set --node-ip");
+        }
+        node_config.port = args
+            .serving
+            .start(&node, address, &args.data_dir, defaults.listens)?;
+    }
+    node_config.certificates = node.certificates;
     let config = AgentConfig {
         node_name: node.name,
         cluster,
         images_dir: args.images.unwrap_or_else(|| args.data_dir.join("images")),
         data_dir: args.data_dir,
-        root_dir: args.plugins.root_dir,
+        root_dir: args
+            .plugins
+            .root_dir
+            .or(defaults.has_root_dir.then(|| defaults::ROOT_DIR.into())),
         servers: node.servers,
-        node_ip,
+        node_ip: address,
         pods: args.max_pods,
         resources,
         labels: args.label,
@@ -203,7 +225,7 @@ async fn real(args: Args) -> Result<ExitCode> {
         stop_grace: STOP_GRACE,
         registries_dir: args.registries,
         logs: args.logs.into_config(),
-        network: args.network.into_config(args.node_ip),
+        network: args.network.into_config(args.node_ip, defaults),
         security: args.security.into_config(),
     };
     let shutdown = async move {
@@ -215,7 +237,15 @@ async fn real(args: Args) -> Result<ExitCode> {
             _ = removal.recv() => StopMode::RemoveAll,
         }
     };
-    agent::run(config, node.dialer, shutdown).await?;
+    let mut mode = StopMode::LeavePods;
+    agent::run(config, node.dialer, async {
+        mode = shutdown.await;
+        mode
+    })
+    .await?;
+    if mode == StopMode::RemoveAll {
+        defaults::release(defaults);
+    }
     Ok(ExitCode::SUCCESS)
 }
 

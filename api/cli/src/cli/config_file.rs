@@ -187,14 +187,14 @@ mod tests {
         }
     }
 
-    /// Their settings are commented out as `#key = value`.
+    /// Most of their settings are commented out as `#key = value`.
     #[test]
     fn every_setting_of_the_packaged_files_is_valid() {
         let server = include_str!("../../../../packaging/server.toml");
         let agent = include_str!("../../../../packaging/agent.toml");
         let program = Cli::command();
         for (name, file) in [("server", server), ("agent", agent)] {
-            let lines = file.lines().filter_map(|line| line.strip_prefix('#'));
+            let lines = file.lines().map(|line| line.trim_start_matches('#'));
             let settings: Vec<&str> = lines.filter(|line| !line.starts_with(' ')).collect();
             let command = program.find_subcommand(name).unwrap();
             let arguments = arguments_of(command, &settings.join("\n"), &[]).unwrap();

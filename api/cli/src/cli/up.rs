@@ -42,7 +42,7 @@ pub struct Args {
     /// Leave the nodes' initialization and the load balancers to a cloud-controller-manager. Implies --no-load-balancer
     #[arg(long, value_name = "PROVIDER")]
     cloud_provider: Option<super::agent::Provider>,
-    /// The directory in which CSI drivers and device plugins find the first agent. Their usual manifests expect /var/lib/kubelet
+    /// The directory in which CSI drivers and device plugins find the first agent [default: /var/lib/kubelet, if it was free]
     #[arg(long, value_name = "DIR")]
     root_dir: Option<PathBuf>,
     /// Do not restart servers and agents that exit

@@ -110,10 +110,21 @@ pub fn agent(
         .with_context(|| format!("failed to create the directory {}", data.display()))?;
     let mut arguments = Arguments::new("agent", request);
     arguments.flag("--name", name);
-    arguments.flag("--data-dir", data);
+    arguments.flag("--data-dir", &data);
     arguments.flag("--images", directory.path("images"));
-    if let Some(root) = request.root_dir.as_ref().filter(|_| name == agent_name(1)) {
+    if name != agent_name(1) {
+        arguments.flag("--root-dir", data.canonicalize()?.join("kubelet"));
+        arguments.flag("--proxy-health-port", "0");
+    } else if let Some(root) = &request.root_dir {
         arguments.flag("--root-dir", root);
+    }
+    // The nodes share the servers' address, which only the CA's owner can approve. They can read the CA's key in any case.
+    if let Some(address) = agent::node::status::own_address(&Vec::from_iter(
+        urls(recorded).into_iter().map(|(_, url)| url),
+    )) {
+        let serving = pki.agent_serving(name, address)?;
+        arguments.flag("--tls-cert-file", serving.certificate);
+        arguments.flag("--tls-private-key-file", serving.key);
     }
     // Most of this machine's disk belongs to other programs, so its percentage in use says nothing about the cluster.
     if std::env::var_os(EVICTION_HARD_VARIABLE).is_none() {

@@ -15,6 +15,8 @@ pub struct Context {
     pub user: String,
     /// A random suffix of five characters out of `bcdfghjklmnpqrstvwxz2456789`, for `generateName` and what else needs one.
     pub suffix: String,
+    /// Further validation of a client's write. What the stored object already breaks is not reported.
+    pub client_rules: Option<fn(&super::Kind, &Value) -> Vec<FieldError>>,
 }
 
 /// The code of a resource. All methods are pure, and the defaults suit a kind that its schema describes fully.

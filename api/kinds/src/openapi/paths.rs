@@ -293,7 +293,9 @@ impl<'a> Paths<'a> {
                 }
             }
         }
-        operation["parameters"] = parameters.into();
+        if !parameters.is_empty() {
+            operation["parameters"] = parameters.into();
+        }
         self.answers(&mut operation, answer, served(&MEDIA_TYPES));
         self.insert(path, method, operation);
     }
@@ -328,12 +330,15 @@ impl<'a> Paths<'a> {
         let names = ["name", "namespace"]
             .into_iter()
             .filter(|name| path.contains(&format!("{{{name}}}")));
-        let parameters: Value = names
+        let parameters: Vec<Value> = names
             .map(|name| self.parameter(name, "path", "string"))
             .collect();
         let item = self.paths.entry(path).or_insert(Value::Null);
         item[method] = operation;
-        item["parameters"] = parameters;
+        // Go clients drop an empty list, so the document would change when they write it again.
+        if !parameters.is_empty() {
+            item["parameters"] = parameters.into();
+        }
     }
 
     fn parameter(&self, name: &str, place: &str, ty: &str) -> Value {

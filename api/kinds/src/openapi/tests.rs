@@ -23,6 +23,7 @@ fn find<'a>(value: &'a Value, name: &str, found: &mut Vec<&'a str>) {
 }
 
 fn assert_consistent(document: &Value) {
+    assert!(!document["paths"].to_string().contains(r#""parameters":[]"#));
     let (mut references, mut ids) = (Vec::new(), Vec::new());
     find(document, "$ref", &mut references);
     for reference in references {

@@ -38,6 +38,7 @@ pub mod selector;
 pub mod status;
 pub mod storage;
 pub mod strategy;
+pub mod strict_pods;
 
 use crate::kind::KindRow;
 

@@ -16,6 +16,7 @@ use types::error::{FieldError, StatusError};
 /// What a test's request knows.
 pub fn context() -> Context {
     Context {
+        client_rules: None,
         now: "2026-01-02T03:04:05Z".to_owned(),
         user: "admin".to_owned(),
         suffix: "x7k2m".to_owned(),

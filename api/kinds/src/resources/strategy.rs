@@ -17,6 +17,12 @@ pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec
     let mut errors = metadata::validate(kind, object);
     errors.extend(kind.strategy.validate(object));
     errors.extend(kind.strategy.validate_create(object));
+    errors.extend(
+        context
+            .client_rules
+            .into_iter()
+            .flat_map(|rules| rules(kind, object)),
+    );
     refuse(kind, object, errors)?;
     Ok(kind.strategy.warnings(None, object))
 }
@@ -36,6 +42,14 @@ pub fn update(
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate(new));
     errors.extend(kind.strategy.validate_update(old, new));
+    if let Some(rules) = context.client_rules {
+        let known = std::cell::LazyCell::new(|| rules(kind, old));
+        errors.extend(
+            rules(kind, new)
+                .into_iter()
+                .filter(|error| !known.contains(error)),
+        );
+    }
     refuse(kind, new, errors)?;
     Ok(kind.strategy.warnings(Some(old), new))
 }

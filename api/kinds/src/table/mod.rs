@@ -116,7 +116,19 @@ pub fn row(kind: &Kind, object: &Value, include: IncludeObject, now_ms: i64) -> 
             whole
         }
     };
-    json!({"cells": kind.strategy.cells(object, now_ms), "object": shown})
+    let mut row = json!({"cells": kind.strategy.cells(object, now_ms)});
+    let phase = &object["status"]["phase"];
+    let ending = match (&*kind.group, &*kind.kind, phase.as_str()) {
+        ("", "Pod", Some("Succeeded")) => Some("The pod has completed successfully."),
+        ("", "Pod", Some("Failed")) => Some("The pod failed."),
+        _ => None,
+    };
+    if let Some(message) = ending {
+        row["conditions"] =
+            json!([{"type": "Completed", "status": "True", "reason": phase, "message": message}]);
+    }
+    row["object"] = shown;
+    row
 }
 
 pub fn name(object: &Value) -> Value {

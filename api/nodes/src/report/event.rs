@@ -39,7 +39,7 @@ impl Writer {
             .await
     }
 
-    async fn write_node_event(
+    pub(super) async fn write_node_event(
         &self,
         severity: Severity,
         reason: &str,

@@ -75,6 +75,12 @@ impl Writer {
         }
         let spec = validate::node_spec(&said["spec"])?;
         let cloud = Cloud::of(&said);
+        let boot_id = |status: &Value| types::json::text(&status["nodeInfo"]["bootID"]).to_owned();
+        let last_boot = self
+            .replica
+            .view()
+            .get(&self.node_key())
+            .map(|node| boot_id(&node.to_value()["status"]));
         self.change(&self.node_key(), &|current| {
             let Some(object) = current else {
                 let mut node = json!({
@@ -118,6 +124,13 @@ impl Writer {
             Some((Intent::Status, operations))
         })
         .await?;
+        if let Some((before, now)) = last_boot.zip(status.as_ref().map(boot_id))
+            && !(before.is_empty() || before == now || hello.simulated)
+        {
+            let message = format!("Node {} has been rebooted, boot id: {now}", self.node);
+            self.write_node_event(Severity::Warning, "Rebooted", &message)
+                .await?;
+        }
         for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
             self.report_refused_label(name, value, &why).await?;
         }

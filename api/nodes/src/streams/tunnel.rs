@@ -43,6 +43,9 @@ impl Hub {
     pub(super) async fn open_tunnel(&self, request: TunnelRequest) -> Result<Tunnel, StreamError> {
         let permit = self.0.stream_pools.tunnel(&request);
         let permit = Arc::new(permit.map_err(StreamError::too_many)?);
+        if let Some(kubelet) = self.kubelet(&request.node_name) {
+            return kubelet.tunnel(request, permit).await;
+        }
         let (outgoing, to_agent) = mpsc::channel(FRAME_QUEUE);
         let to_agent = ReceiverStream::new(to_agent).boxed();
         let held_here = self.sessions().contains_key(&request.node_name);

@@ -3,6 +3,7 @@
 //! `notBefore` is backdated for clock skew, so it does not tell when a certificate was issued. Reckon puts that time into the serial number.
 
 use super::SERVERS_GROUP;
+use super::request::{alternative_names, hosts};
 use eventstore::Digest;
 use rcgen::SerialNumber;
 use rustls_pki_types::CertificateDer;
@@ -29,6 +30,8 @@ pub struct Issued {
     /// Unix milliseconds. `notBefore` if the serial number does not tell.
     pub issued_ms: i64,
     pub ends_s: i64,
+    /// Its addresses and DNS names. A server of an earlier release reports none.
+    pub hosts: Vec<String>,
 }
 
 impl Issued {
@@ -41,7 +44,10 @@ impl Issued {
         let serial = certificate.raw_serial();
         let hex: Vec<String> = serial.iter().map(|byte| format!("{byte:02x}")).collect();
         let key: &[u8] = &certificate.public_key().subject_public_key.data;
+        let names = certificate.subject_alternative_name().ok().flatten();
+        let names = alternative_names(names.iter().flat_map(|it| &it.value.general_names));
         Some(Self {
+            hosts: hosts(&names.unwrap_or_default()),
             name: name.to_owned(),
             is_server: groups.any(|group| group.as_str().is_ok_and(|it| it == SERVERS_GROUP)),
             serial: hex.concat().trim_start_matches('0').to_owned(),

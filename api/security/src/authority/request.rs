@@ -2,8 +2,8 @@
 
 use super::{Authority, Now, certificate_pem, issued, set_validity, subject};
 use rcgen::{
-    BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyUsagePurpose, SanType, SubjectPublicKeyInfo,
+    CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType,
+    SubjectPublicKeyInfo,
 };
 use std::net::IpAddr;
 use x509_parser::extensions::{GeneralName, ParsedExtension};
@@ -12,8 +12,6 @@ use x509_parser::prelude::X509CertificationRequest;
 /// For clock skew. From `SHORT_S` on it is part of the lifetime, as in Kubernetes.
 pub(super) const BACKDATE_S: i64 = 300;
 const SHORT_S: i64 = 8 * 3_600;
-/// The issuer of serving certificates. It has the CA's key under another name, so nothing that it signs chains to the cluster's CA.
-const SERVING_ISSUER: &str = "reckon-kubelet-serving-ca";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
@@ -28,7 +26,7 @@ pub(crate) struct Terms {
 }
 
 impl Authority {
-    /// The certificate as PEM. A serving certificate is followed by its issuer's.
+    /// The certificate as PEM.
     pub(crate) fn sign_request(
         &self,
         request: &X509CertificationRequest,
@@ -54,34 +52,13 @@ impl Authority {
         let failed = |error: rcgen::Error| error.to_string();
         let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(failed)?;
         let signing_key = self.issuer.key();
-        let (unnamed, issuer_pem) = match terms.purpose {
-            Purpose::Client => {
-                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
-                (params.signed_by(&key, &self.issuer), String::new())
-            }
-            Purpose::Serving => {
-                params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth];
-                let issuer = self.serving_issuer(now)?;
-                let issuer_pem = issuer.self_signed(signing_key).map_err(failed)?.pem();
-                let issuer = Issuer::new(issuer, signing_key);
-                (params.signed_by(&key, &issuer), issuer_pem)
-            }
-        };
-        let unnamed = unnamed.map_err(failed)?;
+        params.extended_key_usages = vec![match terms.purpose {
+            Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
+            Purpose::Serving => ExtendedKeyUsagePurpose::ServerAuth,
+        }];
+        let unnamed = params.signed_by(&key, &self.issuer).map_err(failed)?;
         let der = subject::replace(unnamed.der(), info.subject.as_raw(), signing_key)?;
-        Ok(certificate_pem(&der) + &issuer_pem)
-    }
-
-    fn serving_issuer(&self, now: Now) -> Result<CertificateParams, String> {
-        let mut params = CertificateParams::default();
-        params.distinguished_name = DistinguishedName::new();
-        let name = &mut params.distinguished_name;
-        name.push(DnType::CommonName, SERVING_ISSUER);
-        params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-        params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        params.serial_number = Some(issued::serial_number(now.issued_ms)?);
-        set_validity(&mut params, now.unix_s - BACKDATE_S..self.ends_s);
-        Ok(params)
+        Ok(certificate_pem(&der))
     }
 }
 
@@ -117,4 +94,22 @@ pub(super) fn alternative_names<'a>(
             _ => None,
         })
         .collect()
+}
+
+/// The addresses and the DNS names among them, each in one spelling.
+pub(crate) fn hosts(names: &[SanType]) -> Vec<String> {
+    let hosts = names.iter().filter_map(|name| match name {
+        SanType::DnsName(name) => Some(canonical_host(name.as_str())),
+        SanType::IpAddress(address) => Some(address.to_canonical().to_string()),
+        _ => None,
+    });
+    hosts.collect()
+}
+
+pub(crate) fn canonical_host(host: &str) -> String {
+    let host = host.trim_matches(['[', ']']).trim_end_matches('.');
+    host.parse::<IpAddr>().map_or_else(
+        |_| host.to_ascii_lowercase(),
+        |address| address.to_canonical().to_string(),
+    )
 }

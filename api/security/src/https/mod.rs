@@ -41,9 +41,9 @@ pub fn connector(ca_pem: &[u8], identity: Option<&ClientIdentity>) -> Result<Tls
 }
 
 /// Accepts any certificate, for an APIService with `insecureSkipTLSVerify`.
-pub fn unverified_connector(identity: &ClientIdentity) -> Result<TlsConnector, String> {
+pub fn unverified_connector(identity: Option<&ClientIdentity>) -> Result<TlsConnector, String> {
     let algorithms = default_provider().signature_verification_algorithms;
-    connector_with(Arc::new(unverified::AnyServer(algorithms)), Some(identity))
+    connector_with(Arc::new(unverified::AnyServer(algorithms)), identity)
 }
 
 fn connector_with(

@@ -216,6 +216,7 @@ mod tests {
                 key: key.to_owned(),
                 issued_ms,
                 ends_s: 0,
+                hosts: Default::default(),
             };
             let found = list.find(&certificate).map(|found| found.at_ms);
             assert_eq!(found, expected, "{certificate:?}");

@@ -37,6 +37,14 @@ impl ServerCertVerifier for PeerVerifier {
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
         let certificate = Issued::from_der(end_entity).ok_or(CertificateError::BadEncoding)?;
+        // A node's serving certificate may have the same address.
+        if certificate
+            .name
+            .starts_with(crate::authority::NODE_USER_PREFIX)
+            && !certificate.is_server
+        {
+            return Err(CertificateError::InvalidPurpose.into());
+        }
         if self.revocations.find(&certificate).is_some() {
             return Err(CertificateError::Revoked.into());
         }

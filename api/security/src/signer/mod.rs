@@ -5,7 +5,9 @@
 
 mod approver;
 mod cleaner;
+mod owners;
 mod policy;
+mod serving;
 #[cfg(test)]
 mod tests;
 
@@ -21,6 +23,7 @@ use kinds::kind::Subresource;
 use kinds::resources::certificates::request::RESOURCE;
 use policy::Signer;
 use serde_json::{Value, json};
+use serving::CachedOwners;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -40,11 +43,16 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 const BATCH_MAX: usize = 100;
 /// The condition of an approved request that no server can sign. Signing removes it.
 const UNAVAILABLE: &str = "SignerUnavailable";
+/// The condition of a request for a serving certificate that is not approved automatically. Signing removes it.
+pub const APPROVAL_REQUIRED: &str = "ApprovalRequired";
+const AUTO_APPROVED: &str = "AutoApproved";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Stage {
     /// A node's client certificate, which may be approved automatically.
     Pending,
+    /// The same for its serving certificate.
+    PendingServing,
     Approved(Signer),
     /// It is finished, or waits for someone else.
     Other,
@@ -65,6 +73,7 @@ pub struct Signers {
     pub connections: Connections,
     /// The longest lifetime of a certificate, in seconds.
     pub duration_s: u64,
+    pub has_load_balancer: bool,
 }
 
 impl Signers {
@@ -92,7 +101,7 @@ impl Signers {
             let now = Instant::now();
             let is_expired = |it: &Tracked| leads && it.delete_at.is_some_and(|at| at <= log_time);
             let needs_work = |it: &Tracked| match it.stage {
-                Stage::Pending => leads,
+                Stage::Pending | Stage::PendingServing => leads,
                 Stage::Approved(_) if leads => has_key || now >= it.seen + UNSIGNED_DELAY,
                 Stage::Approved(_) => now >= it.seen + FOLLOWER_DELAY,
                 Stage::Other => false,
@@ -103,7 +112,7 @@ impl Signers {
                 .take(BATCH_MAX)
                 .collect();
             // Asked at most once in a pass.
-            let mut any_signs = None;
+            let (mut any_signs, owners) = (None, CachedOwners::new());
             for (key, request) in due {
                 request.retry_at = now + (now - request.seen).clamp(RETRY_MIN, RETRY_MAX);
                 let Some(object) = view.get(key) else {
@@ -112,7 +121,8 @@ impl Signers {
                 let result = match request.stage {
                     _ if is_expired(request) => self.delete(object).await,
                     Stage::Pending => self.approve(object).await,
-                    Stage::Approved(signer) if has_key => self.sign(object, signer).await,
+                    Stage::PendingServing => self.approve_serving(object, &owners).await,
+                    Stage::Approved(signer) if has_key => self.sign(object, signer, &owners).await,
                     Stage::Approved(_) => self.report_unsigned(object, &mut any_signs).await,
                     Stage::Other => Ok(()),
                 };
@@ -133,13 +143,18 @@ impl Signers {
         let Some(message) = approver::review(self.api.state(), &request["spec"]).await else {
             return Ok(());
         };
-        set_condition(&mut request, "Approved", "AutoApproved", message);
+        set_condition(&mut request, "Approved", AUTO_APPROVED, message);
         let (operation, part) = (Operation::Update(request), Some(Subresource::Approval));
         self.write(object, "approve a node's request", operation, part)
             .await
     }
 
-    async fn sign(&self, object: &Object, signer: Signer) -> Result<(), String> {
+    async fn sign(
+        &self,
+        object: &Object,
+        signer: Signer,
+        owners: &CachedOwners,
+    ) -> Result<(), String> {
         let replica = self.api.registry().replica();
         // A lagging server must not miss a revocation.
         let view = replica.linearizable(Instant::now() + UNSIGNED_DELAY).await;
@@ -149,10 +164,14 @@ impl Signers {
         let authority = authority.ok_or("this server has no CA key")?;
         let mut request = object.to_value();
         let (now, duration_s) = (revocations.time_of_issue(replica), self.duration_s);
-        let signed =
+        let mut signed =
             policy::ensure_unrevoked(&request["spec"], object.stamps.created, &revocations)
                 .and_then(|()| signer.sign(&request["spec"], &authority, duration_s, now));
+        if signer == Signer::NodeServing && signed.is_ok() {
+            signed = self.vet_serving(&request, owners).await?.and(signed);
+        }
         conditions::remove(&mut request["status"], UNAVAILABLE);
+        conditions::remove(&mut request["status"], APPROVAL_REQUIRED);
         let what = match signed {
             Ok(certificate) => {
                 request["status"]["certificate"] = STANDARD.encode(certificate).into();
@@ -252,6 +271,7 @@ fn stage(request: &Value) -> Stage {
         _ if has("Denied") || has("Failed") || !status["certificate"].is_null() => Stage::Other,
         Some(signer) if has("Approved") => Stage::Approved(signer),
         Some(Signer::NodeClient) => Stage::Pending,
+        Some(Signer::NodeServing) if !has(APPROVAL_REQUIRED) => Stage::PendingServing,
         _ => Stage::Other,
     }
 }

@@ -1,9 +1,8 @@
 //! What each built-in signer accepts. The messages are Kubernetes' where it has the same rule.
 //!
-//! No signer yields a certificate that can act as a server. A client certificate lacks `serverAuth` and the reserved groups, and a
-//! serving certificate does not chain to the cluster's CA.
+//! A client certificate lacks `serverAuth` and the reserved groups. The names in a serving certificate are checked by `serving`.
 
-use crate::authority::request::{Purpose, Terms, requested_names};
+use crate::authority::request::{Purpose, Terms, hosts, requested_names};
 use crate::authority::{Authority, NODE_USER_PREFIX, NODES_GROUP, Now};
 use crate::revocation::{RevocationList, Target};
 use eventstore::Time;
@@ -15,6 +14,7 @@ use x509_parser::x509::AttributeTypeAndValue;
 
 const NODE_CLIENT_SIGNER: &str = "kubernetes.io/kube-apiserver-client-kubelet";
 const NODE_SERVING_SIGNER: &str = "kubernetes.io/kubelet-serving";
+const MAX_HOSTS: usize = 64;
 const SIGNATURE: &str = "digital signature";
 const ENCIPHERMENT: &str = "key encipherment";
 const CLIENT_AUTH: &str = "client auth";
@@ -186,4 +186,25 @@ fn strings<'a, 'b: 'a>(
     attributes
         .map(|attribute| attribute.as_str().map_err(|_| unreadable.to_owned()))
         .collect()
+}
+
+/// The node that a valid serving request is for, and its addresses and DNS names.
+pub(super) fn served_hosts(spec: &Value) -> Result<(String, Vec<String>), String> {
+    Signer::NodeServing.validate(spec)?;
+    let (der, name) = (
+        pem::request_der(&spec["request"])?,
+        common_name(spec).unwrap_or_default(),
+    );
+    let hosts = hosts(&requested_names(&pem::parse(&der)?)?);
+    if hosts.len() > MAX_HOSTS {
+        return Err(format!(
+            "a node's certificate has at most {MAX_HOSTS} names"
+        ));
+    }
+    Ok((
+        name.strip_prefix(NODE_USER_PREFIX)
+            .unwrap_or_default()
+            .to_owned(),
+        hosts,
+    ))
 }

@@ -55,7 +55,7 @@ fn each_signer_refuses_what_does_not_fit_it() {
 }
 
 #[test]
-fn no_signer_yields_a_certificate_that_can_act_as_a_server() {
+fn no_signer_yields_a_certificate_that_can_act_as_a_peer() {
     let (authority, ca_pem) = authority();
     let now = UnixTime::since_unix_epoch(Duration::from_secs(NOW_S as u64));
     let hosts = ["server-1", "10.96.0.1"];
@@ -73,13 +73,8 @@ fn no_signer_yields_a_certificate_that_can_act_as_a_server() {
     };
     let client = chain(spec(CLIENT, "server-1/dev", &hosts, AS_CLIENT));
     let serving = chain(spec(SERVING, NODE_A, &hosts, AS_SERVER));
-    let issuer = format!(
-        "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
-        STANDARD.encode(&serving[1])
-    );
     for host in hosts {
         assert!(!serves(&client, &ca_pem, host) && !serves(&serving, &ca_pem, host));
-        assert!(serves(&serving, &issuer, host));
     }
     assert!(check::verify_chain(&client, ca_pem.as_bytes(), now).is_ok());
     assert!(check::verify_chain(&serving, ca_pem.as_bytes(), now).is_err());

@@ -45,12 +45,15 @@ impl Acceptor {
     }
 }
 
-fn credential(der: &[u8]) -> Credential {
+pub fn credential(der: &[u8]) -> Credential {
     let hash = digest(&SHA256, der);
     let hex = hash.as_ref().iter().map(|byte| format!("{byte:02x}"));
     Credential {
         id: format!("X509SHA256={}", hex.collect::<String>()),
         uid: uid(der),
+        ends_s: X509Certificate::from_der(der)
+            .ok()
+            .map(|(_, it)| it.validity().not_after.timestamp()),
     }
 }
 

@@ -67,7 +67,7 @@ impl Credentials {
     }
 
     fn check(&self) -> Result<(), String> {
-        https::unverified_connector(&self.identity()?).map(drop)
+        https::unverified_connector(Some(&self.identity()?)).map(drop)
     }
 }
 

@@ -1,7 +1,8 @@
 //! Connects the aggregator to extension API servers: the client certificate (`credentials`), the ConfigMap from which they learn to trust
-//! it (`trust`), and the check of each APIService (`availability`).
+//! it (`trust`), the check of each APIService (`availability`), and the garbage collection of their objects (`collector`).
 
 mod availability;
+mod collector;
 mod credentials;
 mod trust;
 
@@ -17,7 +18,7 @@ use security::https::{self, Connection, Route};
 use std::sync::Arc;
 use tokio::task::AbortHandle;
 
-/// Does nothing in a fork. An error names the file at fault.
+/// Connects to nothing in a fork. An error names the file at fault.
 pub(crate) fn start(
     config: &Config,
     api: &Api,
@@ -25,6 +26,10 @@ pub(crate) fn start(
     background: &mut Vec<AbortHandle>,
 ) -> Result<(), String> {
     let registry = api.registry();
+    background.push(tasks::spawn(
+        "aggregated-objects",
+        collector::run(api.clone()),
+    ));
     if !registry.may_call_out() {
         return Ok(());
     }
@@ -62,7 +67,7 @@ impl ServiceConnector for Connector {
         let route = Route::find(&self.replica, &address)?;
         let identity = self.credentials.identity()?;
         let connector = match service.skips_verification {
-            true => https::unverified_connector(&identity)?,
+            true => https::unverified_connector(Some(&identity))?,
             false => https::connector(&service.ca_bundle, Some(&identity))?,
         };
         let stream = route

@@ -14,7 +14,6 @@ const NAME: &str = "local";
 const NAMESPACE: &str = "kube-system";
 const MARK: &str = "reckon.dev/storage-class-created";
 
-/// In a new cluster it also creates the namespace, so the class exists by the time the cluster is ready.
 pub(super) async fn ensure(registry: &Registry) -> Result<(), WriteError> {
     let mut planner = |view: &View| {
         let writes = operations(view).into_iter();

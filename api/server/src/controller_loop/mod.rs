@@ -8,12 +8,14 @@ mod admission;
 mod broken;
 mod deaths;
 mod decision;
+mod metrics;
 mod propose;
 mod readings;
 mod term;
 
 pub use broken::BrokenDecisions;
 pub use deaths::DeathRecorder;
+pub use metrics::LoopMetrics;
 
 use apiserver::Api;
 use eventstore::Event;
@@ -74,6 +76,7 @@ pub async fn run(
     broken: BrokenDecisions,
     mut deaths: DeathRecorder,
     mut trust: watch::Receiver<Arc<Trust>>,
+    metrics: LoopMetrics,
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
     let mut collector = readings::Collector::new(hub, api);
@@ -99,6 +102,7 @@ pub async fn run(
             reconcilers: Arc::new(Reconcilers::new(Vec::new())),
             broken,
             marks: deaths.marks.clone(),
+            metrics,
         },
     };
     drop(view);
@@ -145,6 +149,7 @@ impl ControllerLoop {
                 self.world = World::from_view(&view, &all_indexes());
                 self.term = None;
                 self.shared.broken.clear();
+                self.shared.metrics.end_term();
             }
         }
         Ok(())
@@ -152,9 +157,12 @@ impl ControllerLoop {
 
     fn fold(&mut self, event: &Event) {
         match &mut self.term {
-            Some(term) => term
-                .queue
-                .fold(&self.shared.reconcilers, &mut self.world, event),
+            Some(term) => {
+                let changes = term
+                    .queue
+                    .fold(&self.shared.reconcilers, &mut self.world, event);
+                self.shared.metrics.folded(event, &changes, &self.world);
+            }
             None => drop(self.world.fold(event)),
         }
     }
@@ -182,6 +190,7 @@ impl ControllerLoop {
             return;
         }
         self.shared.broken.clear();
+        self.shared.metrics.end_term();
         self.term = None;
         let Some(number) = number else { return };
         // Raft learns of the applied entry after the store does. Until then, the time would be estimated from this server's wall clock.

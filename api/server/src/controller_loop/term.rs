@@ -5,7 +5,7 @@
 use super::admission::Batch;
 use super::decision::{Admitted, Answered, Decision, Source, decisions};
 use super::propose::Proposer;
-use super::{BrokenDecisions, LeaderError, POLL_INTERVAL, deaths};
+use super::{BrokenDecisions, LeaderError, LoopMetrics, POLL_INTERVAL, deaths};
 use apiserver::registry::Registry;
 use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
 use reconcilers::{
@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tasks::CrashMarks;
 use tokio::task::JoinSet;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 /// A key whose draft met a conflict, or could not be proposed, is decided again after this.
 const RETRY_MS: i64 = 50;
@@ -39,6 +39,7 @@ pub(super) struct Shared {
     pub worker: Box<dyn seams::Worker>,
     pub broken: BrokenDecisions,
     pub marks: CrashMarks,
+    pub metrics: LoopMetrics,
 }
 
 /// Dropping it cancels the webhook calls in flight.
@@ -112,7 +113,10 @@ impl Term {
             Batch::new(&shared.registry, self.number),
         );
         let marks = shared.marks.clone();
+        let metrics = shared.metrics.clone();
         let (queue, outcome, batch) = seams::run(&*shared.worker, move || {
+            metrics.count_queue(&mut queue, &reconcilers);
+            let mut times = Vec::new();
             let mut mark = None;
             let mut begins = |reconciler, key: &_| {
                 drop(mark.take());
@@ -124,8 +128,18 @@ impl Term {
                 &mut queue,
                 now,
                 Limits::default(),
-                &mut begins,
+                &mut |reconciler, key| {
+                    times.push(Instant::now());
+                    begins(reconciler, key);
+                },
             );
+            times.push(Instant::now());
+            metrics.decided(
+                &outcome,
+                &Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0])),
+                &own_world,
+            );
+            metrics.count_queue(&mut queue, &reconcilers);
             for decision in decisions(std::mem::take(&mut outcome.drafts)) {
                 begins(decision.source.reconciler, &decision.source.key);
                 batch.admit(decision, &reconcilers, &own_world, now);
@@ -274,6 +288,7 @@ impl Term {
     }
 
     fn retry(&mut self, shared: &Shared, source: &Source, now: Time) {
+        shared.metrics.retried(source.reconciler);
         let at = now.plus_ms(RETRY_MS);
         self.queue.requeue(
             &shared.reconcilers,
@@ -287,6 +302,7 @@ impl Term {
     fn back_off(&mut self, shared: &Shared, source: &Source, now: Time) {
         // A refused report belongs to a decision that has backed off already.
         if !source.is_report {
+            shared.metrics.retried(source.reconciler);
             self.queue.back_off(
                 &shared.reconcilers,
                 source.reconciler,

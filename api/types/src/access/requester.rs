@@ -17,6 +17,9 @@ pub trait Requester: Send + Sync {
     /// Adds `Warning` headers to the response, also to a refusal.
     fn warn(&self, _warnings: Vec<String>) {}
 
+    /// Records a wait for a webhook that has just ended.
+    fn waited(&self, _time: std::time::Duration) {}
+
     /// Accounts for a decoded object of this weight that the request holds. Fails if the user's requests hold too much memory.
     fn hold(&self, _weight: usize) -> Result<(), StatusError> {
         Ok(())

@@ -142,7 +142,8 @@ fn write(world: &World, cached: &CachedObject, before: &Value, object: &Value, n
         writes.extend(not_ready_event(world, cached, now));
     }
     let paused = rate::is_marked_paused(object) && !rate::is_marked_paused(before);
-    if paused {
+    // A new cluster's first node starts as not ready, and has nothing to evict.
+    if paused && !world.pod_keys_on(&cached.object.key.name).is_empty() {
         let event = EventSpec {
             component: NAME,
             severity: Severity::Warning,

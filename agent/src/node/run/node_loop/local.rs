@@ -113,7 +113,7 @@ impl NodeLoop {
             object["status"] = json!({"phase": "Pending", "conditions": [scheduled]});
             self.monitor.record_pod(&object);
             if let Ok(pod) = Pod::parse(&object) {
-                self.take_in(pod, 0, "");
+                self.take_in(crate::storage::volumes::without_unused(pod), 0, "");
             }
         }
         self.sync_mirrors();

@@ -30,7 +30,7 @@ impl Bench {
         let context = Arc::new(NodeContext::for_tests(runtime.clone(), dir.path()));
         let machine = Machine::look("n1", Default::default(), "127.0.0.1".parse().ok(), pods);
         let (health, streams) = (Arc::new(Mutex::new(Ok(()))), mpsc::channel(1).0);
-        let monitor = Monitor::new(context.clone(), "n1", Value::Null);
+        let monitor = Monitor::new(context.clone(), "n1", Value::Null, Default::default());
         let mut node = NodeLoop::new(context, machine, health, Arc::default(), streams, monitor);
         node.report();
         Self {

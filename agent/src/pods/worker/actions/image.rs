@@ -6,7 +6,7 @@ use types::pod::Container;
 use super::ActionRunner;
 use super::start::Failure;
 use crate::runtime::images::credentials::Keyring;
-use crate::runtime::{Image, RuntimeError};
+use crate::runtime::{Image, RuntimeError, images};
 use crate::session::objects::{Missing, Source};
 
 impl ActionRunner {
@@ -25,6 +25,7 @@ impl ActionRunner {
             self.import_archives().await;
             present = self.context.runtime.image(reference).await.map_err(look)?;
         }
+        let known_id = present.as_ref().map(|image| image.id.clone());
         match (present, spec.pull_policy()) {
             (Some(image), "IfNotPresent" | "Never") => {
                 let message = format!("Container image \"{reference}\" already present on machine");
@@ -71,6 +72,12 @@ impl ActionRunner {
             &spec.name,
         );
         let present = self.context.runtime.image(reference).await.map_err(look)?;
+        if present.as_ref().map(|image| &image.id) != known_id.as_ref()
+            && let Ok(Some(unpacked)) = self.context.runtime.image_filesystem().await
+            && let Err(error) = images::sync(&unpacked.mountpoint).await
+        {
+            tracing::warn!(image = reference, %error, "failed to sync a new image to disk");
+        }
         present.ok_or_else(|| {
             failed(format!(
                 "image \"{reference}\" not found after it was pulled"
@@ -78,13 +85,29 @@ impl ActionRunner {
         })
     }
 
-    /// Tries each credential in turn. The pull is anonymous only if there is none.
+    /// Somebody may have removed it, and no registry has it.
+    pub(super) async fn provide_pause_image(&self) -> Result<(), RuntimeError> {
+        let context = &self.context;
+        if let Some(archive) = &context.pause_archive
+            && context.runtime.image(images::PAUSE_IMAGE).await?.is_none()
+        {
+            let importer = context.archives.lock().await;
+            importer
+                .provide_pause(&*context.runtime, archive)
+                .await
+                .map_err(|error| RuntimeError::Failed(error.to_string()))?;
+        }
+        Ok(())
+    }
+
+    /// Tries each credential in turn, the pod's before those of the node's providers. The pull is anonymous only if there is none.
     async fn pull(&self, reference: &str, credentials: Vec<AuthConfig>) -> Result<(), String> {
-        let mut attempts: Vec<_> = credentials.into_iter().map(Some).collect();
+        let (provided, mut errors) = self.context.credential_providers.lookup(reference).await;
+        let mut attempts: Vec<_> = credentials.into_iter().chain(provided).map(Some).collect();
         if attempts.is_empty() {
             attempts.push(None);
         }
-        let mut errors = Vec::new();
+
         for auth in attempts {
             match self
                 .context

@@ -5,7 +5,7 @@
 use super::events::{Event, converted_events, seen};
 use super::printer::{AROUND_BYTES, Printer};
 use crate::catalogs::Catalogs;
-use crate::metrics::OpenWatch;
+use crate::metrics::Open;
 use crate::request::negotiate::Form;
 use crate::request::selection::Selection;
 use crate::response::errors;
@@ -81,7 +81,7 @@ pub(super) struct Feed {
     /// An error frame has been sent, and nothing follows it.
     pub over: bool,
     pub replica: Replica,
-    pub _open: OpenWatch,
+    pub _open: Open,
 }
 
 impl Feed {

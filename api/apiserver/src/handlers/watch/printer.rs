@@ -81,7 +81,16 @@ impl Printer {
                 json!({"kind": "PartialObjectMetadata", "apiVersion": "meta.k8s.io/v1", "metadata": metadata})
             }
             Form::Table => {
-                json!({"kind": "Table", "apiVersion": "meta.k8s.io/v1", "metadata": metadata, "columnDefinitions": Value::Null, "rows": []})
+                // A table has no annotations, so clients look for them in its one row.
+                let object = json!({"metadata": metadata});
+                table::table(
+                    kind,
+                    [&object],
+                    table::single_metadata(&object),
+                    self.include,
+                    self.with_columns,
+                    0,
+                )
             }
         };
         self.one("BOOKMARK", &object)

@@ -39,6 +39,8 @@ struct ByOutcome {
 pub struct WebhookMetrics {
     calls: Family<ByOutcome, Counter>,
     seconds: Family<ByWebhook, Histogram>,
+    /// The same with Kubernetes' labels.
+    standard: Family<[(&'static str, String); 4], Histogram>,
 }
 
 impl Default for WebhookMetrics {
@@ -46,14 +48,25 @@ impl Default for WebhookMetrics {
         let constructor: fn() -> Histogram = || Histogram::new(BUCKETS_S);
         Self {
             calls: Family::default(),
+            standard: Family::new_with_constructor(constructor),
             seconds: Family::new_with_constructor(constructor),
         }
     }
 }
 
 impl WebhookMetrics {
-    pub(in crate::registry) fn observe(&self, webhook: &Webhook, outcome: Outcome, took: Duration) {
+    pub(in crate::registry) fn observe(
+        &self,
+        webhook: &Webhook,
+        operation: &str,
+        outcome: Outcome,
+        took: Duration,
+    ) {
         let labels = ByWebhook::of(webhook);
+        let is_rejected = matches!(outcome, Outcome::Denied | Outcome::Failed);
+        self.standard
+            .get_or_create(&labels.standard(operation, is_rejected))
+            .observe(took.as_secs_f64());
         self.calls.get_or_create(&labels.with(outcome)).inc();
         self.seconds
             .get_or_create(&labels)
@@ -65,6 +78,10 @@ impl WebhookMetrics {
         let all = before.all().map(|webhook| ByWebhook::of(webhook));
         for labels in all.filter(|labels| !kept.contains(labels)) {
             self.seconds.remove(&labels);
+            for operation in ["CREATE", "UPDATE", "DELETE", "CONNECT"] {
+                self.standard.remove(&labels.standard(operation, false));
+                self.standard.remove(&labels.standard(operation, true));
+            }
             for outcome in [
                 Outcome::Allowed,
                 Outcome::Denied,
@@ -89,6 +106,20 @@ impl ByWebhook {
         }
     }
 
+    fn standard(&self, operation: &str, is_rejected: bool) -> [(&'static str, String); 4] {
+        let kind = if self.phase == "mutating" {
+            "admit"
+        } else {
+            self.phase
+        };
+        [
+            ("name", self.name.clone()),
+            ("operation", operation.to_owned()),
+            ("rejected", is_rejected.to_string()),
+            ("type", kind.to_owned()),
+        ]
+    }
+
     fn with(&self, outcome: Outcome) -> ByOutcome {
         ByOutcome {
             name: self.name.clone(),
@@ -105,7 +136,12 @@ impl ByWebhook {
 
 impl Collector for WebhookMetrics {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let families: [(&str, &str, &dyn EncodeMetric); 2] = [
+        let families: [(&str, &str, &dyn EncodeMetric); 3] = [
+            (
+                "apiserver_admission_webhook_admission_duration_seconds",
+                "Time until an admission webhook answered or failed.",
+                &self.standard,
+            ),
             (
                 "reckon_admission_webhook_calls",
                 "Calls of admission webhooks.",

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use agent::TonicDialer;
+use agent::node::monitoring::listener::SharedCertificates;
 use anyhow::{Context, Result, bail};
 use security::authority::check::Usage;
 
@@ -13,11 +14,13 @@ use crate::cli::certificate;
 use crate::cli::join::node::{self, Joined};
 use crate::cli::join::{Files, Kind};
 
+#[derive(Clone)]
 pub struct Node {
     pub name: String,
     /// Not empty.
     pub servers: Vec<String>,
-    pub ca: PathBuf,
+    pub files: Files,
+    pub certificates: SharedCertificates,
     pub dialer: Arc<TonicDialer>,
 }
 
@@ -32,7 +35,8 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         }
     };
     certificate::report_mismatches(&files, Usage::Node { name: &name });
-    let dialer = dialer(&files, Some(args.data_dir.clone()))?;
+    let certificates = SharedCertificates::default();
+    let dialer = dialer(&files, Some(args.data_dir.clone()), certificates.clone())?;
     let mut servers = args.server.clone();
     if let Some(joined) = joined {
         if servers.is_empty() {
@@ -42,7 +46,12 @@ pub async fn of_node(args: &Args) -> Result<Node> {
         let (dialer, data_dir) = (dialer.clone(), args.data_dir.clone());
         tasks::spawn(
             "certificate-renewal",
-            rotation::renew(data_dir.clone(), name.clone(), servers.clone()),
+            rotation::renew(
+                data_dir.clone(),
+                name.clone(),
+                servers.clone(),
+                certificates.clone(),
+            ),
         );
         let changed = move |learned| dialer.set_learned_servers(learned);
         tasks::spawn(
@@ -56,7 +65,8 @@ pub async fn of_node(args: &Args) -> Result<Node> {
     Ok(Node {
         name,
         servers,
-        ca: files.ca,
+        files,
+        certificates,
         dialer,
     })
 }
@@ -64,7 +74,7 @@ pub async fn of_node(args: &Args) -> Result<Node> {
 pub fn of_simulated_nodes(args: &Args) -> Result<Arc<TonicDialer>> {
     let files = given(args).context("simulated nodes need --ca, --cert and --key")?;
     certificate::report_mismatches(&files, Usage::SimulatedNodes);
-    dialer(&files, None)
+    dialer(&files, None, Arc::default())
 }
 
 fn given(args: &Args) -> Option<Files> {
@@ -110,13 +120,17 @@ async fn joined(args: &Args) -> Result<Joined> {
 }
 
 /// A dialer that follows changes of the files.
-fn dialer(files: &Files, data_dir: Option<PathBuf>) -> Result<Arc<TonicDialer>> {
+fn dialer(
+    files: &Files,
+    data_dir: Option<PathBuf>,
+    state: SharedCertificates,
+) -> Result<Arc<TonicDialer>> {
     let credentials = rotation::read(files)?;
     let dialer = Arc::new(TonicDialer::new(&credentials));
     let files = files.clone();
     tasks::spawn(
         "certificate-reload",
-        rotation::reload(files, data_dir, dialer.clone(), credentials),
+        rotation::reload(files, data_dir, dialer.clone(), credentials, state),
     );
     Ok(dialer)
 }

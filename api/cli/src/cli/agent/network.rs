@@ -5,6 +5,11 @@ use std::path::PathBuf;
 
 use agent::network::config::{NetworkConfig, PodNetworkMode};
 
+use super::defaults::{CNI_CONFIG_DIR, Defaults};
+
+/// kube-proxy's.
+const PROXY_HEALTH_PORT: u16 = 10_256;
+
 #[derive(Clone, Copy, clap::ValueEnum)]
 enum Mode {
     /// VXLAN on UDP port 8472; works over any IP network
@@ -23,10 +28,11 @@ pub struct Flags {
     /// How pods reach pods on other nodes; must be the same on every node
     #[arg(long, value_name = "MODE", default_value = "vxlan")]
     pod_network: Mode,
-    /// With --pod-network cni: the directory of the CNI configuration
-    #[arg(long, value_name = "DIR", default_value = "/etc/cni/net.d")]
-    cni_config_dir: PathBuf,
-    /// With --pod-network cni: the directory of the CNI plugin binaries
+    /// The directory of the CNI configuration [default: /etc/cni/net.d. The built-in network uses it if it was empty when a new node
+    /// first started, and otherwise cni/conf/ in the data directory]
+    #[arg(long, value_name = "DIR")]
+    cni_config_dir: Option<PathBuf>,
+    /// The directory of the CNI plugins for --pod-network cni, or of those that are chained to the built-in network
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     cni_bin_dir: PathBuf,
     /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN, or 70 with VXLAN over IPv6]
@@ -35,6 +41,10 @@ pub struct Flags {
     /// Disable the built-in Service proxy, in order to run another one
     #[arg(long)]
     no_service_proxy: bool,
+    /// The port on which load balancers check the Service proxy, or 0 for none [default: 10256; none on a node that release 0.2 or earlier
+    /// first started]
+    #[arg(long, value_name = "PORT")]
+    proxy_health_port: Option<u16>,
     /// Do not enforce NetworkPolicies, because a CNI plugin or another program does
     #[arg(long)]
     no_network_policy: bool,
@@ -82,14 +92,24 @@ impl Flags {
         matches!(self.pod_network, Mode::Cloud)
     }
 
-    pub fn into_config(self, node_ips: Option<NodeIps>) -> NetworkConfig {
+    pub fn into_config(self, node_ips: Option<NodeIps>, defaults: Defaults) -> NetworkConfig {
+        let own_dir = self
+            .cni_config_dir
+            .clone()
+            .or(defaults.has_cni_dir.then(|| CNI_CONFIG_DIR.into()));
         NetworkConfig {
+            cni_config_dir: own_dir.filter(|_| !matches!(self.pod_network, Mode::Cni)),
+            cni_bin_dir: Some(self.cni_bin_dir.clone()),
+            proxy_health_port: self
+                .proxy_health_port
+                .or(defaults.listens.then_some(PROXY_HEALTH_PORT))
+                .filter(|port| *port != 0),
             mode: match self.pod_network {
                 Mode::Vxlan => PodNetworkMode::Vxlan,
                 Mode::Routes => PodNetworkMode::Routes,
                 Mode::Cloud => PodNetworkMode::Cloud,
                 Mode::Cni => PodNetworkMode::Cni {
-                    config_dir: self.cni_config_dir,
+                    config_dir: self.cni_config_dir.unwrap_or_else(|| CNI_CONFIG_DIR.into()),
                     bin_dir: self.cni_bin_dir,
                 },
             },

@@ -1,4 +1,4 @@
-//! The flags of `reckon agent` for another container runtime, static pods and graceful node shutdown.
+//! The flags of `reckon agent` for the container runtime, registry credentials, the kernel, static pods and graceful node shutdown.
 
 use std::path::PathBuf;
 
@@ -6,6 +6,7 @@ use agent::NodeConfig;
 use agent::node::shutdown::Period;
 use agent::pods::static_pods::StaticPodsConfig;
 use agent::runtime::external::parse_endpoint;
+use agent::runtime::images::providers::Providers;
 use anyhow::{Result, anyhow, bail};
 
 #[derive(clap::Args)]
@@ -14,6 +15,31 @@ pub struct Flags {
     /// Use this running CRI runtime instead of a containerd of the agent's own, e.g. unix:///run/crio/crio.sock
     #[arg(long, value_name = "URL", value_parser = parse_endpoint, conflicts_with_all = ["simulated", "registries"])]
     container_runtime_endpoint: Option<PathBuf>,
+    /// The directory of *.toml files that are merged into the configuration of the agent's own containerd [default: containerd.d/ in the
+    /// data directory]
+    #[arg(
+        long,
+        value_name = "DIR",
+        conflicts_with = "container_runtime_endpoint"
+    )]
+    containerd_config_dir: Option<PathBuf>,
+    /// A kubelet's CredentialProviderConfig, or a directory of them, for the plugins that log in to a cloud's registry
+    #[arg(
+        long,
+        value_name = "PATH",
+        requires = "image_credential_provider_bin_dir"
+    )]
+    image_credential_provider_config: Option<PathBuf>,
+    /// The directory of those plugins
+    #[arg(
+        long,
+        value_name = "DIR",
+        requires = "image_credential_provider_config"
+    )]
+    image_credential_provider_bin_dir: Option<PathBuf>,
+    /// Change the kernel's settings as the kubelet does: always overcommit memory, and reboot after a panic or an oops
+    #[arg(long)]
+    set_kernel_defaults: bool,
     /// Run static pods from this manifest, or from the manifests in this directory
     #[arg(long, value_name = "PATH", conflicts_with = "simulated")]
     pod_manifest_path: Option<PathBuf>,
@@ -51,10 +77,24 @@ impl Flags {
             path,
             validate: nodes::validate_static_pod,
         });
+        let providers = self
+            .image_credential_provider_config
+            .as_ref()
+            .zip(self.image_credential_provider_bin_dir.as_ref());
+        let providers = providers
+            .map(|(config, programs)| Providers::load(config, programs))
+            .transpose();
         Ok(NodeConfig {
             runtime_endpoint: self.container_runtime_endpoint.clone(),
             static_pods,
             shutdown_periods: periods,
+            containerd_config_dir: self.containerd_config_dir.clone(),
+            credential_providers: providers
+                .map_err(anyhow::Error::msg)?
+                .unwrap_or_default()
+                .into(),
+            sets_kernel_defaults: self.set_kernel_defaults,
+            ..NodeConfig::default()
         })
     }
 }

@@ -4,8 +4,8 @@ use std::path::PathBuf;
 
 #[derive(clap::Args)]
 pub struct Flags {
-    /// The directory in which CSI drivers and device plugins register, and CSI volumes are mounted. Their usual manifests expect
-    /// /var/lib/kubelet [default: kubelet/ in the data directory]
+    /// The kubelet's root directory, in which plugins register and add-ons find the pods' volumes [default: /var/lib/kubelet if it was free
+    /// when a new node first started, and otherwise kubelet/ in the data directory]
     #[arg(long, value_name = "DIR")]
     pub root_dir: Option<PathBuf>,
 }

@@ -24,7 +24,7 @@ enum Driver {
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Flags {
-    /// How cgroups are created. Drain the node before changing it [default: the container runtime's, or cgroupfs]
+    /// How cgroups are created. A change takes effect at the first start without pods [default: the container runtime's, or cgroupfs]
     #[arg(long, value_name = "DRIVER")]
     cgroup_driver: Option<Driver>,
     /// Resources kept from pods for the operating system, such as cpu=500m,memory=1Gi,ephemeral-storage=5Gi,pid=1000

@@ -3,10 +3,12 @@
 //! A renewal is a CertificateSigningRequest for a new key, as a kubelet makes it.
 
 use std::fs;
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent::node::monitoring::listener::SharedCertificates;
 use agent::{Credentials, TonicDialer};
 use anyhow::{Context, Result, bail};
 use base64::{Engine, engine::general_purpose::STANDARD};
@@ -16,7 +18,7 @@ use rustls::sign::CertifiedKey;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use security::authority::renewal::{self, Due};
-use security::authority::{NODE_USER_PREFIX, NODES_GROUP};
+use security::authority::{NODE_USER_PREFIX, NODES_GROUP, ends_s};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 use types::conditions;
@@ -33,6 +35,10 @@ const REQUESTS: &str = "/apis/certificates.k8s.io/v1/certificatesigningrequests"
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How long an administrator has to approve a request that is not approved automatically.
 const APPROVAL_TIMEOUT: Duration = Duration::from_secs(15 * 60);
+/// Until the servers delete the request.
+const SERVING_APPROVAL_TIMEOUT: Duration = Duration::from_secs(86_400);
+/// Short, because an address may pass to another machine. It is renewed before the usual alert, which fires a week before the end.
+const SERVING_LIFETIME_S: u64 = 90 * 86_400;
 const POLL_MIN: Duration = Duration::from_millis(250);
 const POLL_MAX: Duration = Duration::from_secs(10);
 
@@ -52,7 +58,9 @@ pub async fn reload(
     data_dir: Option<PathBuf>,
     dialer: Arc<TonicDialer>,
     mut last: Credentials,
+    state: SharedCertificates,
 ) {
+    state.lock().client.ends_s = ends_s(&last.certificate_pem).ok();
     loop {
         sleep(CHECK_INTERVAL).await;
         let Some(current) = read(&files).ok().filter(|current| *current != last) else {
@@ -65,6 +73,7 @@ pub async fn reload(
         match usable {
             Ok(()) => {
                 dialer.set_credentials(&current);
+                state.lock().client.ends_s = ends_s(&current.certificate_pem).ok();
                 tracing::info!("reloaded the agent's certificates");
             }
             Err(error) => tracing::error!(
@@ -89,7 +98,12 @@ fn validate(credentials: &Credentials) -> Result<()> {
 }
 
 /// Never returns.
-pub async fn renew(data_dir: PathBuf, name: String, configured: Vec<String>) {
+pub async fn renew(
+    data_dir: PathBuf,
+    name: String,
+    configured: Vec<String>,
+    state: SharedCertificates,
+) {
     let files = node::files(&data_dir);
     let mut retry_at = Instant::now();
     loop {
@@ -105,9 +119,8 @@ pub async fn renew(data_dir: PathBuf, name: String, configured: Vec<String>) {
             Some(_) => {}
         }
         let renewed = async {
-            let learned = node::known(&data_dir)?.map(|joined| joined.servers);
-            let servers = [learned.unwrap_or_default(), configured.clone()].concat();
-            let (certificate, key) = request(&client(&current, &servers)?, &name).await?;
+            let (certificate, key) =
+                request(&client(&current, &data_dir, &configured)?, &name, None).await?;
             store(&files, &certificate, &key)
         };
         let delay = match renewed.await {
@@ -118,6 +131,7 @@ pub async fn renew(data_dir: PathBuf, name: String, configured: Vec<String>) {
             Err(error) => {
                 let error = format!("{error:#}");
                 tracing::warn!(error, "failed to renew the agent's certificate; retrying");
+                state.lock().client.failed_renewals += 1;
                 retry_after(due)
             }
         };
@@ -125,7 +139,9 @@ pub async fn renew(data_dir: PathBuf, name: String, configured: Vec<String>) {
     }
 }
 
-fn client(credentials: &Credentials, servers: &[String]) -> Result<Client> {
+pub fn client(credentials: &Credentials, data_dir: &Path, configured: &[String]) -> Result<Client> {
+    let learned = node::known(data_dir)?.map(|joined| joined.servers);
+    let servers = [&learned.unwrap_or_default(), configured].concat();
     let user = NamedUser {
         name: "agent".to_owned(),
         user: kubeconfig::certificate_user(&credentials.certificate_pem, &credentials.key_pem),
@@ -135,15 +151,22 @@ fn client(credentials: &Credentials, servers: &[String]) -> Result<Client> {
     Client::new(&kubeconfig::for_user(user, &authority, &servers), None)
 }
 
-/// A certificate and its new key, as PEM.
-async fn request(client: &Client, node: &str) -> Result<(String, String)> {
+/// A certificate and its new key, as PEM. With an `address` it is for serving there.
+pub async fn request(
+    client: &Client,
+    node: &str,
+    address: Option<IpAddr>,
+) -> Result<(String, String)> {
     let key = KeyPair::generate().context("failed to generate a private key")?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     let subject = &mut params.distinguished_name;
     subject.push(DnType::OrganizationName, NODES_GROUP);
     subject.push(DnType::CommonName, format!("{NODE_USER_PREFIX}{node}"));
-    let body = json!({
+    params
+        .subject_alt_names
+        .extend(address.map(rcgen::SanType::IpAddress));
+    let mut body = json!({
         "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest",
         "metadata": {"generateName": "csr-"},
         "spec": {
@@ -152,12 +175,29 @@ async fn request(client: &Client, node: &str) -> Result<(String, String)> {
             "usages": ["digital signature", "client auth"],
         },
     });
+    let mut patience = APPROVAL_TIMEOUT;
+    if address.is_some() {
+        let spec = &mut body["spec"];
+        spec["signerName"] = json!("kubernetes.io/kubelet-serving");
+        (spec["usages"][1], spec["expirationSeconds"]) =
+            (json!("server auth"), json!(SERVING_LIFETIME_S));
+        patience = SERVING_APPROVAL_TIMEOUT;
+    }
     let created: Value = client.post(REQUESTS, &body).await?;
     let name = text(&created["metadata"]["name"]);
     let (path, started) = (format!("{REQUESTS}/{name}"), Instant::now());
-    while started.elapsed() < APPROVAL_TIMEOUT {
+    let mut has_warned = false;
+    while started.elapsed() < patience {
         sleep(started.elapsed().clamp(POLL_MIN, POLL_MAX)).await;
         let status: Value = client.get(&path).await?["status"].take();
+        if let Some(condition) = conditions::find(&status, security::signer::APPROVAL_REQUIRED)
+            && !std::mem::replace(&mut has_warned, true)
+        {
+            tracing::warn!(
+                cause = text(&condition["message"]),
+                "the serving certificate waits for 'kubectl certificate approve {name}'"
+            );
+        }
         for refusal in ["Denied", "Failed"] {
             if let Some(condition) = conditions::find(&status, refusal) {
                 let message = text(&condition["message"]);

@@ -5,6 +5,7 @@ mod audit;
 mod authentication;
 mod authorization;
 mod console;
+mod kubelets;
 mod service_accounts;
 mod signing;
 
@@ -27,6 +28,8 @@ pub struct SecurityArgs {
     #[command(flatten)]
     signing: signing::SigningArgs,
     #[command(flatten)]
+    kubelets: kubelets::KubeletArgs,
+    #[command(flatten)]
     pub encryption: crate::secret_keys::KeyArgs,
 }
 
@@ -41,6 +44,8 @@ impl SecurityArgs {
             authorization: self.authorization.config(),
             console: Some(self.console.pages()),
             signing: self.signing.config(),
+            kubelet_ca: self.kubelets.kubelet_certificate_authority.clone(),
+            kubelet_client: self.kubelets.client(),
             service_accounts: self.service_accounts.config(),
         }
     }
@@ -54,6 +59,7 @@ impl SecurityArgs {
             self.console.flags(),
             self.service_accounts.flags(),
             self.signing.flags(),
+            self.kubelets.flags(),
             self.audit.flags(),
             self.encryption.flags(),
         ]

@@ -15,6 +15,7 @@ use protocol::{JoinedNode, JoiningNode, TokenRole};
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use security::authority::{NODE_USER_PREFIX, NODES_GROUP};
+use security::node_addresses::Record;
 use serde::{Deserialize, Serialize};
 use types::error::StatusError;
 
@@ -72,8 +73,10 @@ pub(super) async fn admit(
             token: token.id,
             reserved_until_ms: replica.now().ms() + RESERVED_MS,
         };
-        let expectations = [&claim_key, &node_key].map(|key| stored::unchanged(view, key.clone()));
-        let changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
+        let expectations = [&claim_key, &node_key, &Record::key(name)]
+            .map(|key| stored::unchanged(view, key.clone()));
+        let mut changes = vec![stored::put(claim_key.clone(), "NodeName", &claim)];
+        changes.extend(Record::joined_from(call.address).put(view, name));
         Ok(Some(Draft::objects(intent, expectations.into(), changes)))
     })
     .await?;

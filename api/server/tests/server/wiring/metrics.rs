@@ -10,6 +10,20 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// Kubernetes has chosen these names, some of them against the conventions.
+const KUBERNETES_PREFIXES: [&str; 10] = [
+    "aggregator_",
+    "apiserver_",
+    "cronjob_controller_",
+    "job_controller_",
+    "kubernetes_",
+    "leader_election_",
+    "node_collector_",
+    "process_",
+    "scheduler_",
+    "workqueue_",
+];
+
 /// What a page says: each family's type and help, and the samples by their whole name, labels included.
 struct Page {
     kinds: BTreeMap<String, String>,
@@ -110,7 +124,14 @@ async fn every_metric_has_help_and_a_name_by_convention() {
         let letters = name
             .bytes()
             .all(|byte| byte.is_ascii_lowercase() || byte == b'_');
-        assert!(letters && name.starts_with("reckon_"), "{name}");
+        assert!(letters, "{name}");
+        if KUBERNETES_PREFIXES
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+        {
+            continue;
+        }
+        assert!(name.starts_with("reckon_"), "{name}");
         // promtool's rules: base units only, and `_total` is a counter's, which the library adds to its samples.
         for unit in [
             "_ms",

@@ -54,7 +54,7 @@ impl Counted {
             .filter(is_sidecar)
             .filter(|container| is_started(container) && container["ready"] == true)
             .count();
-        if initializing(spec, status).is_some() {
+        if initializing(spec, status).is_some() && !holds(status, "Initialized") {
             init.iter()
                 .for_each(|container| counted.count_restarts(container));
         } else {
@@ -92,6 +92,12 @@ impl Counted {
     }
 }
 
+fn holds(status: &Value, condition: &str) -> bool {
+    items(&status["conditions"])
+        .iter()
+        .any(|one| one["type"] == condition && one["status"] == "True")
+}
+
 fn is_started(container: &Value) -> bool {
     container["started"] == true
 }
@@ -111,6 +117,7 @@ fn reason(object: &Value) -> String {
         word = "SchedulingGated".to_owned();
     }
     match initializing(spec, status) {
+        Some(init) if holds(status, "Initialized") => word = running(status, init),
         Some(init) => word = init,
         None => word = running(status, word),
     }
@@ -152,7 +159,7 @@ fn initializing(spec: &Value, status: &Value) -> Option<String> {
 
 /// The last container with something to say decides; a pod of which one runs on and one is done is `Running`.
 fn running(status: &Value, mut word: String) -> String {
-    let mut some_run = false;
+    let (mut some_run, mut failure) = (false, None);
     for container in items(&status["containerStatuses"]).iter().rev() {
         let state = &container["state"];
         let why = text(&state["waiting"]["reason"]);
@@ -160,17 +167,20 @@ fn running(status: &Value, mut word: String) -> String {
             word = why.to_owned();
         } else if !state["terminated"].is_null() {
             word = how_it_ended(&state["terminated"]);
+            if state["terminated"]["exitCode"].as_i64().unwrap_or_default() != 0 {
+                failure = Some(word.clone());
+            }
         } else if container["ready"] == true && !state["running"].is_null() {
             some_run = true;
         }
     }
-    if word == "Completed" && some_run {
-        let ready = items(&status["conditions"])
-            .iter()
-            .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
-        word = if ready { "Running" } else { "NotReady" }.to_owned();
+    match failure {
+        _ if word != "Completed" => word,
+        _ if some_run && holds(status, "Ready") => "Running".to_owned(),
+        Some(failure) => failure,
+        None if some_run => "NotReady".to_owned(),
+        None => word,
     }
-    word
 }
 
 fn how_it_ended(terminated: &Value) -> String {
@@ -296,6 +306,24 @@ mod tests {
                 json!({"phase": "Pending", "initContainerStatuses": [{"name": "i", "state": {"terminated": {"reason": "Error", "exitCode": 1}}}]}),
                 false,
                 ["0/2", "Init:Error", "0"],
+            ),
+            (
+                "the sidecar was killed at the end",
+                &init,
+                json!({"phase": "Succeeded", "conditions": [{"type": "Initialized", "status": "True"}],
+                    "containerStatuses": [{"name": "a", "state": {"terminated": {"reason": "Completed", "exitCode": 0}}}],
+                    "initContainerStatuses": [{"name": "s", "state": {"terminated": {"reason": "Error", "exitCode": 137}}}]}),
+                false,
+                ["0/2", "Completed", "0"],
+            ),
+            (
+                "the second container failed",
+                &two,
+                json!({"phase": "Failed", "containerStatuses": [
+                    {"name": "a", "state": {"terminated": {"reason": "Completed", "exitCode": 0}}},
+                    {"name": "b", "state": {"terminated": {"reason": "Error", "exitCode": 1}}}]}),
+                false,
+                ["0/2", "Error", "0"],
             ),
             (
                 "sidecar runs",

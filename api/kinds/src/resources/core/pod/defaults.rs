@@ -17,6 +17,11 @@ pub fn pod(object: &mut Value) {
     };
     pod_spec(spec);
     set_default(spec, "enableServiceLinks", true);
+    if let Some(grace) = spec.get_mut("terminationGracePeriodSeconds")
+        && grace.as_i64().is_some_and(i64::is_negative)
+    {
+        *grace = json!(1);
+    }
     let host_network = spec.get("hostNetwork").is_some_and(|host| *host == true);
     for key in ["containers", "initContainers"] {
         for container in each(spec, key) {

@@ -160,7 +160,7 @@ fn field(object: &Value, path: &str) -> Option<String> {
     Some(text(value).to_owned())
 }
 
-fn prepare_create(object: &mut Value, _: &Context) {
+fn prepare_create(object: &mut Value, context: &Context) {
     object["status"] =
         json!({"phase": "Pending", "qosClass": QosClass::of_spec(&object["spec"]).as_str()});
     if !items(&object["spec"]["schedulingGates"]).is_empty() {
@@ -168,7 +168,7 @@ fn prepare_create(object: &mut Value, _: &Context) {
             "type": "PodScheduled",
             "status": "False",
             "lastProbeTime": null,
-            "lastTransitionTime": null,
+            "lastTransitionTime": context.now,
             "reason": "SchedulingGated",
             "message": "Scheduling is blocked due to non-empty scheduling gates",
         }]);

@@ -33,6 +33,21 @@ pub fn count(value: &Value) -> i64 {
     value.as_i64().unwrap_or_default()
 }
 
+/// The JSON pointer to a resource's pod template.
+pub fn template_path(resource: &str) -> Option<&'static str> {
+    match resource {
+        "podtemplates" => Some("/template"),
+        "batch/cronjobs" => Some("/spec/jobTemplate/spec/template"),
+        "replicationcontrollers"
+        | "apps/replicasets"
+        | "apps/deployments"
+        | "apps/statefulsets"
+        | "apps/daemonsets"
+        | "batch/jobs" => Some("/spec/template"),
+        _ => None,
+    }
+}
+
 /// Sets the defaults of `holder.template`.
 pub fn default_template(holder: &mut Map<String, Value>) {
     if let Some(template) = map_at(holder, "template") {
@@ -52,7 +67,11 @@ pub fn validate_selector(selector: &Value, of: &str, found: &mut Findings) {
     if selector.is_null() {
         return found.required("spec.selector", "");
     }
+    let before = found.0.len();
     label_selector(selector, "spec.selector", found);
+    if found.0.len() > before && of != "daemonset" {
+        found.invalid("spec.selector", selector.clone(), "invalid label selector");
+    }
     if entries(&selector["matchLabels"]).next().is_none()
         && items(&selector["matchExpressions"]).is_empty()
     {

@@ -21,7 +21,7 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use types::json::{items, text};
 
 const API_SERVICES: &str = "/apis/apiregistration.k8s.io/v1/apiservices";
-const SERVICES: &str = "/api/v1/namespaces/default/services";
+pub(super) const SERVICES: &str = "/api/v1/namespaces/default/services";
 const TRUST: &str = "/api/v1/namespaces/kube-system/configmaps/extension-apiserver-authentication";
 const FISH: &str = "/apis/sea.io/v1/namespaces/default/fish";
 const AGGREGATED: (&str, &str) = (
@@ -89,7 +89,7 @@ fn handler() -> Handler {
 }
 
 /// `spec` gets the rest of its fields here.
-async fn register(server: &Server, name: &str, port: u16, mut spec: Value) {
+pub(super) async fn register(server: &Server, name: &str, port: u16, mut spec: Value) {
     let (version, group) = name.split_once('.').unwrap();
     spec["service"] = json!({"namespace": "default", "name": "sea", "port": port});
     (spec["group"], spec["version"]) = (json!(group), json!(version));
@@ -103,13 +103,13 @@ async fn register(server: &Server, name: &str, port: u16, mut spec: Value) {
 }
 
 /// The message of the condition `Available`, once it has `reason`.
-async fn await_reason(admin: &mut Client, name: &str, reason: &str) -> String {
+pub(super) async fn await_reason(admin: &mut Client, name: &str, reason: &str) -> String {
     let has_reason = |_, found: &Value| found["status"]["conditions"][0]["reason"] == reason;
     let found = await_answer(admin, &format!("{API_SERVICES}/{name}"), &has_reason).await;
     text(&found["status"]["conditions"][0]["message"]).to_owned()
 }
 
-fn external_service() -> Value {
+pub(super) fn external_service() -> Value {
     json!({"metadata": {"name": "sea"}, "spec": {"type": "ExternalName", "externalName": "localhost"}})
 }
 

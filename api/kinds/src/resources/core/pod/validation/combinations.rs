@@ -79,9 +79,9 @@ fn of_container(container: &Value, spec: &Value, path: &str, found: &mut Finding
         let why = "`hostUsers` must be false to use `Unmasked`";
         found.invalid(format!("{at}.procMount"), "Unmasked", why);
     }
-    for (index, mount) in items(&container["volumeMounts"]).iter().enumerate() {
+    for mount in items(&container["volumeMounts"]) {
         if let Some(mode) = mount["recursiveReadOnly"].as_str() {
-            let at = format!("{path}.volumeMounts[{index}].recursiveReadOnly");
+            let at = format!("{path}.volumeMounts.recursiveReadOnly");
             recursive_read_only(mode, mount, &at, found);
         }
     }
@@ -104,7 +104,7 @@ fn recursive_read_only(mode: &str, mount: &Value, path: &str, found: &mut Findin
             if mount["readOnly"] != true {
                 found.forbidden(path, "may only be specified when readOnly is true");
             }
-            if !matches!(text(&mount["mountPropagation"]), "" | "None") {
+            if !matches!(mount["mountPropagation"].as_str(), None | Some("None")) {
                 let why = "may only be specified when mountPropagation is None or not specified";
                 found.forbidden(path, why);
             }
@@ -144,7 +144,6 @@ fn devices(container: &Value, spec: &Value, path: &str, found: &mut Findings) {
         match volume(spec, name) {
             _ if name.is_empty() => found.required(at, ""),
             _ if !seen_names.insert(name) => found.invalid(at, name, "must be unique"),
-            None => found.not_found(at, name),
             Some(it) if it["persistentVolumeClaim"].is_null() && it["ephemeral"].is_null() => {
                 let why = "can only use volume source type of PersistentVolumeClaim or Ephemeral for block mode";
                 found.invalid(at, name, why);
@@ -152,7 +151,7 @@ fn devices(container: &Value, spec: &Value, path: &str, found: &mut Findings) {
             Some(_) if mounts.iter().any(|mount| mount["name"] == name) => {
                 found.invalid(at, name, "must not already exist in volumeMounts");
             }
-            Some(_) => {}
+            _ => {}
         }
         let (file, at) = (
             text(&device["devicePath"]),
@@ -206,7 +205,7 @@ mod tests {
             (context(json!({"seLinuxChangePolicy": "MountOption"})), "spec.securityContext.seLinuxChangePolicy supported"),
             (context(json!({"seccompProfile": {"localhostProfile": "/a"}})), "spec.securityContext.seccompProfile.localhostProfile must be a relative"),
             (mount(json!({"recursiveReadOnly": "Enabled", "readOnly": true})), ""),
-            (mount(json!({"recursiveReadOnly": "Enabled"})), "spec.containers[0].volumeMounts[0].recursiveReadOnly may only be specified when readOnly"),
+            (mount(json!({"recursiveReadOnly": "Enabled"})), "spec.containers[0].volumeMounts.recursiveReadOnly may only be specified when readOnly"),
             (file("e", "a"), ""),
             (file("c", "a"), "spec.containers[0].env[0].valueFrom.fileKeyRef.volumeName referenced volume must be"),
             (file("e", "../a"), "spec.containers[0].env[0].valueFrom.fileKeyRef.path must not contain"),

@@ -63,7 +63,7 @@ pub fn containers(
                 is_init: key == "initContainers",
                 volumes,
             };
-            place.check(found);
+            place.check(is_pod, found);
             let name = text(&container["name"]);
             if names_seen.contains(&name) && !name.is_empty() {
                 found.duplicate(format!("{}.name", place.path), name);
@@ -82,13 +82,13 @@ pub fn containers(
                 is_init: false,
                 volumes,
             };
-            place.check(found);
+            place.check(is_pod, found);
         }
     }
 }
 
 impl Place<'_> {
-    fn check(&self, found: &mut Findings) {
+    fn check(&self, is_pod: bool, found: &mut Findings) {
         let (container, path) = (self.container, &self.path);
         match text(&container["name"]) {
             "" => found.required(format!("{path}.name"), ""),
@@ -96,7 +96,7 @@ impl Place<'_> {
         }
         match text(&container["image"]) {
             "" => found.required(format!("{path}.image"), ""),
-            image if image.trim() != image => found.invalid(
+            image if is_pod && image.trim() != image => found.invalid(
                 format!("{path}.image"),
                 image,
                 "must not have leading or trailing whitespace",
@@ -116,6 +116,7 @@ impl Place<'_> {
         self.check_ports(found);
         self.check_environment(found);
         self.check_mounts(found);
+        self.check_device_names(found);
         self.check_probes(found);
         resources(&container["resources"], &format!("{path}.resources"), found);
         security::of_container(
@@ -217,9 +218,9 @@ impl Place<'_> {
             let host = port["hostPort"].as_i64().unwrap_or_default();
             if host_network && (is_pod || host != 0) && port["containerPort"] != host {
                 found.invalid(
-                    format!("{path}.containerPort"),
-                    port["containerPort"].clone(),
-                    "must match `hostPort` when `hostNetwork` is true",
+                    format!("{path}.hostPort"),
+                    host,
+                    "must match `containerPort` when `hostNetwork` is true",
                 );
             }
             if host == 0 {
@@ -264,13 +265,13 @@ impl Place<'_> {
                 .collect();
             match sources[..] {
                 [] => found.invalid(
-                    &*path,
+                    format!("{}.envFrom", self.path),
                     "",
                     "must specify one of: `configMapRef` or `secretRef`",
                 ),
                 [_] => {}
                 _ => found.invalid(
-                    &*path,
+                    format!("{}.envFrom", self.path),
                     "",
                     "may not have more than one field specified at a time",
                 ),
@@ -287,12 +288,12 @@ impl Place<'_> {
         let mut seen = BTreeSet::new();
         for (index, mount) in items(&self.container["volumeMounts"]).iter().enumerate() {
             let path = format!("{}.volumeMounts[{index}]", self.path);
-            match text(&mount["name"]) {
-                "" => found.required(format!("{path}.name"), ""),
-                name if !self.volumes.contains_key(name) => {
-                    found.not_found(format!("{path}.name"), name)
-                }
-                _ => {}
+            let name = text(&mount["name"]);
+            if name.is_empty() {
+                found.required(format!("{path}.name"), "");
+            }
+            if !self.volumes.contains_key(name) {
+                found.not_found(format!("{path}.name"), name);
             }
             let at = text(&mount["mountPath"]);
             if at.is_empty() {
@@ -302,7 +303,11 @@ impl Place<'_> {
             }
             seen.insert(at);
             for key in ["subPath", "subPathExpr"] {
-                super::volume::descending(text(&mount[key]), &format!("{path}.{key}"), found);
+                super::volume::descending(
+                    text(&mount[key]),
+                    &format!("{}.volumeMounts.{key}", self.path),
+                    found,
+                );
             }
             if !text(&mount["subPath"]).is_empty() && !text(&mount["subPathExpr"]).is_empty() {
                 found.invalid(
@@ -313,9 +318,18 @@ impl Place<'_> {
             }
             self.check_propagation(
                 &mount["mountPropagation"],
-                format!("{path}.mountPropagation"),
+                format!("{}.volumeMounts.mountPropagation", self.path),
                 found,
             );
+        }
+    }
+
+    fn check_device_names(&self, found: &mut Findings) {
+        for (index, device) in items(&self.container["volumeDevices"]).iter().enumerate() {
+            let name = text(&device["name"]);
+            if !self.volumes.contains_key(name) {
+                found.not_found(format!("{}.volumeDevices[{index}].name", self.path), name);
+            }
         }
     }
 
@@ -351,7 +365,7 @@ fn value_from(variable: &Value, path: &str, found: &mut Findings) {
             "resourceFieldRef" => resource_field(reference, &at, found),
             _ => {
                 if text(&reference["name"]).is_empty() && *source != "fileKeyRef" {
-                    found.required(format!("{at}.name"), "");
+                    found.all(&format!("{at}.name"), "", names::subdomain(""));
                 }
                 match text(&reference["key"]) {
                     "" => found.required(format!("{at}.key"), ""),

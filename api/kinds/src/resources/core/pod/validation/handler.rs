@@ -61,7 +61,7 @@ fn handler(handler: &Value, path: &str, kinds: &[&str], found: &mut Findings) {
             "httpGet" => http_get(action, &at, found),
             "tcpSocket" => port(&action["port"], &format!("{at}.port"), found),
             "grpc" => number(&action["port"], &format!("{at}.port"), found),
-            _ => found.not_negative(format!("{at}.seconds"), &action["seconds"]),
+            _ => found.not_negative(at, &action["seconds"]),
         }
     }
     if count == 0 {

@@ -130,7 +130,12 @@ fn identity(spec: &Value, path: &str, found: &mut Findings) {
     ] {
         let mut seen = BTreeSet::new();
         for (index, gate) in items(&spec[key]).iter().enumerate() {
-            let (at, name) = (format!("{path}.{key}[{index}].{field}"), text(&gate[field]));
+            let shown = if key == "readinessGates" {
+                ".conditionType"
+            } else {
+                ""
+            };
+            let (at, name) = (format!("{path}.{key}[{index}]{shown}"), text(&gate[field]));
             found.all(&at, name, names::qualified_name(name));
             if key == "schedulingGates" && seen.contains(&name) {
                 found.duplicate(format!("{path}.{key}[{index}]"), name);
@@ -202,11 +207,14 @@ fn dns(spec: &Value, path: &str, found: &mut Findings) {
     for (index, search) in searches.iter().enumerate() {
         let name = text(search).trim_end_matches('.');
         if !name.is_empty() {
-            // A host's own name may hold underscores; those of services do not.
+            // A label may begin with an underscore, or have some inside.
+            let labels = name
+                .split('.')
+                .map(|label| label.strip_prefix('_').unwrap_or(label));
             found.all(
                 &format!("{at}.searches[{index}]"),
                 name,
-                names::subdomain(&name.replace('_', "-")),
+                names::subdomain(&Vec::from_iter(labels).join(".").replace('_', "-")),
             );
         }
     }

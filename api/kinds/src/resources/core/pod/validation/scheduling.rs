@@ -3,7 +3,7 @@
 use crate::resources::checks::Findings;
 use crate::resources::selector::label_selector;
 use serde_json::Value;
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use types::json::{items, text};
 use types::names;
 
@@ -165,14 +165,11 @@ fn pod_term(term: &Value, path: &str, found: &mut Findings) {
             names::label(text(namespace)),
         );
     }
-    topology_key(&term["topologyKey"], format!("{path}.topologyKey"), found);
-}
-
-fn topology_key(key: &Value, path: String, found: &mut Findings) {
-    match text(key) {
-        "" => found.required(path, NO_KEY),
-        key => found.all(&path, key, names::qualified_name(key)),
+    let (key, at) = (text(&term["topologyKey"]), format!("{path}.topologyKey"));
+    if key.is_empty() {
+        found.required(&*at, NO_KEY);
     }
+    found.all(&at, key, names::qualified_name(key));
 }
 
 fn weight(weight: &Value, path: String, found: &mut Findings) {
@@ -236,7 +233,7 @@ pub fn toleration(toleration: &Value, path: &str, found: &mut Findings) {
 }
 
 fn topology_spread(constraints: &Value, path: &str, found: &mut Findings) {
-    let mut seen = BTreeSet::new();
+    let mut seen = BTreeMap::new();
     for (index, constraint) in items(constraints).iter().enumerate() {
         let at = format!("{path}[{index}]");
         let when = text(&constraint["whenUnsatisfiable"]);
@@ -247,22 +244,19 @@ fn topology_spread(constraints: &Value, path: &str, found: &mut Findings) {
                 POSITIVE,
             );
         }
-        topology_key(
-            &constraint["topologyKey"],
-            format!("{at}.topologyKey"),
-            found,
-        );
+        if text(&constraint["topologyKey"]).is_empty() {
+            found.required(format!("{at}.topologyKey"), NO_KEY);
+        }
         if !WHEN.contains(&when) {
             found.not_supported(format!("{at}.whenUnsatisfiable"), when, WHEN);
         }
         let pair = (text(&constraint["topologyKey"]), when);
-        if seen.contains(&pair) {
+        if let Some(earlier) = seen.insert(pair, index) {
             found.duplicate(
-                format!("{at}.{{topologyKey, whenUnsatisfiable}}"),
+                format!("{path}[{earlier}].{{topologyKey, whenUnsatisfiable}}"),
                 format!("{{{}, {}}}", pair.0, pair.1),
             );
         }
-        seen.insert(pair);
         if let Some(domains) = constraint["minDomains"].as_i64() {
             if domains <= 0 {
                 found.invalid(format!("{at}.minDomains"), domains, POSITIVE);

@@ -109,13 +109,13 @@ fn profiles(context: &Value, path: &str, found: &mut Findings) {
         }
         let local = text(&profile["localhostProfile"]);
         match text(&profile["type"]) {
-            "Localhost" if local.is_empty() && key == "seccompProfile" => {
+            "Localhost" if profile["localhostProfile"].is_null() && key == "seccompProfile" => {
                 found.required(
                     format!("{at}.localhostProfile"),
                     "must be set when seccomp type is Localhost",
                 );
             }
-            "Localhost" if local.is_empty() => {
+            "Localhost" if local.is_empty() && key == "appArmorProfile" => {
                 found.required(
                     format!("{at}.localhostProfile"),
                     "must be set when AppArmor type is Localhost",
@@ -130,21 +130,20 @@ fn profiles(context: &Value, path: &str, found: &mut Findings) {
                     "type is required when seccompProfile is set"
                 },
             ),
-            kind if PROFILES.contains(&kind) => {
-                if !local.is_empty() {
-                    let what = if key == "seccompProfile" {
-                        "seccomp"
-                    } else {
-                        "AppArmor"
-                    };
-                    found.invalid(
-                        format!("{at}.localhostProfile"),
-                        local,
-                        format!("can only be set when {what} type is Localhost"),
-                    );
-                }
-            }
+            kind if PROFILES.contains(&kind) => {}
             kind => found.not_supported(format!("{at}.type"), kind, PROFILES),
+        }
+        let what = match (key, text(&profile["type"])) {
+            ("seccompProfile", kind) if kind != "Localhost" => "seccomp",
+            (_, "RuntimeDefault" | "Unconfined") => "AppArmor",
+            _ => continue,
+        };
+        if !local.is_empty() {
+            found.invalid(
+                format!("{at}.localhostProfile"),
+                local,
+                format!("can only be set when {what} type is Localhost"),
+            );
         }
     }
 }

@@ -206,7 +206,7 @@ fn probes_and_environment() {
             "from nowhere",
             with(json!({"envFrom": [{}, {"configMapRef": {}}]})),
             &[
-                "spec.containers[0].envFrom[0] must specify one of",
+                "spec.containers[0].envFrom must specify one of",
                 "spec.containers[0].envFrom[1].configMapRef.name ",
             ],
         ),

@@ -61,21 +61,25 @@ const SOURCES: &[&str] = &[
     "image",
 ];
 
-/// Checks them all and gives them by name.
+/// Checks them all, and returns the valid ones by name.
 pub fn volumes(volumes: &Value, path: &str, found: &mut Findings) -> Map<String, Value> {
     let mut by_name = Map::new();
     for (index, volume) in items(volumes).iter().enumerate() {
         let at = format!("{path}[{index}]");
+        let before = found.0.len();
         match text(&volume["name"]) {
             "" => found.required(format!("{at}.name"), ""),
             name => {
                 found.all(&format!("{at}.name"), name, names::label(name));
-                if by_name.insert(name.to_owned(), volume.clone()).is_some() {
+                if by_name.contains_key(name) {
                     found.duplicate(format!("{at}.name"), name);
                 }
             }
         }
         source(volume, &at, found);
+        if found.0.len() == before {
+            by_name.insert(text(&volume["name"]).to_owned(), volume.clone());
+        }
     }
     by_name
 }
@@ -108,7 +112,7 @@ fn source(volume: &Value, path: &str, found: &mut Findings) {
             "nfs" => {
                 require(source, "server", &at, found);
                 require(source, "path", &at, found);
-                if !text(&source["path"]).is_empty() && !text(&source["path"]).starts_with('/') {
+                if !text(&source["path"]).starts_with('/') {
                     found.invalid(
                         format!("{at}.path"),
                         source["path"].clone(),
@@ -161,9 +165,8 @@ fn files(source: &Value, path: &str, found: &mut Findings) {
     }
 }
 
-fn downward(list: &Value, path: &str, found: &mut Findings) {
-    for (index, item) in items(list).iter().enumerate() {
-        let at = format!("{path}.items[{index}]");
+fn downward(list: &Value, at: &str, found: &mut Findings) {
+    for item in items(list) {
         if text(&item["path"]).is_empty() {
             found.required(format!("{at}.path"), "");
         }
@@ -192,13 +195,11 @@ fn downward(list: &Value, path: &str, found: &mut Findings) {
                 );
             }
             (false, false) => found.invalid(
-                &*at,
+                at,
                 "resource",
                 "fieldRef and resourceFieldRef can not be specified simultaneously",
             ),
-            (true, true) => {
-                found.required(&*at, "one of fieldRef and resourceFieldRef is required")
-            }
+            (true, true) => found.required(at, "one of fieldRef and resourceFieldRef is required"),
         }
         mode(&item["mode"], format!("{at}.mode"), found);
     }
@@ -230,17 +231,14 @@ fn projected(source: &Value, path: &str, found: &mut Findings) {
                     files(part, &at, found);
                 }
                 "downwardAPI" => downward(&part["items"], &at, found),
-                "serviceAccountToken" => token(part, &at, found),
+                "serviceAccountToken" => token(part, &at, path, found),
                 _ => {}
             }
-        }
-        if count == 0 {
-            found.required(&*at, "must specify a volume type");
         }
     }
 }
 
-fn token(part: &Value, path: &str, found: &mut Findings) {
+fn token(part: &Value, path: &str, volume: &str, found: &mut Findings) {
     if let Some(seconds) = part["expirationSeconds"].as_i64() {
         if seconds < TOKEN_MIN_S {
             found.invalid(
@@ -258,9 +256,9 @@ fn token(part: &Value, path: &str, found: &mut Findings) {
         }
     }
     if text(&part["path"]).is_empty() {
-        found.required(format!("{path}.path"), "");
+        found.required(format!("{volume}.path"), "");
     } else {
-        not_reserved(text(&part["path"]), &format!("{path}.path"), found);
+        not_reserved(text(&part["path"]), &format!("{volume}.path"), found);
     }
 }
 

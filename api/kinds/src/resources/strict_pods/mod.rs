@@ -1,0 +1,166 @@
+//! Kubernetes' rules for a pod spec that apply only to what a client adds or changes.
+//!
+//! Released versions stored specs that break them. Controllers must still make pods from those, and a restore must bring them back.
+
+mod containers;
+mod volumes;
+
+use super::checks::Findings;
+use super::core::pod::workload::template_path;
+use crate::kind::Kind;
+use serde_json::Value;
+use types::error::FieldError;
+use types::json::{items, text};
+use types::names;
+
+const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
+const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const IPC_SYSCTLS: [&str; 4] = ["kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue."];
+
+/// Finds nothing in a kind that has no pod spec.
+pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
+    let resource = kind.resource();
+    let Some(holder) = template_path(&resource).or((resource == "pods").then_some("")) else {
+        return Vec::new();
+    };
+    let (pointer, mut found) = (format!("{holder}/spec"), Findings::new());
+    if let Some(spec) = object.pointer(&pointer) {
+        let path = pointer[1..].replace('/', ".");
+        of_pod(spec, &path, &mut found);
+        scheduling(spec, &path, &mut found);
+        containers::validate(spec, &path, &mut found);
+        volumes::validate(spec, &path, &mut found);
+    }
+    found.0
+}
+
+/// The items of the list `holder[key]`, with their paths.
+fn each<'a>(
+    holder: &'a Value,
+    path: &'a str,
+    key: &'a str,
+) -> impl Iterator<Item = (&'a Value, String)> {
+    items(&holder[key])
+        .iter()
+        .enumerate()
+        .map(move |(index, item)| (item, format!("{path}.{key}[{index}]")))
+}
+
+fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
+    match text(&spec["os"]["name"]) {
+        "" if spec["os"].is_null() => {}
+        "" => found.required(format!("{path}.os.name"), ""),
+        "linux" | "windows" => {}
+        other => found.not_supported(format!("{path}.os"), other, &["linux", "windows"]),
+    }
+    for (_, at) in each(&spec["dnsConfig"], &format!("{path}.dnsConfig"), "searches")
+        .filter(|(search, _)| *search == "")
+    {
+        found.all(&at, "", names::subdomain(""));
+    }
+    for (sysctl, at) in each(
+        &spec["securityContext"],
+        &format!("{path}.securityContext"),
+        "sysctls",
+    ) {
+        let name = text(&sysctl["name"]).replace('/', ".");
+        for (shared, prefixes) in [("hostNetwork", &["net."][..]), ("hostIPC", &IPC_SYSCTLS)] {
+            if spec[shared] == true && prefixes.iter().any(|prefix| name.starts_with(prefix)) {
+                found.invalid(
+                    format!("{at}.name"),
+                    sysctl["name"].clone(),
+                    format!("may not be specified when '{shared}' is true"),
+                );
+            }
+        }
+    }
+    app_armor(spec, path, found);
+}
+
+fn app_armor(holder: &Value, path: &str, found: &mut Findings) {
+    let name = text(&holder["securityContext"]["appArmorProfile"]["localhostProfile"]);
+    if name.trim() != name {
+        found.invalid(
+            format!("{path}.securityContext.appArmorProfile.localhostProfile"),
+            name,
+            "must not be padded with whitespace",
+        );
+    }
+}
+
+fn scheduling(spec: &Value, path: &str, found: &mut Findings) {
+    type Rule = fn(&str) -> Vec<String>;
+    let rules: [(&str, Rule); 2] = [
+        ("matchExpressions", names::label_value),
+        ("matchFields", names::subdomain),
+    ];
+    let affinity = &spec["affinity"];
+    for (term, at) in each(
+        &affinity["nodeAffinity"][REQUIRED],
+        &format!("{path}.affinity.nodeAffinity.{REQUIRED}"),
+        "nodeSelectorTerms",
+    ) {
+        for (key, rule) in rules {
+            for (requirement, at) in each(term, &at, key) {
+                each(requirement, &at, "values")
+                    .for_each(|(value, at)| found.all(&at, text(value), rule(text(value))));
+            }
+        }
+    }
+    for key in ["podAffinity", "podAntiAffinity"] {
+        let at = format!("{path}.affinity.{key}");
+        each(&affinity[key], &at, REQUIRED).for_each(|(term, at)| label_keys(term, &at, found));
+        for (term, at) in each(&affinity[key], &at, PREFERRED) {
+            label_keys(
+                &term["podAffinityTerm"],
+                &format!("{at}.podAffinityTerm"),
+                found,
+            );
+        }
+    }
+    each(spec, path, "topologySpreadConstraints")
+        .for_each(|(term, at)| label_keys(term, &at, found));
+}
+
+fn label_keys(term: &Value, path: &str, found: &mut Findings) {
+    for key in ["matchLabelKeys", "mismatchLabelKeys"] {
+        if term["labelSelector"].is_null() && !items(&term[key]).is_empty() {
+            found.forbidden(
+                format!("{path}.{key}"),
+                "must not be specified when labelSelector is not set",
+            );
+        }
+        each(term, path, key)
+            .for_each(|(name, at)| found.all(&at, text(name), names::qualified_name(text(name))));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::kind::Context;
+    use crate::resources::{recorded, strategy};
+    use serde_json::json;
+
+    #[test]
+    fn only_a_fault_that_a_client_adds_is_refused() {
+        let (kind, lenient) = (
+            crate::testing::example::builtin("pods"),
+            recorded::context(),
+        );
+        let strict = Context {
+            client_rules: Some(validate),
+            ..lenient.clone()
+        };
+        let mut stored = json!({"metadata": {"name": "a", "namespace": "a"}, "spec": {"os": {"name": "plan9"}, "containers": [{"name": "a", "image": "a"}]}});
+        kind.strategy.default(&mut stored);
+        let refusal = strategy::create(&kind, &mut stored.clone(), &strict).unwrap_err();
+        assert_eq!(refusal.details["causes"][0]["field"], "spec.os");
+
+        strategy::create(&kind, &mut stored, &lenient).unwrap();
+        stored["metadata"]["resourceVersion"] = json!("1");
+        let mut labelled = stored.clone();
+        labelled["metadata"]["labels"] = json!({"a": "b"});
+        strategy::update(&kind, &stored, &mut labelled, &strict).unwrap();
+    }
+}
