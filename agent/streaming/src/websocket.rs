@@ -40,9 +40,45 @@ where
             _ => None,
         }))
     });
-    let sink = sink.with(|data: Bytes| ready(Ok::<_, Error>(Message::Binary(data))));
-    let sink = CopyToBytes::new(sink.sink_map_err(io::Error::other));
+    let sink = sink.with(|data: Bytes| ready(Ok::<_, WriteError>(Message::Binary(data))));
+    let sink = CopyToBytes::new(sink);
     let reader: Pin<Box<dyn AsyncRead + Send>> = Box::pin(StreamReader::new(stream));
     let writer: Pin<Box<dyn AsyncWrite + Send>> = Box::pin(SinkWriter::new(sink));
     tokio::io::join(reader, writer)
+}
+
+/// `sink_map_err` would panic at a second error, such as that of the shutdown after a failed write.
+struct WriteError(Error);
+
+impl From<Error> for WriteError {
+    fn from(error: Error) -> Self {
+        Self(error)
+    }
+}
+
+impl From<WriteError> for io::Error {
+    fn from(error: WriteError) -> Self {
+        Self::other(error.0)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::AsyncWriteExt;
+
+    #[tokio::test]
+    async fn a_broken_connection_fails_more_than_once() {
+        let (near, _) = tokio::io::duplex(1);
+        let mut stream = bytes(WebSocketStream::from_raw_socket(near, Role::Server, None).await);
+        for _ in 0..2 {
+            assert!(
+                stream
+                    .write_all(b"a")
+                    .await
+                    .and(stream.flush().await)
+                    .is_err()
+            );
+        }
+    }
 }
