@@ -45,12 +45,13 @@ class Server:
             pem.flush()
             self.tls.load_cert_chain(pem.name)
 
-    def send(self, path: str, body: Json | None = None) -> Json:
+    def send(self, path: str, body: Json | None = None, method: str = "", accept: str = "*/*") -> Json:
         if not hasattr(self.local, "connection"):
             self.local.connection = http.client.HTTPSConnection(self.host, context=self.tls, timeout=60)
-        headers = {"Content-Type": "application/json"}
-        self.local.connection.request("POST" if body else "GET", path, json.dumps(body).encode() if body else None, headers)
-        answer: Json = json.loads(self.local.connection.getresponse().read())
+        headers = {"Content-Type": "application/json", "Accept": accept}
+        self.local.connection.request(method or ("POST" if body else "GET"), path, None if body is None else json.dumps(body).encode(), headers)
+        # Of a watch, the first event.
+        answer: Json = json.JSONDecoder().raw_decode(self.local.connection.getresponse().read().decode())[0]
         return answer
 
     def must(self, path: str, body: Json | None = None) -> Json:

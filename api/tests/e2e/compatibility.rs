@@ -13,7 +13,20 @@ fn answers_equal_those_recorded_from_kube_apiserver() {
 #[test]
 fn access_reviews_equal_those_of_a_live_kube_apiserver() {
     if program("kube-apiserver").is_some() && program("etcd").is_some() {
-        passes("compatibility/access-reviews", &[reckon()]);
+        passes(
+            "compatibility/beside-kubernetes",
+            &[reckon(), "access_reviews.py"],
+        );
+    }
+}
+
+#[test]
+fn bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
+    if program("kube-apiserver").is_some() && program("etcd").is_some() {
+        passes(
+            "compatibility/beside-kubernetes",
+            &[reckon(), "validation.py"],
+        );
     }
 }
 
