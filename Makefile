@@ -47,14 +47,15 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up test test-full test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
 	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-isolation bench-growth bench-console clean target sudo \
-	packages-build packages-run packages-test packages-browser packages-conformance packages-release
+	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
 	@echo "make test              lint, build, and run the tests, end-to-end ones included"
 	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages, the browser"
+	@echo "make test-host         install the package in an emulated Debian with systemd, reboot it and cut its power"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
 	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter)"
@@ -89,11 +90,16 @@ test: build-tests
 	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus patroni
+	@$(FETCH) traefik prometheus patroni argocd kubelet
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
 	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' $(PACKAGES) --locked --profile full
+
+test-host: build packages-run packages-test packages-host sudo
+	@$(FETCH) kubectl qemu
+	@[ $(CACHE)/guest/base.img -nt api/tests/host/guest ] || $(SUDO) env RECKON_CACHE=$(CACHE) api/tests/host/guest build
+	@.ci/isolated --root api/tests/host/run $(RECKON)
 
 test-upgrade: build tools
 	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(END_TO_END) --profile full released_upgrade::
@@ -194,7 +200,7 @@ bench-growth: release packages-run sudo
 bench-console: release tools
 	@api/tests/console benchmark $(RELEASE)
 
-packages-build packages-run packages-test packages-browser packages-conformance packages-release: packages-%:
+packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release: packages-%:
 	@.ci/packages $*
 
 # Asks for the password once, and keeps it valid until make ends, because a test cannot ask.

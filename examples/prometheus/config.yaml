@@ -1,5 +1,3 @@
-# `discover` writes the files of targets. If your Prometheus has Kubernetes discovery, as the project's own builds do, replace each
-# file_sd_configs by the line above it.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s
@@ -10,42 +8,33 @@ scrape_configs:
 # Each server, found among the endpoints of the Service default/kubernetes. The alerts expect this job's name.
 - job_name: reckon
   scheme: https
-  tls_config: &tls
+  tls_config:
     ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt
     server_name: kubernetes.default.svc
   authorization: &token
     credentials_file: /var/run/secrets/kubernetes.io/serviceaccount/token
-  # kubernetes_sd_configs: [{role: endpointslice, namespaces: {names: [default]}}]
-  file_sd_configs: [{files: [/targets/servers.json]}]
+  kubernetes_sd_configs: [{role: endpoints, namespaces: {names: [default]}}]
   relabel_configs:
   - {source_labels: [__meta_kubernetes_service_name], action: keep, regex: kubernetes}
 
-# Each node's agent, through the node proxy.
+# Each node's agent, on port 10250.
 - job_name: nodes
   scheme: https
-  tls_config: *tls
+  tls_config: {ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
   authorization: *token
-  # kubernetes_sd_configs: [{role: node}]
-  file_sd_configs: [{files: [/targets/nodes.json]}]
-  relabel_configs:
-  - {target_label: __address__, replacement: "kubernetes.default.svc:443"}
-  - {source_labels: [__meta_kubernetes_node_name], target_label: __metrics_path__, replacement: /api/v1/nodes/$1/proxy/metrics}
+  kubernetes_sd_configs: [{role: node}]
 
 # The CPU and memory of nodes, pods and containers.
 - job_name: node-resources
   scheme: https
-  tls_config: *tls
+  metrics_path: /metrics/resource
+  tls_config: {ca_file: /var/run/secrets/kubernetes.io/serviceaccount/ca.crt}
   authorization: *token
-  # kubernetes_sd_configs: [{role: node}]
-  file_sd_configs: [{files: [/targets/nodes.json]}]
-  relabel_configs:
-  - {target_label: __address__, replacement: "kubernetes.default.svc:443"}
-  - {source_labels: [__meta_kubernetes_node_name], target_label: __metrics_path__, replacement: /api/v1/nodes/$1/proxy/metrics/resource}
+  kubernetes_sd_configs: [{role: node}]
 
 # Running pods with the annotations prometheus.io/scrape: "true" and prometheus.io/port.
 - job_name: pods
-  # kubernetes_sd_configs: [{role: pod}]
-  file_sd_configs: [{files: [/targets/pods.json]}]
+  kubernetes_sd_configs: [{role: pod}]
   relabel_configs:
   - source_labels: [__meta_kubernetes_pod_annotation_prometheus_io_scrape, __meta_kubernetes_pod_phase]
     action: keep

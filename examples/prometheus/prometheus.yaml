@@ -13,13 +13,10 @@ kind: ClusterRole
 metadata: {name: prometheus}
 rules:
 - apiGroups: [""]
-  resources: [nodes, pods, services]
-  verbs: [list, watch]
-- apiGroups: [discovery.k8s.io]
-  resources: [endpointslices]
+  resources: [endpoints, nodes, pods, services]
   verbs: [list, watch]
 - apiGroups: [""]
-  resources: [nodes/proxy]
+  resources: [nodes/metrics]
   verbs: [get]
 - nonResourceURLs: [/metrics]
   verbs: [get]
@@ -71,18 +68,7 @@ spec:
         volumeMounts:
         - {name: config, mountPath: /etc/prometheus}
         - {name: data, mountPath: /data}
-        - {name: targets, mountPath: /targets, readOnly: true}
-      - name: discover
-        image: reckon.local/prometheus:2
-        imagePullPolicy: Never
-        command: [discover, /targets]
-        securityContext:
-          allowPrivilegeEscalation: false
-          readOnlyRootFilesystem: true
-          capabilities: {drop: [ALL]}
-        volumeMounts: [{name: targets, mountPath: /targets}]
-      volumes:
-      - {name: targets, emptyDir: {}}
-      - {name: config, configMap: {name: prometheus}}
+              volumes:
+- {name: config, configMap: {name: prometheus}}
       # The samples are lost with the pod.
       - {name: data, emptyDir: {}}

@@ -121,7 +121,9 @@ def shell() -> Layer:
 def tools() -> Layer:
     """bash is the shell, because busybox's would run its own nc and ip in place of these."""
     layer = {"bin/sh": Entry(link="bash"), "etc/nsswitch.conf": text("hosts: files dns\n"), "etc/os-release": text(OS_RELEASE)}
-    for name in ["bash", "curl", "dig", "getent", "hostname", "ip", "nslookup", "printenv", "ss"]:
+    # The wget of Debian's busybox crashes with -T. GNU's would otherwise try 20 times.
+    layer["etc/wgetrc"] = text("tries = 1\n")
+    for name in ["bash", "curl", "dig", "getent", "hostname", "ip", "nslookup", "printenv", "ss", "wget"]:
         layer |= program(f"bin/{name}", installed(name))
     return layer | program("bin/nc", installed("nc.openbsd"))
 

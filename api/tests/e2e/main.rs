@@ -30,6 +30,7 @@ mod disk_full;
 mod disk_stalled;
 mod disks;
 mod dual_stack;
+mod ecosystem;
 mod eviction;
 mod faketime;
 mod faults;

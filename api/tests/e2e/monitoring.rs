@@ -1,4 +1,4 @@
-//! The node proxy with kubectl, and `examples/prometheus`: Debian's Prometheus, in a pod, finds and scrapes servers, nodes and pods.
+//! The node proxy with kubectl, and `examples/prometheus`: Prometheus, in a pod, finds and scrapes servers, nodes and pods.
 
 use std::process::Command;
 
@@ -42,7 +42,7 @@ fn full_prometheus_discovers_and_scrapes_the_cluster() {
         ("sum(reckon_raft_leads)", "1"),
         ("kubelet_running_pods", "1"),
         ("kubelet_pod_start_duration_seconds_count", "1"),
-        ("count(container_memory_working_set_bytes > 0)", "2"),
+        ("count(container_memory_working_set_bytes > 0)", "1"),
         ("count(rate(pod_cpu_usage_seconds_total[2m]) > 0)", "1"),
     ] {
         let path = format!("{API}/query?query={}", percent_encoded(query));
@@ -85,9 +85,9 @@ fn the_node_proxy_serves_the_agents_endpoints(cluster: &Cluster) {
         "/node/memory/availableBytes",
         "/node/fs/capacityBytes",
         "/node/runtime/imageFs/capacityBytes",
-        "/pods/0/containers/1/cpu/usageCoreNanoSeconds",
-        "/pods/0/containers/1/memory/rssBytes",
-        "/pods/0/containers/1/logs/usedBytes",
+        "/pods/0/containers/0/cpu/usageCoreNanoSeconds",
+        "/pods/0/containers/0/memory/rssBytes",
+        "/pods/0/containers/0/logs/usedBytes",
         "/pods/0/ephemeral-storage/usedBytes",
     ] {
         let found = summary.pointer(figure).and_then(Value::as_u64);

@@ -135,6 +135,30 @@ fn log_and_probe_scenarios_exit_with_0() {
     cluster.stop();
 }
 
+#[test]
+fn add_on_scenarios_exit_with_0() {
+    let mut cluster = Cluster::prepare(Options {
+        agents: 1,
+        simulated_nodes: 0,
+        flags: &["--servers", "1"],
+    });
+    image::provide(&cluster, IMAGE_VERSION);
+    cluster.up();
+    // Some series exist only for a pod that runs.
+    cluster.apply(&image::deployment(1, IMAGE_VERSION, ""));
+    pass(
+        &cluster,
+        [
+            "53-sidecars-in-jobs.sh",
+            "55-resolver-by-name.sh",
+            "mount-inside-configmap.sh",
+            "unused-volume.sh",
+        ],
+    );
+    pass(&cluster, ["what-add-ons-look-for.sh"]);
+    cluster.stop();
+}
+
 /// Runs the scripts at the same time, each in its own namespace, and asserts that all exit with 0.
 fn pass<const N: usize>(cluster: &Cluster, names: [&str; N]) -> [Output; N] {
     let programs = Path::new(reckon()).parent().unwrap().display();

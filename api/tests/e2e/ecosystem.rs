@@ -1,0 +1,46 @@
+//! Runs the scripts of `api/tests/ecosystem`: a node as add-ons see it, and other projects' programs.
+
+use prerequisites::{program, reference};
+
+use crate::cluster::reckon;
+use crate::script::passes;
+
+fn passes_with_manifests(script: &str, needed: &str) {
+    if let Some(folder) = reference("manifests")
+        && program(needed).is_some()
+    {
+        passes(script, &[reckon(), folder.to_str().unwrap()]);
+    }
+}
+
+#[test]
+fn a_new_node_has_the_kubelets_ports_and_directories() {
+    passes("ecosystem/node-interface", &[reckon()]);
+}
+
+#[test]
+fn full_an_agent_repairs_its_host_and_restarts_its_containerd() {
+    passes("ecosystem/host-repairs", &[reckon()]);
+}
+
+#[test]
+fn full_a_stock_kubelet_serves_streams_and_a_webhook() {
+    if program("kubelet").is_some() {
+        passes("ecosystem/stock-kubelet", &[reckon()]);
+    }
+}
+
+#[test]
+fn full_argo_cd_syncs_an_application() {
+    passes_with_manifests("ecosystem/argo-cd", "argocd");
+}
+
+#[test]
+fn full_kube_prometheus_rules_have_their_series() {
+    passes_with_manifests("ecosystem/kube-prometheus", "prometheus");
+}
+
+#[test]
+fn full_real_projects_pod_templates_start() {
+    passes_with_manifests("ecosystem/pod-templates", "helm");
+}

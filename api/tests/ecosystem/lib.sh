@@ -1,0 +1,73 @@
+#!/usr/bin/env bash
+# Shared by the scripts beside it, which take the program as their first argument and run as root inside .ci/isolated.
+set -euo pipefail
+ip link show nowhere &>/dev/null || { echo "run this inside .ci/isolated --root" >&2; exit 2; }
+reckon=$(realpath "${1:?usage: $0 RECKON}")
+repository=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")
+dir=$(mktemp -d)
+export KUBECONFIG=$dir/server/admin.kubeconfig KUBECACHEDIR=$dir/cache no_proxy='*'
+image=reckon.local/box:1 undo=() on_node=()
+mkdir "$dir/images"
+"$reckon" demo-image box:1 --to "$dir/images"
+
+# Runs a command at the end, before those that were named earlier.
+later() { undo=("$*" "${undo[@]}"); }
+
+finish() {
+    local status=$? step
+    set +e
+    if [ "$status" != 0 ]; then
+        kubectl events --all-namespaces --types Warning --request-timeout 5s | tail -n 20
+        tail -n 15 "$dir"/*.log
+    fi
+    for step in "${undo[@]}"; do eval "$step" &>/dev/null; done
+    [ -z "${RECKON_LOGS:-}" ] || cp "$dir"/*.log "$RECKON_LOGS"
+    rm -rf --one-file-system "$dir"
+}
+trap finish EXIT
+
+# expect WHAT REGEX COMMAND…: repeats the command until its output matches, for $patience seconds.
+expect() {
+    local deadline=$((SECONDS + ${patience:-120})) seen
+    until seen=$("${@:3}" 2>&1) || true; [[ $seen =~ $2 ]]; do
+        ((SECONDS < deadline)) || { echo "WRONG: $1: expected /$2/, saw: ${seen:0:2000}"; exit 1; }
+        sleep "${pause:-0.5}"
+    done
+    echo "ok after $SECONDS s: $1"
+}
+
+field() { kubectl get "$1" -o json "${@:3}" | jq -cr "$2"; }
+ready() { expect "$1 is ready" 'condition met' kubectl wait --for condition=Ready --timeout 10s "$@"; }
+assemble() { "$repository/examples/assemble-image" "$@"; }
+
+# pod NAME [JQ]: creates a web server on port 8080. The filter changes the spec.
+pod() {
+    jq -n --arg name "$1" --arg image "$image" '{apiVersion: "v1", kind: "Pod", metadata: {$name, labels: {app: $name}},
+        spec: ({terminationGracePeriodSeconds: 1, containers: [{name: "main", $image, imagePullPolicy: "Never"}]} | '"${2:-.}"')}' | kubectl create -f -
+}
+
+start_server() {
+    "$reckon" server --init --name server --data-dir "$dir/server" &>>"$dir/server.log" &
+    later "kill $!; wait $!"
+    expect 'the server starts' token ls "$dir/server"
+    expect 'the default account exists' '^default$' field serviceaccount/default .metadata.name
+}
+
+# Gives the node a network namespace of its own, at 198.51.100.2. The server is at 192.0.2.1.
+separate_node() {
+    ip netns add node
+    ip link add node type veth peer name eth0 netns node
+    ip -batch - <<<$'address add 198.51.100.1/24 dev node\nlink set node up'
+    ip -n node -batch - <<<$'link set lo up\naddress add 198.51.100.2/24 dev eth0\nlink set eth0 up\nroute add default via 198.51.100.1'
+    on_node=(nsenter --net=/run/netns/node)
+}
+
+agent_flags=(--server https://192.0.2.1:6443 --token-file "$dir/server/agent-token" --name node --data-dir "$dir/agent" --images "$dir/images")
+start_agent() {
+    [ -e "$dir/agent.log" ] || later 'stop_agent; remove_agent'
+    "${on_node[@]}" "$reckon" agent "${agent_flags[@]}" &>>"$dir/agent.log" &
+    agent=$!
+    ready node/node
+}
+stop_agent() { [ -z "$agent" ] || { kill "$agent"; wait "$agent"; agent=; }; }
+remove_agent() { "${on_node[@]}" "$reckon" agent "${agent_flags[@]}" --remove; }
