@@ -53,6 +53,11 @@ impl Report<'_> {
         };
         let held = items(&input.pod.raw_status["conditions"]).iter();
         let mut all: Vec<Value> = held.filter(is_foreign).cloned().collect();
+        if let Some(generation) = generation
+            && let Some(scheduled) = all.iter_mut().find(|held| held["type"] == "PodScheduled")
+        {
+            scheduled["observedGeneration"] = json!(generation);
+        }
         for (condition, generation) in ours {
             let mut extra = json!({"lastProbeTime": null});
             if let Some(generation) = generation {

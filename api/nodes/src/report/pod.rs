@@ -74,6 +74,24 @@ impl Writer {
         };
         // An empty or invalid last status must not keep the pod.
         let status = validate::pod_status(&report.status).ok();
+        // This report may have replaced the one with the final phase, which watchers must see before the pod goes.
+        let final_phase = |current: Option<&Object>| {
+            let (pod, status) = (
+                current
+                    .filter(|object| self.is_own(object, &report.uid) && object.is_terminating())?
+                    .to_value(),
+                status.as_ref()?,
+            );
+            let is_news = matches!(status["phase"].as_str(), Some("Succeeded" | "Failed"))
+                && pod["status"]["phase"] != status["phase"];
+            (is_news && !deletion::has_finalizers(&pod, false)).then(|| {
+                (
+                    Intent::Status,
+                    vec![Operation::Status(with_status(pod, status))],
+                )
+            })
+        };
+        let _ = self.change(&key, &final_phase).await;
         match finish(status.as_ref()).await {
             Err(ReportError::Invalid(_)) if status.is_some() => finish(None).await,
             result => result,

@@ -8,7 +8,7 @@ use agent_protocol::proto::tunnel_request::Target;
 use agent_protocol::proto::{NodeApi, PodPort, TunnelRequest};
 use types::error::StatusError;
 
-/// Clients name it to reach the kubelet. An agent does not listen on it.
+/// It leads to the node's endpoints even if they have another port, or none.
 const KUBELET_PORT: &str = "10250";
 
 pub(super) fn tunnel_request(
@@ -32,9 +32,18 @@ pub(super) fn tunnel_request(
 
 pub(super) async fn open(
     call: &RequestContext,
-    request: TunnelRequest,
+    mut request: TunnelRequest,
 ) -> Result<Tunnel, StatusError> {
     let node = request.node_name.clone();
+    if let Some(Target::NodePort(to)) = &request.target
+        && let Some(stored) = call
+            .replica()
+            .view()
+            .get(&eventstore::Key::new("nodes", "", &*node))
+        && stored.to_value()["status"]["daemonEndpoints"]["kubeletEndpoint"]["Port"] == to.port
+    {
+        request.target = Some(Target::NodeApi(NodeApi {}));
+    }
     let holder = call.user.share_holder().to_owned();
     let request = TunnelRequest { holder, ..request };
     let opened = call.api.node_streams().tunnel(request).await;

@@ -176,6 +176,37 @@ async fn an_agent_writes_only_its_own_pods() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_pod_gets_its_final_phase_before_it_goes() {
+    let server = server().await;
+    let agent = Agent::open(&server, "a", false, json!({})).await.unwrap();
+    let ((namespace, name, uid), path) = (
+        identity(&create_pod(&server, "own", "a").await),
+        format!("{PODS}/own"),
+    );
+    let (_, deleted) = server.json("DELETE", &path, json!({})).await;
+    agent.send(Up::PodGone(PodGone {
+        namespace,
+        name,
+        uid,
+        status: br#"{"phase": "Failed"}"#.to_vec(),
+    }));
+    wait_for(&server, &path, |answer| answer["code"] == 404).await;
+
+    let from = deleted["metadata"]["resourceVersion"].as_str().unwrap();
+    let (_, events) = server
+        .get(&format!(
+            "{PODS}?watch=1&timeoutSeconds=1&resourceVersion={from}"
+        ))
+        .await;
+    let last: Value =
+        serde_json::from_str(events.as_str().unwrap().lines().last().unwrap()).unwrap();
+    assert_eq!(
+        [&last["type"], &last["object"]["status"]["phase"]],
+        ["DELETED", "Failed"]
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn an_agents_writes_are_admitted() {
     let server = server().await;
     let by_agent = when(
