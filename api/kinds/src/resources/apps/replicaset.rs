@@ -127,22 +127,34 @@ mod tests {
             (
                 "a bad value",
                 json!({"matchLabels": {"a": "b c"}}),
-                &["spec.selector.matchLabels a valid label must"],
+                &[
+                    "spec.selector.matchLabels a valid label must",
+                    "spec.selector invalid label selector",
+                ],
             ),
             (
                 "In nothing",
                 json!({"matchExpressions": [{"key": "a", "operator": "In"}]}),
-                &["spec.selector.matchExpressions[0].values must be"],
+                &[
+                    "spec.selector.matchExpressions[0].values must be",
+                    "spec.selector invalid label selector",
+                ],
             ),
             (
                 "Exists with values",
                 json!({"matchExpressions": [{"key": "a", "operator": "Exists", "values": ["b"]}]}),
-                &["spec.selector.matchExpressions[0].values may not be"],
+                &[
+                    "spec.selector.matchExpressions[0].values may not be",
+                    "spec.selector invalid label selector",
+                ],
             ),
             (
                 "operator",
                 json!({"matchExpressions": [{"key": "a", "operator": "Near"}]}),
-                &["spec.selector.matchExpressions[0].operator not a valid selector operator"],
+                &[
+                    "spec.selector.matchExpressions[0].operator not a valid selector operator",
+                    "spec.selector invalid label selector",
+                ],
             ),
         ];
         for (what, selector, expected) in rows {

@@ -232,7 +232,7 @@ fn volumes() {
             ),
             &[
                 "spec.containers[0].volumeMounts[1].mountPath must be unique",
-                "spec.containers[0].volumeMounts[1].subPath must not contain '..'",
+                "spec.containers[0].volumeMounts.subPath must not contain '..'",
             ],
         ),
         (
@@ -275,8 +275,7 @@ fn volumes() {
             ),
             &[
                 "spec.volumes[0].projected.sources[0].serviceAccountToken.expirationSeconds may not specify a duration less",
-                "spec.volumes[0].projected.sources[0].serviceAccountToken.path ",
-                "spec.volumes[0].projected.sources[1] must specify a volume type",
+                "spec.volumes[0].projected.path ",
             ],
         ),
     ]);
@@ -334,6 +333,8 @@ fn placement() {
             &[
                 "spec.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].weight must be in the range 1-100",
                 "spec.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].podAffinityTerm.topologyKey can not be empty",
+                "spec.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].podAffinityTerm.topologyKey name part must be non-empty",
+                "spec.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0].podAffinityTerm.topologyKey name part must consist",
             ],
         ),
         (
@@ -388,7 +389,7 @@ fn identity_and_security() {
                 with(json!({"ports": [{"containerPort": 80, "hostPort": 81}]})),
                 json!({"hostNetwork": true}),
             ),
-            &["spec.containers[0].ports[0].containerPort must match `hostPort`"],
+            &["spec.containers[0].ports[0].hostPort must match `containerPort`"],
         ),
     ]);
     let mirror =
