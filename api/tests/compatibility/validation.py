@@ -91,15 +91,22 @@ def answers(server: Server) -> Iterator[tuple[str, Any]]:
     server.send(f"{CORE}/pods/a/status", {"metadata": {"name": "a"}, "status": {"phase": "Failed"}}, "PUT")
     yield "a row's conditions", server.send(f"{CORE}/pods/a", accept=TABLE)["rows"][0].get("conditions")
     yield "a gated pod's condition", {key: bool(value) for key, value in pod["status"]["conditions"][0].items()}
+
+
+def ends_watch_list_of_tables(server: Server) -> bool:
+    """The peer refuses this watch, so the expected answer is that of Kubernetes' end-to-end test."""
     watch = "watch=1&timeoutSeconds=2&sendInitialEvents=true&resourceVersionMatch=NotOlderThan&allowWatchBookmarks=true&labelSelector=none"
     bookmark = server.send(f"{CORE}/pods?{watch}", accept=TABLE)["object"]
-    yield "the end of a watch-list of tables", [row["object"]["metadata"]["annotations"] for row in bookmark["rows"]]
+    return [row["object"]["metadata"]["annotations"] for row in bookmark["rows"]] == [{"k8s.io/initial-events-end": "true"}]
 
 
 def main() -> None:
     peer, kubectl = sys.argv[1:]
     theirs = dict(answers(Server("kube-apiserver", peer, kubectl)))
-    ours = dict(answers(Server("reckon", os.environ["KUBECONFIG"], kubectl)))
+    reckon = Server("reckon", os.environ["KUBECONFIG"], kubectl)
+    ours = dict(answers(reckon))
+    if not ends_watch_list_of_tables(reckon):
+        sys.exit("the bookmark of a watch-list of tables lacks its row")
     different = [what for what in theirs if theirs[what] != ours[what]]
     for what in different:
         print(f"{what}\n  kube-apiserver: {theirs[what]}\n  reckon: {ours[what]}")
