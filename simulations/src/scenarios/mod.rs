@@ -22,6 +22,7 @@ mod renewals;
 mod retention;
 mod slow_disk;
 mod starts;
+mod superseded_session;
 
 use crate::agents;
 use crate::cluster::SimCluster;

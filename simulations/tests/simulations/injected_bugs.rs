@@ -1,4 +1,5 @@
 //! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it.
+//! `UnfencedSession` needs a rare order of events, which `scenarios/superseded_session.rs` scripts.
 
 use simulations::{InjectedBug, Options, run};
 
@@ -57,11 +58,6 @@ fn an_unchecked_expectation_is_caught() {
 #[test]
 fn a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
-}
-
-#[test]
-fn an_unfenced_session_is_caught() {
-    check(InjectedBug::UnfencedSession, 4, &["fenced sessions"]);
 }
 
 #[test]
