@@ -120,6 +120,8 @@ pub struct ServicePort {
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct EndpointSlice {
+    /// It has the label `service.kubernetes.io/headless`, so only DNS uses it.
+    pub headless: bool,
     /// Matched to a Service's ports by name. Ports without a number are left out.
     pub ports: Vec<EndpointPort>,
     /// Those with an IP address: none in a slice of type FQDN.
@@ -209,6 +211,7 @@ impl Cluster {
         };
         let ports = service.ports.iter().filter(|it| it.port == 53);
         let slice = EndpointSlice {
+            headless: false,
             ports: ports
                 .map(|it| EndpointPort {
                     name: it.name.clone(),

@@ -11,6 +11,7 @@ use super::{
 };
 
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
+const HEADLESS_LABEL: &str = "service.kubernetes.io/headless";
 const PROXY_NAME_LABEL: &str = "service.kubernetes.io/service-proxy-name";
 const ZONE_LABEL: &str = "topology.kubernetes.io/zone";
 const SIMULATED_LABEL: &str = "reckon.dev/simulated";
@@ -180,6 +181,7 @@ pub(super) fn slice(json: &[u8]) -> serde_json::Result<(Option<String>, Endpoint
         })
     });
     let slice = EndpointSlice {
+        headless: object.metadata.labels.contains_key(HEADLESS_LABEL),
         ports: ports.collect(),
         endpoints: endpoints.collect(),
     };

@@ -134,7 +134,7 @@ impl<'a> Endpoints<'a> {
         family: Family,
     ) -> Self {
         let (mut usable, mut unroutable) = (Vec::new(), Vec::new());
-        for slice in cluster.slices_of(service) {
+        for slice in cluster.slices_of(service).filter(|slice| !slice.headless) {
             let target = slice.ports.iter().find(|target| {
                 target.name == port.name && target.protocol == port.protocol && target.port != 0
             });

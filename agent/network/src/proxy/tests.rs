@@ -121,6 +121,23 @@ fn topology_hints_narrow_the_endpoints() {
 }
 
 #[test]
+fn a_slice_with_the_headless_label_is_not_proxied() {
+    for (label, is_used) in [("other", true), ("service.kubernetes.io/headless", false)] {
+        let mut cluster = Cluster::default();
+        set_service(&mut cluster, "web", json!({}), &[]);
+        let labels = json!({"kubernetes.io/service-name": "web", label: ""});
+        let slice = json!({"metadata": {"labels": labels}, "ports": [{"port": 8080}], "endpoints": [on("there", "10.244.2.5")]});
+        set(&mut cluster, ENDPOINT_SLICES, "web", &slice);
+        let (_, change) = Ruleset::new(host(&cluster), &cluster);
+        assert_eq!(
+            describe(&change.added).concat().contains("10.244.2.5"),
+            is_used,
+            "{label}"
+        );
+    }
+}
+
+#[test]
 fn services_become_rules() {
     let (near, far) = (on("here", "10.244.1.5"), on("there", "10.244.2.5"));
     let leaving = |address: &str, serving: bool| json!({"addresses": [address], "nodeName": "there", "conditions": {"ready": false, "serving": serving, "terminating": true}});
