@@ -68,7 +68,7 @@ spec:
         volumeMounts:
         - {name: config, mountPath: /etc/prometheus}
         - {name: data, mountPath: /data}
-              volumes:
-- {name: config, configMap: {name: prometheus}}
+      volumes:
+      - {name: config, configMap: {name: prometheus}}
       # The samples are lost with the pod.
       - {name: data, emptyDir: {}}
