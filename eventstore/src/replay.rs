@@ -209,6 +209,12 @@ impl State {
         self.view_mut().put(object.clone());
         object
     }
+
+    /// Removes an object without an event, from a state that is not replicated.
+    pub fn remove_base_object(&mut self, key: &crate::Key) {
+        let revision = self.view().revision;
+        self.view_mut().remove(key, revision);
+    }
 }
 
 /// No digest covers a renewal, so it is checked against the version that it replaces.

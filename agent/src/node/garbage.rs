@@ -114,6 +114,8 @@ impl Collector {
         {
             sleep(REMOVAL_POLL).await;
         }
+        let kept = self.context.kept_logs_dir.clone();
+        let _ = tokio::task::spawn_blocking(move || crate::runtime::logs::kept::clear(&kept)).await;
         self.update_ledger().await?;
         self.remove_images(u64::MAX).await.map(drop)
     }

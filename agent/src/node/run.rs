@@ -223,7 +223,7 @@ impl Agent {
         let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
         lock.try_lock()
             .map_err(|_| AgentError::InUse(data.clone()))?;
-        for private in [data.join("pods"), data.join("logs")] {
+        for private in ["pods", "logs", "kept-logs"].map(|name| data.join(name)) {
             crate::storage::volumes::create_private_dir(&private).map_err(io(&private))?;
         }
         let logs_dir = config.logs.dir.clone().unwrap_or_else(|| data.join("logs"));
@@ -308,6 +308,7 @@ impl Agent {
             set_aside: SetAside::open(&data, (config.wall_clock)()),
             plugins,
             logs_dir,
+            kept_logs_dir: data.join("kept-logs"),
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),
         });

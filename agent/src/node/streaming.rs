@@ -152,19 +152,12 @@ fn last_message(id: u64, outcome: Result<(), StreamError>) -> StreamData {
 async fn send_logs(
     context: &Arc<NodeContext>,
     id: u64,
-    asked: Logs,
+    mut asked: Logs,
     credit: Option<Arc<Semaphore>>,
     out: &mpsc::Sender<StreamData>,
 ) -> Result<(), StreamError> {
-    let view = view(context, &asked.uid).ok_or_else(|| StreamError {
-        code: 404,
-        message: format!("pod \"{}\" not found on this node", asked.pod),
-    })?;
-    let attempt = log_source::attempt(&view.status, &view.observed, &asked);
-    let attempt = attempt.map_err(|message| StreamError::new(400, message))?;
+    let (attempt, path) = log_file(context, &mut asked)?;
     let wanted = wanted(context, &asked)?;
-    let dir = logs::pod_dir(&context.logs_dir, &asked.namespace, &asked.pod, &asked.uid);
-    let path = logs::file(&dir, &asked.container, attempt);
     let (sink, mut chunks) = mpsc::channel::<Bytes>(CHUNK_QUEUE);
     // A stream's task takes its reader along.
     let reader = {
@@ -215,6 +208,44 @@ async fn send_logs(
         }),
         _ => Ok(()),
     }
+}
+
+/// The attempt that a request means, and its file.
+fn log_file(
+    context: &NodeContext,
+    asked: &mut Logs,
+) -> Result<(u32, std::path::PathBuf), StreamError> {
+    let names_run = !asked.run_uid.is_empty();
+    if names_run {
+        asked.uid.clone_from(&asked.run_uid);
+    }
+    let file = |root, attempt| {
+        logs::file(
+            &logs::pod_dir(root, &asked.namespace, &asked.pod, &asked.uid),
+            &asked.container,
+            attempt,
+        )
+    };
+    if names_run {
+        // A mirror pod's annotation names the uid, and users can write that.
+        let is_plain = asked
+            .uid
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || c == '-');
+        let mut files = [&context.logs_dir, &context.kept_logs_dir]
+            .into_iter()
+            .map(|root| file(root, asked.run_attempt));
+        let found = files
+            .find(|path| is_plain && path.exists())
+            .map(|path| (asked.run_attempt, path));
+        return found.ok_or_else(|| StreamError::new(404, format!("the node has no log of run {} of container {:?} in pod {:?}: it never started, or its log is no longer kept", asked.run_attempt, asked.container, asked.pod)));
+    }
+    let view = view(context, &asked.uid).ok_or_else(|| {
+        StreamError::new(404, format!("pod \"{}\" not found on this node", asked.pod))
+    })?;
+    let attempt = log_source::attempt(&view.status, &view.observed, asked)
+        .map_err(|message| StreamError::new(400, message))?;
+    Ok((attempt, file(&context.logs_dir, attempt)))
 }
 
 fn view(context: &NodeContext, uid: &str) -> Option<Arc<View>> {

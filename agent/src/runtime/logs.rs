@@ -3,6 +3,7 @@
 //! A log consists of the rotated files, named by time, and the current file. A follower detects rotation by the file's identity.
 
 pub mod files;
+pub mod kept;
 pub mod rotate;
 
 use std::fs;
@@ -35,6 +36,9 @@ pub struct LogConfig {
     pub max_file_bytes: u64,
     /// Files of one log that are kept, the one being written included. At least 2.
     pub max_files: usize,
+    /// How long the logs of removed containers are kept, and their total size.
+    pub kept_for: Duration,
+    pub kept_bytes: u64,
 }
 
 impl Default for LogConfig {
@@ -43,6 +47,8 @@ impl Default for LogConfig {
             dir: None,
             max_file_bytes: 10 << 20,
             max_files: 5,
+            kept_for: Duration::from_secs(24 * 3_600),
+            kept_bytes: 1 << 30,
         }
     }
 }

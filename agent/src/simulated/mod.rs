@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 use types::conditions::Condition;
+use types::simulated_pod::{self, SimulatedRun};
 
 use crate::proto;
 use crate::session::dial::Dialer;
@@ -356,7 +357,8 @@ impl SimulatedNode {
                 object["status"]["phase"].as_str(),
                 Some("Succeeded" | "Failed")
             );
-            let keeps_status = has_ended || (self.is_stand_in && stand_in::keeps_status(&object));
+            let keeps_status =
+                has_ended || (self.is_stand_in && simulated_pod::keeps_status(&object));
             let ip = match (self.is_stand_in, object["status"]["podIP"].as_str()) {
                 (false, _) => self.address_for(&object),
                 // It gets one when it starts. The addresses of the other pods are known by then.
@@ -484,92 +486,20 @@ fn names(object: &Value) -> (String, String) {
     (text("namespace"), text("name"))
 }
 
-/// The status of a pod that has not started, or runs and is ready. Init containers count as completed.
 fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
-    let mut status = match &pod.object["status"] {
-        Value::Object(held) => Value::Object(held.clone()),
-        _ => json!({}),
-    };
-    let start = rfc3339(pod.arrived);
-    status["hostIP"] = json!(host_ip);
-    status["hostIPs"] = json!([{"ip": host_ip}]);
-    if status["startTime"].is_null() {
-        status["startTime"] = json!(start);
+    let (arrived, started) = (rfc3339(pod.arrived), pod.started.map(rfc3339));
+    let mut status = SimulatedRun {
+        object: &pod.object,
+        host_ip,
+        ip: &pod.ip,
+        arrived: &arrived,
+        started: started.as_deref(),
     }
-    let changed = rfc3339(pod.started.unwrap_or(pod.arrived));
-    let running = pod.started.is_some();
-    let (truth, reason) = if running {
-        ("True", "")
-    } else {
-        ("False", "ContainersNotReady")
-    };
-    let condition = |kind, status, reason| {
-        let extra = json!({"lastProbeTime": null});
-        Condition::new(kind, status, reason, "").after(&Value::Null, &extra, &changed)
-    };
-    let mut conditions: Vec<Value> = status["conditions"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter(|held| {
-            ![
-                "PodReadyToStartContainers",
-                "Initialized",
-                "ContainersReady",
-                "Ready",
-            ]
-            .contains(&held["type"].as_str().unwrap_or_default())
-        })
-        .cloned()
-        .collect();
-    conditions.push(condition("PodReadyToStartContainers", truth, ""));
-    conditions.push(condition("Initialized", "True", ""));
-    conditions.push(condition("ContainersReady", truth, reason));
-    conditions.push(condition("Ready", truth, reason));
-    status["conditions"] = Value::Array(conditions);
-    status["phase"] = json!(if running { "Running" } else { "Pending" });
-    if running {
-        status["podIP"] = json!(pod.ip);
-        status["podIPs"] = json!([{"ip": pod.ip}]);
-    }
-    status["containerStatuses"] = containers(pod, "containers", &changed);
-    if !pod.object["spec"]["initContainers"].is_null() {
-        status["initContainerStatuses"] = containers(pod, "initContainers", &changed);
-    }
+    .status();
     if let Some(exited) = pod.exited {
         exit::end(&pod.object, &mut status, &rfc3339(exited));
     }
     status
-}
-
-fn containers(pod: &SimulatedPod, field: &str, at: &str) -> Value {
-    let uid = pod.object["metadata"]["uid"].as_str().unwrap_or_default();
-    let specs = pod.object["spec"][field].as_array().into_iter().flatten();
-    let one = |spec: &Value| {
-        let (name, image) = (
-            spec["name"].as_str().unwrap_or_default(),
-            spec["image"].as_str().unwrap_or_default(),
-        );
-        let running = pod.started.is_some();
-        let once = field == "initContainers" && spec["restartPolicy"] != "Always";
-        let id = format!("simulated://{uid}/{name}");
-        let state = if !running {
-            json!({"waiting": {"reason": "ContainerCreating"}})
-        } else if once {
-            json!({"terminated": {"exitCode": 0, "reason": "Completed", "startedAt": at, "finishedAt": at, "containerID": id}})
-        } else {
-            json!({"running": {"startedAt": at}})
-        };
-        let mut status = json!({
-            "name": name, "image": image, "imageID": if running { image } else { "" }, "state": state,
-            "lastState": {}, "ready": running, "restartCount": 0, "started": running && !once,
-        });
-        if running {
-            status["containerID"] = json!(id);
-        }
-        status
-    };
-    specs.map(one).collect()
 }
 
 #[cfg(test)]

@@ -13,9 +13,6 @@ use super::{Identity, SimulatedConfig, address, run_node};
 use crate::WallClock;
 use crate::session::dial::Dialer;
 
-/// The reasons for waiting of a pod that is on its way up.
-const STARTING: [&str; 2] = ["ContainerCreating", "PodInitializing"];
-
 /// Runs a stand-in for each of these Nodes until the future is dropped. Of `config` it uses the servers, the delays and the seed.
 pub async fn run_stand_ins(
     config: SimulatedConfig,
@@ -49,45 +46,5 @@ fn identity(node: &Value, index: u32) -> Identity {
         pod_network: network.unwrap_or_else(|| address(index, 0)),
         describe: Arc::new(move || hello.clone()),
         is_stand_in: true,
-    }
-}
-
-/// False for a pod that has yet to start and shows no sign of trouble.
-pub(super) fn keeps_status(pod: &Value) -> bool {
-    let status = &pod["status"];
-    let containers = items(&status["initContainerStatuses"]).iter();
-    let mut containers = containers.chain(items(&status["containerStatuses"]));
-    let is_stuck = |container: &Value| {
-        let waiting = container["state"]["waiting"]["reason"].as_str();
-        let exit_code = container["state"]["terminated"]["exitCode"].as_i64();
-        waiting.is_some_and(|reason| !STARTING.contains(&reason))
-            || exit_code.is_some_and(|code| code != 0)
-    };
-    !matches!(text(&status["phase"]), "Pending" | "") || containers.any(is_stuck)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_pods_that_are_starting_get_a_new_status() {
-        let waiting = |reason: &str| json!([{"state": {"waiting": {"reason": reason}}}]);
-        let failed = json!([{"state": {"terminated": {"exitCode": 1}}}]);
-        for (phase, init, containers, expected) in [
-            ("Pending", Value::Null, Value::Null, false),
-            ("Pending", Value::Null, waiting("ContainerCreating"), false),
-            ("Pending", Value::Null, waiting("ImagePullBackOff"), true),
-            ("Pending", failed, waiting("PodInitializing"), true),
-            ("Running", Value::Null, waiting("CrashLoopBackOff"), true),
-            ("Succeeded", Value::Null, Value::Null, true),
-        ] {
-            let status = json!({"phase": phase, "initContainerStatuses": init, "containerStatuses": containers});
-            assert_eq!(
-                keeps_status(&json!({"status": status})),
-                expected,
-                "{status}"
-            );
-        }
     }
 }

@@ -3,6 +3,7 @@
 //! `router` ▸ `filters` (authentication, authorization) ▸ `flow_control` ▸ `handlers` ▸ `registry` ▸ a proposal. The packages above add routes, readiness
 //! checks, metrics and the way to nodes through [`Extensions`].
 
+pub mod access_log;
 pub mod aggregator;
 pub mod audit;
 pub mod authentication_settings;

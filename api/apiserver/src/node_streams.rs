@@ -63,6 +63,9 @@ pub struct LogsRequest {
     /// See `User::share_holder`.
     #[serde(default)]
     pub holder: String,
+    /// The pod's uid and the attempt of one run of the container. `uid` is empty then, so that an earlier release serves no other run.
+    #[serde(default)]
+    pub run: Option<(String, u32)>,
 }
 
 /// Why a stream could not be opened, with the HTTP status it maps to.

@@ -374,13 +374,16 @@ impl Api {
                     "watch is not supported under /at/; remove the prefix and set resourceVersion to watch from a revision",
                 ));
             }
-            Some(_) if !matches!(call.info.verb, "get" | "list" | "head" | "options") => {
+            Some(_)
+                if !matches!(call.info.verb, "get" | "list" | "head" | "options")
+                    && !is_access_review(&call.info) =>
+            {
                 let mut error = StatusError::method_not_allowed();
                 error.message = "/at/ is read-only; only get and list are supported".into();
                 return Err(error);
             }
             Some(_) if call.info.is_discovery() && !past::may_discover(&call).await => None,
-            Some(at) => match Moment::named(call.replica(), &at, call.deadline).await {
+            Some(at) => match read::moment_of_path(&call, &at).await {
                 Ok(moment) => Some(moment),
                 // kubectl drops the message of a failed discovery request. With the current catalog it goes on to ask for
                 // objects, and prints that request's error.
@@ -416,7 +419,7 @@ async fn resource(
         .catalog
         .virtual_by_plural(&path.group, &path.version, &path.resource)
     {
-        return virtual_kinds::serve(call, kind, &path).await;
+        return virtual_kinds::serve(call, kind, &path, moment.as_ref()).await;
     }
     let Some(kind) = call
         .catalog
@@ -490,4 +493,13 @@ fn resource_label(catalog: &Catalog, info: &RequestInfo) -> String {
 fn kind_of<'a>(catalog: &'a Catalog, info: &RequestInfo) -> Option<&'a Kind> {
     let path = info.resource.as_ref()?;
     catalog.by_plural(&path.group, &path.version, &path.resource)
+}
+
+fn is_access_review(info: &RequestInfo) -> bool {
+    info.resource.as_ref().is_some_and(|path| {
+        path.group == "authorization.k8s.io"
+            && Catalog::builtin()
+                .virtual_by_plural(&path.group, &path.version, &path.resource)
+                .is_some()
+    })
 }

@@ -24,12 +24,31 @@ pub struct Connection {
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     pub output: Option<Format>,
+
+    #[command(flatten)]
+    pub overrides: Box<crate::kubeconfig::Overrides>,
 }
 
 impl Connection {
     pub fn client(&self) -> Result<Client> {
-        let kubeconfig = crate::kubeconfig::read(&self.paths())?;
-        Client::new(&kubeconfig, self.context.as_deref())
+        let paths = self.paths();
+        let needs_file = self.kubeconfig.is_some()
+            || !self.overrides.names_server()
+            || paths.iter().any(|path| path.exists());
+        let mut kubeconfig = if needs_file {
+            crate::kubeconfig::read(&paths)?
+        } else {
+            Default::default()
+        };
+        if self.kubeconfig.is_none()
+            && let Some(note) = crate::kubeconfig::note_other_default(&paths, &kubeconfig)
+        {
+            crate::output::eprint_line(&note);
+        }
+        self.overrides
+            .apply(&mut kubeconfig, self.context.as_deref())?;
+        Ok(Client::new(&kubeconfig, self.context.as_deref())?
+            .with_timeout(self.overrides.timeout()))
     }
 
     /// The `pki/` directories beside the kubeconfigs, which a server's machine has.

@@ -5,8 +5,10 @@
 pub mod archive;
 pub mod audit;
 mod clock;
+mod health;
 mod local_proposal;
 pub mod offline;
+pub mod policy_check;
 mod recoverability;
 pub mod recovery_key;
 pub mod replay;
@@ -19,7 +21,10 @@ mod status;
 #[cfg(test)]
 mod test_entry;
 mod why;
+mod worlds;
 
+pub use audit::viewer::Viewer;
 pub use recoverability::Recoverability;
 pub use routes::HistoryRoutes;
 pub use status::own_build;
+pub use worlds::Worlds;

@@ -21,6 +21,7 @@ static OPENAPI: LazyLock<Value> = LazyLock::new(protocol::openapi::document);
 pub struct HistoryRoutes {
     pub archiving: archive::SharedStatus,
     pub recovery: Option<Arc<Recoverability>>,
+    pub worlds: crate::Worlds,
 }
 
 impl Routes for HistoryRoutes {
@@ -66,7 +67,7 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
         authorize(&call.api, &call.user, &values).await?;
     }
     loop {
-        let reply = read(call, &viewer, path).await;
+        let reply = read(call, &viewer, path, &routes.worlds).await;
         // A replay runs on, and has confirmed its rights before it started.
         if (path == "replay" && reply.is_ok()) || !viewer.confirm().await {
             return reply;
@@ -75,14 +76,21 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
 }
 
 /// The routes that show objects.
-async fn read(call: &RequestContext, viewer: &Viewer, path: &str) -> Result<Reply, StatusError> {
+async fn read(
+    call: &RequestContext,
+    viewer: &Viewer,
+    path: &str,
+    worlds: &crate::Worlds,
+) -> Result<Reply, StatusError> {
     let with_custom_kinds = resource::with_custom_kinds(call, viewer).await?;
     let call = with_custom_kinds.as_ref().unwrap_or(call);
     match path {
         "history" => history::serve(call, viewer).await,
         "changes" => changes::serve(call, viewer).await,
         "events" => history::events(call, viewer).await,
-        "why" => why::serve(call, viewer).await,
+        "why" => why::serve(call, viewer, worlds).await,
+        "health" => crate::health::bands::serve(call, viewer).await,
+        "rights" => crate::audit::rights::serve(call, viewer).await,
         "effects" => effects::serve(call, viewer).await,
         "diff" => compare::serve(call, viewer).await,
         "blame" => blame::serve(call, viewer).await,

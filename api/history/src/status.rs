@@ -62,6 +62,7 @@ pub(crate) fn serve(
         warnings,
         members: members.collect(),
         horizon: view.retention.horizon(),
+        holds: view.retention.holds().count(),
         horizons: horizons
             .map(|(resource, at)| (resource.to_string(), at))
             .collect(),

@@ -94,7 +94,7 @@ impl Hub {
     /// `grace`: how long a session may go unreported before it is lost.
     pub fn start(registry: Registry, grace: Duration) -> Self {
         let replica = registry.replica().clone();
-        let secrets = registry.secrets().clone();
+        let secrets = (registry.secrets().clone(), registry.access_log().clone());
         let (router, follows) = mpsc::channel(route::FOLLOWS_MAX);
         let hub = Self(Arc::new(Inner {
             registry,

@@ -12,6 +12,7 @@ use agent_protocol::proto::{
     Object as ObjectMessage, PodAssigned, PodRemoved, ServerMessage, SnapshotEnd,
     server_message::Kind,
 };
+use apiserver::access_log::{self, AccessLog};
 use apiserver::secrets::{OpenFailure, Secrets};
 use eventstore::{Folded, Key, Object, View};
 use eventstore_disk::Events;
@@ -59,6 +60,7 @@ struct Session {
 #[derive(Default)]
 struct Router {
     secrets: Secrets,
+    access_log: AccessLog,
     sessions: BTreeMap<String, Session>,
     /// The nodes whose pods refer to an object.
     referrers: BTreeMap<Key, BTreeSet<String>>,
@@ -68,9 +70,14 @@ struct Router {
     closed_for_key: BTreeMap<String, usize>,
 }
 
-pub async fn run(replica: Replica, secrets: Secrets, mut follows: mpsc::Receiver<Follow>) {
+pub async fn run(
+    replica: Replica,
+    (secrets, access_log): (Secrets, AccessLog),
+    mut follows: mpsc::Receiver<Follow>,
+) {
     let mut router = Router {
         secrets,
+        access_log,
         ..Router::default()
     };
     let mut events = from_now(&replica).await;
@@ -314,6 +321,8 @@ impl Router {
         };
         match stored.map(|stored| self.secrets.open(stored)).transpose() {
             Ok(opened) => {
+                self.access_log
+                    .read(&access_log::node(node), stored.map(|_| key), "for a pod");
                 session.unreadable.remove(key);
                 self.send(node, object(key, opened.as_deref(), revision));
             }

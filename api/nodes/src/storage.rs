@@ -97,7 +97,7 @@ impl Hub {
                 true => asked.namespace.as_str(),
                 false => text(&reference["namespace"]),
             };
-            let secret = self.secret(view, namespace, text(&reference["name"]));
+            let secret = self.secret(view, node, namespace, text(&reference["name"]));
             Some((field.to_owned(), secret))
         });
         Ok(CsiVolume {
@@ -111,12 +111,17 @@ impl Hub {
         })
     }
 
-    fn secret(&self, view: &View, namespace: &str, name: &str) -> CsiSecret {
+    fn secret(&self, view: &View, node: &str, namespace: &str, name: &str) -> CsiSecret {
         let read = || {
             let stored = view.get(&Key::new("secrets", namespace, name));
             let stored = stored.ok_or_else(|| format!("secrets {name:?} not found"))?;
             let opened = self.registry().secrets().open(stored);
             let secret = opened.map_err(|error| error.to_string())?.to_value();
+            self.registry().access_log().read(
+                &apiserver::access_log::node(node),
+                [&stored.key],
+                "for a CSI volume",
+            );
             let decode = |(key, value): (&String, &Value)| {
                 let bytes = STANDARD.decode(text(value)).unwrap_or_default();
                 let value = String::from_utf8(bytes);

@@ -64,6 +64,13 @@ impl Hub {
     /// The log, from whichever server holds the node's session.
     async fn open_logs(&self, request: LogsRequest) -> Result<LogStream, StreamError> {
         if let Some(kubelet) = self.kubelet(&request.node) {
+            if request.run.is_some() {
+                let message = format!(
+                    "node {:?} runs a kubelet, which keeps no logs of the past",
+                    request.node
+                );
+                return Err(StreamError { code: 501, message });
+            }
             return kubelet.logs(&request).await;
         }
         if let Some(stream) = self.logs_here(&request) {
@@ -131,6 +138,7 @@ impl Hub {
     fn logs_here(&self, request: &LogsRequest) -> Option<LogStream> {
         let id = self.stream_id();
         let (sender, receiver) = mpsc::channel(WAITING_MAX);
+        let (run_uid, run_attempt) = request.run.clone().unwrap_or_default();
         let open = StreamOpen {
             id,
             credit_bytes: CREDIT_BYTES,
@@ -147,6 +155,8 @@ impl Hub {
                 timestamps: request.timestamps,
                 limit_bytes: request.limit_bytes,
                 holder: request.holder.clone(),
+                run_uid,
+                run_attempt,
             })),
         };
         let mut sessions = self.sessions();

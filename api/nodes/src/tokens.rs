@@ -37,6 +37,17 @@ pub(super) async fn issue(
         .map_err(status)?;
     let issued = accounts.issue(&view, &spec, Instant::now() + TIMEOUT).await;
     let issued = issued.map_err(status)?;
+    let account = Key::new(
+        "serviceaccounts",
+        spec.namespace.as_str(),
+        spec.account.as_str(),
+    );
+    accounts.registry().access_log().record(
+        &apiserver::access_log::node(node),
+        protocol::AccessVerb::Issue,
+        &account,
+        "token for a pod",
+    );
     Ok(Token {
         token: issued.token,
         key_id: issued.key_id,

@@ -22,6 +22,12 @@ pub struct Chain {
     /// With `state=true`, and only in the outermost chain: the object's present state.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub state: Option<Box<ObjectState>>,
+    /// With `diagnose=true`, for a kind that has a health.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub diagnosis: Option<Box<crate::Diagnosis>>,
+    /// The revision that the parameter `at` stands for.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<u64>,
 }
 
 /// An event in a chain of causes, with the relevant change if it has one.

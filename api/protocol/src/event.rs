@@ -19,6 +19,12 @@ pub struct Key {
     pub name: String,
 }
 
+impl From<&Key> for eventstore::Key {
+    fn from(key: &Key) -> Self {
+        Self::new(&key.resource, &key.namespace, &key.name)
+    }
+}
+
 impl From<&eventstore::Key> for Key {
     fn from(key: &eventstore::Key) -> Self {
         Self {

@@ -47,6 +47,28 @@ pub struct Change {
     /// The changes that admission made to the request's object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mutations: Vec<Mutation>,
+    /// Present if the item is an access to the object. An empty name then stands for many objects.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub access: Option<crate::AccessRecord>,
+    /// With `summarize=true`: the Helm operation that made the change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub operation: Option<HelmOperation>,
+}
+
+/// An install, upgrade, rollback or uninstall.
+#[derive(
+    Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema,
+)]
+#[serde(rename_all = "camelCase", default)]
+pub struct HelmOperation {
+    /// The release's namespace.
+    pub namespace: String,
+    /// Its name.
+    pub release: String,
+    /// The version that was written or uninstalled.
+    pub version: u64,
+    /// `install`, `upgrade`, `rollback` or `uninstall`.
+    pub action: String,
 }
 
 /// A user's deletion of an object, its owner or its namespace.
@@ -191,6 +213,9 @@ pub struct RequestOutcome {
 pub struct Revision {
     /// It includes every write that was acknowledged before the request.
     pub revision: u64,
+    /// The cluster's name, for people.
+    #[serde(default)]
+    pub cluster: String,
 }
 
 /// A resource that is or was served.

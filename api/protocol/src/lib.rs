@@ -6,19 +6,23 @@
 
 #![warn(missing_docs)]
 
+mod access;
 mod apply;
 mod causes;
 mod clock;
 mod compare;
 mod credentials;
+mod diagnosis;
 mod encryption;
 mod event;
 mod history;
 mod join;
 mod json;
 mod members;
+pub mod moment;
 mod open_enum;
 pub mod openapi;
+mod plan;
 mod recovery;
 mod replay;
 mod restore;
@@ -30,11 +34,13 @@ mod status;
 mod tests;
 mod verify;
 
+pub use access::*;
 pub use apply::*;
 pub use causes::*;
 pub use clock::*;
 pub use compare::*;
 pub use credentials::*;
+pub use diagnosis::*;
 pub use encryption::*;
 pub use event::*;
 pub use eventstore::Bytesize;
@@ -42,6 +48,7 @@ pub use history::*;
 pub use join::*;
 pub use json::{Received, to_json, to_line};
 pub use members::*;
+pub use plan::*;
 pub use recovery::*;
 pub use replay::*;
 pub use restore::*;

@@ -29,7 +29,21 @@ pub const ROUTES: &[Route] = &[
         required("name", Text, "The object's name."),
         optional("revision", Number, "The change to explain. The default is the creation."),
         optional("state", Flag, "Adds the object's present state."),
+        optional("diagnose", Flag, "Adds the symptom and the changes behind it."),
+        AT,
         SHOW_SECRETS,
+    ]),
+    route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[
+        NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before."),
+    ]),
+    route("GET", "rights", "List a user's rights, and who granted them", &[Json(of::<Rights>)]).query(&[
+        required("user", Text, "The user's name."), optional("group", Text, "A group of the user. It may be repeated."), NAMESPACE, AT,
+    ]),
+    route("POST", "plan", "Show what a change would do", &[Json(of::<Plan>)]).body(of::<PlanRequest>).query(&[
+        NAMESPACE,
+        optional("fieldManager", Text, "The owner of the applied fields."),
+        optional("fieldValidation", Text, "`Ignore`, `Warn` or `Strict`."),
+        optional("force", Flag, "Takes over other managers' fields."),
     ]),
     route("GET", "effects", "List what an event caused", &[Json(of::<Effects>)]).query(&[
         required("revision", Number, "A revision of the event."),
@@ -52,7 +66,7 @@ pub const ROUTES: &[Route] = &[
         required("resource", Text, "The object's resource."),
         NAMESPACE,
         required("name", Text, "The object's name."),
-        optional("at", Text, "A revision or an RFC 3339 time. The default is now."),
+        AT,
         SHOW_SECRETS,
     ]),
     route("GET", "replay", "Replay the controllers' rounds", &[Lines(of::<ReplayLine>)]).query(&[
@@ -148,6 +162,8 @@ pub const SEARCH: &[Parameter] = &[
     optional("field", Text, "Only changes to this field."),
     optional("unfold", Flag, "Lists routine changes instead of counting them."),
     SHOW_SECRETS,
+    optional("summarize", Flag, "Also folds programs' routine writes, and names Helm's operations."),
+    optional("access", Flag, "Also lists accesses, as a verb of access does."),
     optional("objects", Flag, "Adds the whole object to each change."),
     optional("order", Text, "`newest` or `oldest` first."),
     LIMIT,
@@ -166,6 +182,11 @@ const NAMESPACE: Parameter = optional(
     "namespace",
     Text,
     "The namespace, in which the request is also authorized.",
+);
+const AT: Parameter = optional(
+    "at",
+    Text,
+    "A revision or an RFC 3339 time. The default is now.",
 );
 const NAME: Parameter = optional("name", Text, "The object's name.");
 const LIMIT: Parameter = optional("limit", Number, "The most items to return.");

@@ -40,6 +40,8 @@ pub struct Status {
     pub horizon: u64,
     /// The same for the resources that have a horizon of their own.
     pub horizons: BTreeMap<String, u64>,
+    /// The number of holds on history.
+    pub holds: usize,
     /// The size and growth of its history. Absent just after its start, and before 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub history: Option<HistorySize>,

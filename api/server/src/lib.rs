@@ -14,6 +14,7 @@ pub mod log;
 mod members;
 mod metrics;
 pub mod peers;
+mod plan;
 mod readiness;
 mod recovery;
 pub mod server;

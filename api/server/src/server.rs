@@ -222,6 +222,15 @@ pub async fn run_on(
         "api-endpoints",
         crate::api_endpoints::run(parts.api.registry().clone(), config.clone()),
     );
+    let audit = &config.security.audit;
+    let access_history = (!audit.no_access_history).then(|| {
+        apiserver::access_log::Writer::start(
+            parts.api.registry().access_log(),
+            &parts.replica,
+            &config.data_dir,
+            audit.exec_arguments,
+        )
+    });
     let (peers, drain) = (network.service(), Drain::default());
     let services = Services {
         replica: parts.replica.clone(),
@@ -249,6 +258,9 @@ pub async fn run_on(
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
+            if let Some(writer) = access_history {
+                writer.stop().await;
+            }
             Ok(())
         }
         fault = parts.replica.failed() => {
@@ -359,7 +371,9 @@ impl Parts {
         });
         let mut background = Vec::new();
         let recovery = recovery::start(config, &replica, &trust, &archiving, &mut background);
+        let (worlds, borrowers) = history::Worlds::channel();
         let history = HistoryRoutes {
+            worlds: worlds.clone(),
             recovery: recovery.clone(),
             archiving: archiving.clone(),
         };
@@ -387,6 +401,7 @@ impl Parts {
             routes: vec![
                 Box::new(members),
                 Box::new(history),
+                Box::new(crate::plan::PlanRoutes::new(worlds)),
                 encryption,
                 Box::new(CheckpointRoutes(config.identity_files())),
             ],
@@ -448,7 +463,7 @@ impl Parts {
             broken.clone(),
             deaths,
             trust.subscribe(),
-            loop_metrics,
+            (loop_metrics, borrowers),
         ));
         Ok(Self {
             replica,

@@ -6,7 +6,7 @@ reckon=$(realpath "${1:?usage: $0 RECKON}")
 repository=$(realpath "$(dirname "${BASH_SOURCE[0]}")/../../..")
 dir=$(mktemp -d)
 export KUBECONFIG=$dir/server/admin.kubeconfig KUBECACHEDIR=$dir/cache no_proxy='*'
-image=reckon.local/box:1 undo=() on_node=()
+image=reckon.local/box:1 undo=() on_node=() server_flags=()
 mkdir "$dir/images"
 "$reckon" demo-image box:1 --to "$dir/images"
 
@@ -47,7 +47,8 @@ pod() {
 }
 
 start_server() {
-    "$reckon" server --init --name server --data-dir "$dir/server" &>>"$dir/server.log" &
+    "$reckon" server --init --name server --data-dir "$dir/server" "${server_flags[@]}" &>>"$dir/server.log" &
+    echo $! >"$dir/server.pid"
     later "kill $!; wait $!"
     expect 'the server starts' token ls "$dir/server"
     expect 'the default account exists' '^default$' field serviceaccount/default .metadata.name

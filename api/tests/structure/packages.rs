@@ -16,7 +16,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("eventstore-disk", "eventstore seams"),
     ("encoding", ""),
     ("types", "encoding"),
-    ("protocol", "eventstore"),
+    ("protocol", "encoding eventstore"),
     ("schema", "encoding types"),
     ("cel", "encoding schema types"),
     ("kinds", "cel encoding eventstore protocol schema types"),
@@ -46,7 +46,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "nodes",
-        "admission agent-protocol agent-streaming apiserver encoding eventstore eventstore-disk history kinds reconcilers replica schema seams security shares tasks types",
+        "admission agent-protocol agent-streaming apiserver encoding eventstore eventstore-disk history kinds protocol reconcilers replica schema seams security shares tasks types",
     ),
     (
         "server",

@@ -27,6 +27,7 @@ pub mod replicas;
 pub mod resources;
 pub mod scheduler_config;
 pub mod selector;
+pub mod simulated_pod;
 pub mod toleration;
 pub mod write;
 

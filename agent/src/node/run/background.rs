@@ -79,10 +79,15 @@ pub(super) async fn import(context: Arc<NodeContext>) {
     }
 }
 
-/// Rotates the logs of running containers that have grown too large.
+/// Rotates the logs of running containers that have grown too large, and prunes those of removed ones.
 pub(super) async fn rotate_logs(context: Arc<NodeContext>, config: logs::LogConfig) {
     loop {
         sleep(ROTATE_INTERVAL).await;
+        let (kept, limits) = (context.kept_logs_dir.clone(), config.clone());
+        let _ = tokio::task::spawn_blocking(move || {
+            logs::kept::prune(&kept, &limits, logs::kept::file_time())
+        })
+        .await;
         let views: Vec<_> = {
             let views = context
                 .views

@@ -295,7 +295,7 @@ impl ActionRunner {
         let cleaned = tokio::task::spawn_blocking(move || {
             context.facts.features.image_volumes.release(&dirs)?;
             volumes::clean_up(&dirs)?;
-            logs::files::remove(&context.logs_dir, &pod.metadata);
+            logs::files::remove(&context.logs_dir, &context.kept_logs_dir, &pod.metadata);
             pod_cgroup::remove(&context, &pod);
             Ok::<_, volumes::VolumeError>(())
         })

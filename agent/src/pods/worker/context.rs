@@ -49,6 +49,8 @@ pub struct NodeContext {
     pub plugins: Plugins,
     pub set_aside: SetAside,
     pub logs_dir: PathBuf,
+    /// The logs of removed containers.
+    pub kept_logs_dir: PathBuf,
     pub wall_clock: WallClock,
     /// What log readers ask: by pod uid.
     pub views: Mutex<BTreeMap<String, Arc<View>>>,
@@ -146,6 +148,7 @@ impl NodeContext {
             plugins: Plugins::default(),
             set_aside: SetAside::default(),
             logs_dir: dir.join("logs"),
+            kept_logs_dir: dir.join("kept-logs"),
             wall_clock: Arc::new(move || {
                 Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()
             }),

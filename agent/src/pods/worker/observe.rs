@@ -27,6 +27,7 @@ impl Worker {
         if present != ids(&before) {
             logs::files::sync(
                 &self.context.logs_dir,
+                &self.context.kept_logs_dir,
                 &pod.metadata,
                 &self.observed.containers,
             );

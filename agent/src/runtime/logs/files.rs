@@ -38,8 +38,8 @@ pub fn prepare(logs: &Path, earlier: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Leaves the logs and links of exactly these containers.
-pub fn sync(logs: &Path, pod: &Meta, containers: &[Container]) {
+/// Leaves the logs and links of exactly these containers. Other logs move to `kept_dir`.
+pub fn sync(logs: &Path, kept_dir: &Path, pod: &Meta, containers: &[Container]) {
     let dir = pod_dir(logs, &pod.namespace, &pod.name, &pod.uid);
     let kept: BTreeSet<PathBuf> = containers
         .iter()
@@ -51,7 +51,11 @@ pub fn sync(logs: &Path, pod: &Meta, containers: &[Container]) {
         if let Some((attempt, _)) = name.split_once(".log")
             && !kept.contains(&entry.path().with_file_name(format!("{attempt}.log")))
         {
-            warn_of(&entry.path(), fs::remove_file(entry.path()));
+            let (from, to) = (
+                entry.path(),
+                pod_dir(kept_dir, &pod.namespace, &pod.name, &pod.uid),
+            );
+            super::kept::keep(&from, &to.join(from.strip_prefix(&dir).unwrap_or(&from)));
         }
     }
     let Some(links) = links_dir(logs) else {
@@ -79,9 +83,9 @@ pub fn sync(logs: &Path, pod: &Meta, containers: &[Container]) {
     }
 }
 
-/// Removes all logs of a pod, and the links to them.
-pub fn remove(logs: &Path, pod: &Meta) {
-    sync(logs, pod, &[]);
+/// Moves all logs of a pod to `kept_dir`, and removes the links to them.
+pub fn remove(logs: &Path, kept_dir: &Path, pod: &Meta) {
+    sync(logs, kept_dir, pod, &[]);
     let dir = pod_dir(logs, &pod.namespace, &pod.name, &pod.uid);
     if let Ok(earlier) = fs::read_link(&dir) {
         warn_of(&earlier, fs::remove_dir_all(&earlier));
@@ -89,11 +93,11 @@ pub fn remove(logs: &Path, pod: &Meta) {
     warn_of(&dir, fs::remove_dir_all(&dir));
 }
 
-fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+pub(super) fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten()
 }
 
-fn warn_of(path: &Path, result: io::Result<()>) {
+pub(super) fn warn_of(path: &Path, result: io::Result<()>) {
     if let Err(error) = result
         && error.kind() != io::ErrorKind::NotFound
     {
@@ -141,18 +145,29 @@ mod tests {
         }
         sync(
             &logs,
+            &logs.with_file_name("kept"),
             &meta("same-name"),
             &containers("other", "c/0@s0=run"),
         );
-        sync(&logs, &meta("u"), &containers("id", "c/0@s0=x1 c/1@s0=run"));
-        sync(&logs, &meta("u"), &containers("id", "c/1@s0=run"));
+        sync(
+            &logs,
+            &logs.with_file_name("kept"),
+            &meta("u"),
+            &containers("id", "c/0@s0=x1 c/1@s0=run"),
+        );
+        sync(
+            &logs,
+            &logs.with_file_name("kept"),
+            &meta("u"),
+            &containers("id", "c/1@s0=run"),
+        );
         assert_eq!(names(&dir), ["1.log", "1.log.20260101"]);
         assert_eq!(names(&links), ["p_d_c-id1.log", "p_d_c-other0.log"]);
         assert_eq!(
             fs::read_to_string(links.join("p_d_c-id1.log")).unwrap(),
             "1.log"
         );
-        remove(&logs, &meta("u"));
+        remove(&logs, &logs.with_file_name("kept"), &meta("u"));
         assert_eq!(names(&links), ["p_d_c-other0.log"]);
         assert!(names(&logs).is_empty());
     }
@@ -170,7 +185,7 @@ mod tests {
             fs::read_to_string(logs.join("d_p_u/c/0.log")).unwrap(),
             "old"
         );
-        remove(&logs, &meta("u"));
+        remove(&logs, &logs.with_file_name("kept"), &meta("u"));
         assert!(names(&logs).is_empty() && names(&earlier).is_empty());
     }
 }

@@ -7,4 +7,4 @@ pub mod reconcile;
 mod tests;
 
 pub use kinds::rbac::*;
-pub use policy::{Policy, aggregate, role_key, role_not_found};
+pub use policy::{Policy, aggregate, role_key, role_not_found, subjects_for};

@@ -254,3 +254,18 @@ pub fn aggregate(errors: &[String]) -> String {
         ref several => format!("[{}]", several.join(", ")),
     }
 }
+
+/// The subjects of a binding in `namespace` that stand for the user, as a decision's reason names them.
+pub fn subjects_for(binding: &Value, namespace: &str, user: &User) -> Vec<String> {
+    let subjects = items(&binding["subjects"])
+        .iter()
+        .filter_map(|subject| Subject::read(subject, namespace));
+    let own = subjects.filter(|subject| {
+        if subject.is_group {
+            user.is_in(&subject.name)
+        } else {
+            user.name == subject.name
+        }
+    });
+    own.map(|subject| subject.description).collect()
+}

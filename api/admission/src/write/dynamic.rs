@@ -48,7 +48,7 @@ impl Dynamic {
 
 impl Environment {
     /// The client, or else the user that Kubernetes would see behind the actor.
-    pub(super) fn requester_or_actor(&self) -> Arc<dyn Requester> {
+    pub fn requester_or_actor(&self) -> Arc<dyn Requester> {
         self.requester.clone().unwrap_or_else(|| {
             Arc::new(ActorRequester {
                 user: user_of(&self.actor),

@@ -130,7 +130,7 @@ impl Chain {
     }
 }
 
-fn decide_by_roles(policy: &Policy, user: &User, access: &Access) -> Decision {
+pub(super) fn decide_by_roles(policy: &Policy, user: &User, access: &Access) -> Decision {
     match policy.decide(user, access) {
         Decision::NoOpinion(_) if baseline::allows_before_defaults(policy, user, access) => {
             Decision::Allow(String::new())

@@ -7,6 +7,7 @@ mod baseline;
 mod chain;
 mod followed;
 mod freshness;
+pub(crate) mod past;
 pub mod webhook;
 
 pub(crate) use baseline::is_master;

@@ -1,6 +1,7 @@
 //! Sends a client's write through the registry, and makes the object that the response shows.
 
 use super::review;
+use super::secret_reads::SecretReads;
 use crate::conversion;
 use crate::registry::{Committed, Planner, Writer};
 use crate::request::options::WriteOptions;
@@ -28,6 +29,12 @@ impl Outcome {
         target: &Target,
         code: u16,
     ) -> Result<Reply, StatusError> {
+        // A create or an update answers with the values that it was sent.
+        if let ("patch" | "delete", 200, Some(reads)) =
+            (call.info.verb, code, SecretReads::of(call, target))
+        {
+            reads.record_keys([&target.key()]);
+        }
         let reply = Reply::object(
             call.accept()?,
             &target.kind,

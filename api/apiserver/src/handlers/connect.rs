@@ -19,6 +19,7 @@ use http::Request;
 use http_body_util::{BodyExt, Limited};
 use kinds::catalog::Catalog;
 use kinds::kind::Subresource;
+use protocol::AccessVerb;
 use serde_json::{Value, json};
 use types::error::StatusError;
 use types::json::{items, text};
@@ -42,7 +43,10 @@ pub(crate) async fn serve(
     }
     match (subresource, call.info.verb) {
         (_, "watch" | "other") => Err(StatusError::method_not_allowed()),
-        (Subresource::Proxy, _) => proxy::serve(call, target, request).await,
+        (Subresource::Proxy, _) => {
+            record_kubelet_stream(call, &target);
+            proxy::serve(call, target, request).await
+        }
         (_, "get" | "create") => stream(call, &target, subresource, request).await,
         _ => Err(StatusError::method_not_allowed()),
     }
@@ -84,11 +88,27 @@ async fn stream(
         Subresource::Attach => tunnel_request::Target::Attach(attach(&options, container()?)?),
         _ => tunnel_request::Target::PortForward(port_forward(&options)?),
     };
+    let access_log = call.registry().access_log();
+    let (verb, detail) = match &to {
+        tunnel_request::Target::Exec(run) => (
+            AccessVerb::Exec,
+            format!(
+                "container {}: {}",
+                run.container,
+                access_log.command(&run.command)
+            ),
+        ),
+        tunnel_request::Target::Attach(run) => {
+            (AccessVerb::Attach, format!("container {}", run.container))
+        }
+        _ => (AccessVerb::Portforward, String::new()),
+    };
     let to = tunnel_request(&pod, to)?;
     if !forward::is_upgrade(request.headers()) {
         return Err(StatusError::bad_request("Upgrade request required"));
     }
     let tunnel = open(call, to).await?;
+    access_log.record(&call.request().actor, verb, &target.key(), &detail);
     let response = forward::send("the pod", tunnel, request, "/").await?;
     let code = response.status().as_u16();
     if code == 101 {
@@ -205,4 +225,38 @@ async fn open(call: &RequestContext, request: TunnelRequest) -> Result<Tunnel, S
     let request = TunnelRequest { holder, ..request };
     let opened = call.api.node_streams().tunnel(request).await;
     opened.map_err(|error| log::refusal(error.code, error.message))
+}
+
+/// The node proxy also reaches a stock kubelet's own routes to pods.
+fn record_kubelet_stream(call: &RequestContext, target: &Target) {
+    let route = call
+        .info
+        .path
+        .split_once("/proxy/")
+        .filter(|_| !target.kind.namespaced);
+    let parts = Vec::from_iter(
+        route
+            .unwrap_or_default()
+            .1
+            .split('/')
+            .filter(|part| !part.is_empty()),
+    );
+    let [route, namespace, pod, ..] = parts[..] else {
+        return;
+    };
+    let verb = match route {
+        "exec" | "run" => AccessVerb::Exec,
+        "attach" => AccessVerb::Attach,
+        "portForward" => AccessVerb::Portforward,
+        _ => return,
+    };
+    let pod = eventstore::Key::new("pods", namespace, pod);
+    if call.replica().view().get(&pod).is_some() {
+        call.registry().access_log().record(
+            &call.request().actor,
+            verb,
+            &pod,
+            "requested through the node proxy",
+        );
+    }
 }

@@ -3,6 +3,7 @@
 use super::delete;
 use super::delete_options::DeleteRequest;
 use super::read;
+use super::secret_reads::SecretReads;
 use crate::registry::read_at::Moment;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
@@ -61,6 +62,9 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         .buffered(at_once)
         .try_collect::<()>()
         .await?;
+    if let Some(reads) = SecretReads::of(call, target) {
+        reads.record_keys(objects.iter().map(|object| &object.key));
+    }
     // The answer is the list as it was before. A Secret whose key is lost is deleted too, but cannot be shown.
     let deleted = objects
         .iter()

@@ -37,21 +37,23 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
     warnings.extend(admitting.await?);
     let request = DeleteRequest::from_value(&binding::eviction_options(&target.name, &sent)?)?;
     let dry_run = request.dry_run || options.dry_run;
-    let mut planner = |view: &View| plan(call, target, &request, view);
+    let mut planner =
+        |view: &View| plan(call, target, &request.options, view, call.replica().now());
     let outcome = commit::commit(call, target, dry_run, &mut planner).await?;
     Ok(Reply::value(accept, 201, &update::created_status())
         .with_warnings(outcome.after_warnings(warnings).warnings))
 }
 
-fn plan(
+pub(super) fn plan(
     call: &RequestContext,
     target: &Target,
-    request: &DeleteRequest,
+    options: &types::deletion::DeleteOptions,
     view: &View,
+    now: eventstore::Time,
 ) -> Result<Plan, StatusError> {
     let key = target.key();
     let pod = view.get(&key).ok_or_else(|| target.not_found())?.to_value();
-    let now = call.replica().now().to_string();
+    let now = now.to_string();
     let budgets = view.list(BUDGETS, Some(&target.namespace));
     let charged = eviction::charge(&pod, budgets.map(|budget| budget.to_value()), &now)?;
     let mut writes = Vec::new();
@@ -66,7 +68,7 @@ fn plan(
         });
     }
     let status = eviction::with_disruption_target(pod, &now).map(Operation::Status);
-    let delete = Operation::Delete(request.options.clone());
+    let delete = Operation::Delete(options.clone());
     for operation in status.into_iter().chain([delete]) {
         writes.push(Write::new(&target.kind, key.clone(), operation));
     }

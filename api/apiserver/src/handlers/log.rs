@@ -1,5 +1,6 @@
 //! `GET …/pods/<name>/log`: a container's log, streamed from the agent of its node, wherever its session is held.
 
+mod run;
 pub(crate) mod websocket;
 
 use super::read;
@@ -34,12 +35,7 @@ pub(crate) async fn serve(
     target: &Target,
     moment: Option<Moment>,
 ) -> Result<Reply, StatusError> {
-    if moment.is_some() {
-        return Err(StatusError::bad_request(
-            "container logs are stored on the node and are not available under /at/",
-        ));
-    }
-    let Some(pieces) = open(call, target).await? else {
+    let Some(pieces) = open(call, target, moment).await? else {
         return Ok(Reply::new(200, "text/plain", Bytes::new()));
     };
     let frames = pieces.map_ok(Frame::data).map_err(std::io::Error::other);
@@ -50,27 +46,59 @@ pub(crate) async fn serve(
 }
 
 /// `None` for a pod that has no node yet: its log is empty.
-async fn open(call: &RequestContext, target: &Target) -> Result<Option<LogStream>, StatusError> {
-    let request = options(call)?;
-    let pod = read::find(call, target, None).await?;
+async fn open(
+    call: &RequestContext,
+    target: &Target,
+    moment: Option<Moment>,
+) -> Result<Option<LogStream>, StatusError> {
+    let (request, is_past) = (options(call)?, moment.as_ref().is_some_and(Moment::is_past));
+    let restart = call
+        .query
+        .integer("restart")?
+        .map(u32::try_from)
+        .transpose();
+    let restart = restart.map_err(|_| {
+        StatusError::bad_request("restart must be 0 or a container's restart count")
+    })?;
+    let pod = read::find(call, target, moment).await?;
+    let request = LogsRequest {
+        container: call.query.text("container").to_owned(),
+        ..request
+    };
+    of_pod(call, &pod, request, is_past, restart).await
+}
+
+/// Completes `request` from a version of the pod. The caller has checked the right to `pods/log`.
+pub async fn of_pod(
+    call: &RequestContext,
+    pod: &eventstore::Object,
+    request: LogsRequest,
+    is_past: bool,
+    restart: Option<u32>,
+) -> Result<Option<LogStream>, StatusError> {
     let value = pod.to_value();
     let node = value["spec"]["nodeName"]
         .as_str()
         .unwrap_or_default()
         .to_owned();
-    let container = container(&value, &target.name, call.query.text("container"))?;
+    let container = container(&value, &pod.key.name, &request.container)?;
     if node.is_empty() {
         return Ok(None);
     }
-    let request = LogsRequest {
+    let mut request = LogsRequest {
         node,
-        namespace: target.namespace.clone(),
-        pod: target.name.clone(),
+        namespace: pod.key.namespace.to_string(),
+        pod: pod.key.name.to_string(),
         uid: pod.uid().to_string(),
         holder: call.user.share_holder().to_owned(),
         container,
         ..request
     };
+    if is_past || restart.is_some() {
+        let attempt = restart.map_or_else(|| run::attempt(&value, &request), Ok)?;
+        request.run = Some((run::uid_on_node(&value).to_owned(), attempt));
+        request.uid.clear();
+    }
     drop(value);
     let pieces = call.api.node_streams().logs(request).await;
     pieces

@@ -4,8 +4,12 @@
 //! current state. All pages of a list are read at the revision of the first.
 
 mod continue_token;
+mod moment;
 mod page;
 
+pub(crate) use moment::of_path as moment_of_path;
+
+use super::secret_reads::SecretReads;
 use crate::conversion;
 use crate::filters::past;
 use crate::registry::read_at::Moment;
@@ -30,6 +34,10 @@ pub(crate) async fn get(
     let include = call.include()?;
     let now_ms = now_ms(call, &accept, moment.as_ref())?;
     let object = find(call, target, moment).await?;
+    if let Some(reads) = SecretReads::of(call, target) {
+        reads.record([&object]);
+    }
+
     Ok(Reply::object(
         accept,
         &target.kind,
@@ -111,6 +119,10 @@ pub(crate) async fn list(
         past::check_page(call, target, moment.revision(), &page.objects).await?;
     }
     call.registry().secrets().open_all(&mut page.objects)?;
+    if let Some(reads) = SecretReads::of(call, target) {
+        reads.record(&page.objects);
+    }
+
     let mut metadata = json!({"resourceVersion": moment.revision().to_string()});
     if let Some(last) = page.more_after {
         let carried = token.and_then(|token| token.remaining?.checked_sub(page.objects.len()));

@@ -52,6 +52,17 @@ pub(super) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         "authentication.kubernetes.io/issued-credential-id",
         format!("JTI={}", issued.id),
     );
+    let detail = format!(
+        "token for {} s, audiences {}",
+        issued.expiration_s,
+        issued.audiences.join(", ")
+    );
+    call.registry().access_log().record(
+        &call.request().actor,
+        protocol::AccessVerb::Issue,
+        &account.key,
+        &detail,
+    );
     let expires = issued.issued_at.plus_ms(issued.expiration_s * 1_000);
     request["metadata"]["creationTimestamp"] = json!(issued.issued_at.to_string());
     request["spec"] = json!({

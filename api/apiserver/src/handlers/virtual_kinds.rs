@@ -1,6 +1,7 @@
 //! Kinds that are questions: answered from what the server knows, and never stored.
 
 use super::{access_reviews, body, subresources};
+use crate::registry::read_at::Moment;
 use crate::request::options::WriteOptions;
 use crate::request::request_info::ResourcePath;
 use crate::request::{RequestContext, Target};
@@ -14,6 +15,7 @@ pub(crate) async fn serve(
     call: &RequestContext,
     kind: &VirtualKind,
     path: &ResourcePath,
+    moment: Option<&Moment>,
 ) -> Result<Reply, StatusError> {
     if call.info.verb != "create"
         || !path.name.is_empty()
@@ -35,9 +37,9 @@ pub(crate) async fn serve(
         }
         "TokenReview" => super::token_review::status(call, &object).await?,
         "SelfSubjectAccessReview" | "SubjectAccessReview" | "LocalSubjectAccessReview" => {
-            access_reviews::access(call, kind.kind, &path.namespace, &mut object).await?
+            access_reviews::access(call, kind.kind, &path.namespace, &mut object, moment).await?
         }
-        "SelfSubjectRulesReview" => access_reviews::rules(call, &mut object).await?,
+        "SelfSubjectRulesReview" => access_reviews::rules(call, &mut object, moment).await?,
         other => {
             return Err(StatusError::internal(&format!(
                 "{other} is listed and not answered"

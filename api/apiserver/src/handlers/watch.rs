@@ -5,13 +5,13 @@ mod feed;
 mod printer;
 
 use super::read;
+use super::secret_reads::SecretReads;
 use crate::conversion;
 use crate::filters::past;
 use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, encoder, errors, full};
-use crate::secrets::SECRETS;
 use eventstore::{Object, View};
 use eventstore_disk::{ReadError, WatchRequest};
 use feed::{BOOKMARK_EVERY, Feed, ends, expired};
@@ -74,11 +74,12 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
                 .initial
                 .then(|| existing_objects(&view, target, namespace));
             let mut initial = initial.unwrap_or_default();
-            let is_of_secrets = target.kind.resource() == SECRETS;
-            let secrets = is_of_secrets.then(|| call.registry().secrets().clone());
-            if let Some(secrets) = &secrets {
+            let secrets = SecretReads::of(call, target)
+                .map(|reads| (call.registry().secrets().clone(), reads));
+            if let Some((secrets, reads)) = &secrets {
                 initial.retain(|secret| selection.matches(secret));
                 secrets.open_all(&mut initial)?;
+                reads.record(&initial);
             }
             let initial = conversion::to_served(&target.kind, initial).await?;
             let catalogs = call.api.catalogs().clone();

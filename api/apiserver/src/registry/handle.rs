@@ -4,12 +4,14 @@ use super::configured::Configured;
 use super::turns::Turns;
 use super::webhook::WebhookSet;
 use super::{WebhookClient, WebhookMetrics, outbound};
+use crate::access_log::AccessLog;
 use crate::catalogs::Catalogs;
 use crate::secrets::Secrets;
 use admission::Random;
 use admission::dynamic::Operation as Verb;
 use admission::plugins::Chain;
 use admission::write::{Authorizer, Dynamic, Environment, Origin, Write};
+use eventstore::View;
 use eventstore::{Actor, Key};
 use replica::Replica;
 use std::sync::{Arc, OnceLock};
@@ -32,6 +34,9 @@ struct Inner {
     random: Random,
     turns: Turns,
     secrets: Secrets,
+    access_log: AccessLog,
+    /// In a sandbox, the state that takes the place of the replica's.
+    sandbox: Option<tokio::sync::watch::Receiver<View>>,
 }
 
 impl Registry {
@@ -50,7 +55,59 @@ impl Registry {
             service_cidr: service_cidr.into(),
             random: Random::new(move || entropy.next_u64()),
             turns: Turns::default(),
+            access_log: AccessLog::default(),
+            sandbox: None,
         }))
+    }
+
+    /// A registry that admits writes over a copy of the state, by that copy's policies and time, and calls no admission webhook.
+    /// Its user applies the results to the copy, and must not call `write`.
+    pub fn sandbox(&self, state: tokio::sync::watch::Receiver<View>) -> Self {
+        let real = &self.0;
+        Self(Arc::new(Inner {
+            replica: real.replica.clone(),
+            catalogs: real.catalogs.clone(),
+            plugins: real.plugins.clone(),
+            configured: Configured::new(real.secrets.sealer()),
+            authorizer: real.authorizer.clone(),
+            webhook_client: real.webhook_client.clone(),
+            service_cidr: real.service_cidr.clone(),
+            random: real.random.clone(),
+            turns: Turns::default(),
+            secrets: real.secrets.clone(),
+            access_log: real.access_log.clone(),
+            sandbox: Some(state),
+        }))
+    }
+
+    /// The state that writes are admitted over.
+    pub fn view(&self) -> View {
+        self.0
+            .sandbox
+            .as_ref()
+            .map_or_else(|| self.0.replica.view(), |view| view.borrow().clone())
+    }
+
+    pub fn access_log(&self) -> &AccessLog {
+        &self.0.access_log
+    }
+
+    /// The admission webhooks whose rules name a write of this kind.
+    pub fn webhooks_for(&self, kind: &kinds::kind::Kind) -> Vec<String> {
+        let compiled = self.0.configured.get(&self.view());
+        let writes = [
+            ("", Verb::Create),
+            ("", Verb::Update),
+            ("", Verb::Delete),
+            ("eviction", Verb::Create),
+            ("binding", Verb::Create),
+        ];
+        let named = compiled.webhooks.all().filter(|webhook| {
+            writes
+                .iter()
+                .any(|(part, verb)| webhook.matcher.names(kind, part, *verb))
+        });
+        named.map(|webhook| webhook.name.to_string()).collect()
     }
 
     pub fn replica(&self) -> &Replica {
@@ -74,22 +131,14 @@ impl Registry {
     pub(super) fn webhooks(&self, env: &Environment) -> Arc<WebhookSet> {
         // A restore was admitted once, and a webhook's own pod may be what it brings back.
         match env.dynamic.has_webhooks && env.origin != Origin::Restore {
-            true => self
-                .0
-                .configured
-                .get(&self.0.replica.view())
-                .webhooks
-                .clone(),
+            true => self.0.configured.get(&self.view()).webhooks.clone(),
             false => Arc::default(),
         }
     }
 
     /// Whether the rules of any webhook or policy name an update of this built-in resource or of its status.
     pub fn reviews_updates_of(&self, resource: &str) -> bool {
-        let (compiled, catalog) = (
-            self.0.configured.get(&self.0.replica.view()),
-            self.0.catalogs.base(),
-        );
+        let (compiled, catalog) = (self.0.configured.get(&self.view()), self.0.catalogs.base());
         catalog.by_resource(resource).is_some_and(|kind| {
             ["", "status"].into_iter().any(|part| {
                 let mut webhooks = compiled.webhooks.all();
@@ -128,7 +177,11 @@ impl Registry {
             actor: actor.clone(),
             requester: None,
             dry_run: false,
-            now: self.0.replica.now(),
+            now: self
+                .0
+                .sandbox
+                .as_ref()
+                .map_or_else(|| self.0.replica.now(), |view| view.borrow().time()),
             random: self.0.random.clone(),
             plugins: self.0.plugins.clone(),
             dynamic: self.dynamic(),
@@ -138,11 +191,13 @@ impl Registry {
     }
 
     fn dynamic(&self) -> Dynamic {
-        let view = self.0.replica.view();
+        let view = self.view();
         let compiled = self.0.configured.get(&view);
         let mut dynamic = Dynamic {
             policies: (!compiled.policies.is_empty()).then(|| compiled.policies.clone()),
-            has_webhooks: !compiled.webhooks.is_empty() && !outbound::is_disabled(&view),
+            has_webhooks: !compiled.webhooks.is_empty()
+                && !outbound::is_disabled(&view)
+                && self.0.sandbox.is_none(),
             version: Some(compiled.version.clone()),
             ..Dynamic::default()
         };
@@ -162,12 +217,7 @@ impl Registry {
         };
         match catalog.by_resource(&key.resource) {
             Some(kind) if kind.definition.is_some() => {
-                let stored = self
-                    .0
-                    .replica
-                    .view()
-                    .get(&key)
-                    .map(|object| object.to_value());
+                let stored = self.view().get(&key).map(|object| object.to_value());
                 let kind = kind.pinned_to(text(&stored.unwrap_or_default()["apiVersion"]));
                 // The object that it replaces is read with today's defaults.
                 if let Operation::Update(object)

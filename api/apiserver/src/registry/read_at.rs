@@ -158,6 +158,26 @@ impl Moment {
         }
     }
 
+    /// All objects of a resource, in one namespace if one is named.
+    pub fn list(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+    ) -> Result<Vec<Arc<Object>>, StatusError> {
+        const PAGE: usize = 2_000;
+        let mut objects: Vec<Arc<Object>> = Vec::new();
+        loop {
+            let after = objects
+                .last()
+                .map(|last| (last.key.namespace.clone(), last.key.name.clone()));
+            let chunk = self.chunk(resource, namespace, after.as_ref(), PAGE)?;
+            objects.extend(chunk.objects);
+            if !chunk.more {
+                return Ok(objects);
+            }
+        }
+    }
+
     /// At most `limit` objects of a resource behind a place; of one namespace if one is named.
     pub fn chunk(
         &self,

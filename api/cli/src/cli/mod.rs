@@ -9,6 +9,8 @@ mod completion;
 mod config_file;
 mod demo_image;
 mod fork;
+mod global_flags;
+mod help;
 mod join;
 mod offline;
 mod parent;
@@ -27,7 +29,9 @@ mod verify;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use clap::FromArgMatches;
 use clap::{CommandFactory, Parser, Subcommand};
+use client::commands::{access, get, images, logs, plan};
 use client::commands::{
     apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
     retention, revocation, shred, status, token, token_key, undo, usage, version, why,
@@ -45,7 +49,7 @@ Examples:
   export KUBECONFIG=$PWD/reckon-data/admin.kubeconfig
   kubectl create deployment web --image=IMAGE --replicas=3
   reckon history deployment/web         who changed it, when, and how
-  reckon why pod/NAME                   trace a pod back to the request that caused it";
+  reckon why deployment/web             what is wrong with it, and which change did that";
 
 /// A Kubernetes whose database is its history
 ///
@@ -60,7 +64,7 @@ pub struct Cli {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Start a complete cluster on this machine: servers, agents, certificates and a kubeconfig
+    /// Start a complete cluster on this machine, with a kubeconfig
     Up(Box<up::Args>),
     /// Run a server (control plane member)
     Server(Box<server::Args>),
@@ -86,21 +90,31 @@ enum Command {
     History(WithBackup<history::Args>),
     /// Write history as JSON Lines, a Kubernetes audit log or Parquet
     Export(WithBackup<export::Args>),
-    /// Explain an object's state, and trace its causes back to a user's request
+    /// List objects as they were at a past moment
+    Get(get::Args),
+    /// Print a container's log, also of a deleted pod or an earlier restart
+    Logs(logs::Args),
+    /// Show a user's rights, and who granted each
+    Access(access::Args),
+    /// List the images that ran in a period
+    Images(images::Args),
+    /// Show what applying, deleting, draining or losing nodes would do
+    Plan(plan::Args),
+    /// Diagnose an object, and name the change behind its state
     Why(why::Args),
     /// Show all that a change caused, as a tree
     Effects(effects::Args),
-    /// Make the controllers' recorded decisions again, show them, and compare them with the record
+    /// Repeat the controllers' recorded decisions, and compare them with the record
     Replay(replay::Args),
-    /// Start a throw-away local cluster from a moment of a cluster or a backup, with simulated nodes
+    /// Start a throw-away local cluster from a moment of a cluster or a backup
     Fork(fork::Args),
-    /// Show how an object, a namespace or the cluster differs between two revisions or times
+    /// Show how an object, a namespace or the cluster differs between two moments
     Diff(WithBackup<diff::Args>),
     /// Show who set each field of an object, and when
     Blame(blame::Args),
     /// Invert one change, one user's changes or a Helm operation, and keep all others
     Undo(undo::Args),
-    /// Restore an object, a namespace or the cluster to a past state, or create a cluster from a backup
+    /// Return objects or the cluster to a past state, or create a cluster from a backup
     Restore(restore::Args),
     /// Recover a lost cluster from a backup, exactly as it was at a moment
     Recover(recover::Args),
@@ -136,8 +150,12 @@ enum Command {
 
 /// The process's command line, completed from the file that `--config` names.
 pub fn parse() -> Result<Cli> {
-    let arguments = config_file::expand(&Cli::command(), std::env::args_os().collect())?;
-    Ok(Cli::parse_from(arguments))
+    let program = help::grouped(Cli::command());
+    let arguments = config_file::expand(
+        &program,
+        global_flags::arrange(&program, std::env::args_os().collect()),
+    )?;
+    Ok(Cli::from_arg_matches(&program.get_matches_from(arguments))?)
 }
 
 pub fn run(cli: Cli) -> Result<ExitCode> {
@@ -155,6 +173,11 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Apply(args) => block_on(apply::run(args)),
         Command::History(args) => args.run(Query::History),
         Command::Export(args) => args.run(Query::Export),
+        Command::Get(args) => block_on(get::run(args)),
+        Command::Logs(args) => block_on(logs::run(args)),
+        Command::Access(args) => block_on(access::run(args)),
+        Command::Images(args) => block_on(images::run(args)),
+        Command::Plan(args) => block_on(plan::run(args)),
         Command::Why(args) => block_on(why::run(args)),
         Command::Effects(args) => block_on(effects::run(args)),
         Command::Replay(args) => block_on(replay::run(args)),
@@ -255,5 +278,55 @@ mod tests {
             undocumented(&incomplete, ""),
             ["reckon member new", "reckon member new: flag"]
         );
+    }
+
+    #[test]
+    fn every_command_is_in_one_group() {
+        let program = Cli::command();
+        let mut grouped =
+            Vec::from_iter(help::GROUPS.iter().flat_map(|(_, names)| names.split(' ')));
+        let mut all = Vec::from_iter(program.get_subcommands().map(Command::get_name));
+        grouped.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(grouped, all);
+        program.debug_assert();
+    }
+
+    #[test]
+    fn global_flags_go_before_or_after_the_command() {
+        let program = Cli::command();
+        for (given, expected) in [
+            ("-n shop history pods", "history --namespace=shop pods"),
+            (
+                "--user a --as=b history --user c -owide",
+                "history --kube-user=a --as=b --user c --wide",
+            ),
+            (
+                "-nshop --context x status --server https://a",
+                "status --context=x --kube-server https://a",
+            ),
+            (
+                "--insecure-skip-tls-verify -v 4 get pods -o wide",
+                "get --insecure-skip-tls-verify --v=4 pods --wide",
+            ),
+            (
+                "kubeconfig --user a --server b",
+                "kubeconfig --user a --server b",
+            ),
+            ("agent --server a", "agent --server a"),
+            ("--version", "--version"),
+        ] {
+            let words = |line: &str| {
+                Vec::from_iter(
+                    format!("reckon {line}")
+                        .split(' ')
+                        .map(std::ffi::OsString::from),
+                )
+            };
+            assert_eq!(
+                global_flags::arrange(&program, words(given)),
+                words(expected)
+            );
+        }
     }
 }

@@ -34,8 +34,9 @@ fn inspected(found: &Inspection) -> String {
         )
     });
     let head = format!(
-        "server {} ({name}) of cluster {}\nlast term {}, last log entry {}.{}\n{}\n",
+        "server {} ({name}) of cluster {} (Raft group {})\nlast term {}, last log entry {}.{}\n{}\n",
         found.id,
+        found.cluster_id,
         found.cluster,
         found.term,
         found.last_term,
@@ -139,6 +140,7 @@ mod tests {
             voter: id != 3,
         });
         Inspection {
+            cluster_id: uuid::Uuid::nil(),
             id: 1,
             name: Some("server-1".into()),
             cluster: "c0ffee".into(),
@@ -159,7 +161,7 @@ mod tests {
         assert_eq!(
             inspected(&inspection(&["server-1", "server-2", "server-3"], 2)),
             "\
-server 1 (server-1) of cluster c0ffee
+server 1 (server-1) of cluster 00000000-0000-0000-0000-000000000000 (Raft group c0ffee)
 last term 7, last log entry 6.40
 
                         INDEX   REVISION   TIME                   DIGEST

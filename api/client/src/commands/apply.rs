@@ -80,7 +80,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> Result<()> {
+pub(super) fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> Result<()> {
     let failed = || format!("failed to read {}", path.display());
     if !path.is_dir() {
         let mut bytes = Vec::new();

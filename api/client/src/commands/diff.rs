@@ -65,7 +65,7 @@ pub struct Moments {
     to: Option<String>,
 }
 
-pub async fn run(args: Args) -> Result<ExitCode> {
+pub async fn run(mut args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let moments = Moments {
         from: time::for_reading(&args.from, Some(&client)).await?,
@@ -78,7 +78,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         .object
         .as_deref()
         .map(|first| input::object::join(first, args.name.as_deref()));
-    match word.transpose()?.as_deref() {
+    let word = match word {
+        Some(word) => Some(super::resource::kind_or_object(&client, word?).await?),
+        None => None,
+    };
+    match word.as_deref() {
         Some(object) if object.contains('/') => {
             if args.all_namespaces || args.summary {
                 bail!(
@@ -88,8 +92,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             match object::run(&client, &args, object, &moments).await {
                 // The server can show an object to an auditor, and a Secret with its values masked.
                 Err(error) if is_forbidden(&error) => {
-                    let (kind, name) = object.split_once('/').unwrap_or_default();
-                    scope::run(&client, &args, (Some(kind), name), &moments).await?;
+                    let (kind, namespace, name) = input::object::split(object)?;
+                    args.namespace = namespace.map(str::to_owned).or(args.namespace);
+                    scope::run(&client, &args, (Some(&kind), name), &moments).await?;
                 }
                 result => result?,
             }

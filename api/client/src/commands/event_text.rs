@@ -1,5 +1,7 @@
 //! The parts of an event as one line of text each, for the commands that print history. Users' text is escaped.
 
+mod changed_part;
+
 use protocol::{Actor, ActorKind, ChangeType, FieldChange, Key, LogEvent, Mutation, MutatorKind};
 use serde_json::Value;
 
@@ -72,21 +74,23 @@ pub fn mutations(mutations: &[Mutation]) -> Vec<String> {
 
 /// `spec.replicas: 3 → 10`
 pub fn field(change: &FieldChange) -> String {
-    let (from, to) = (value(&change.from), value(&change.to));
+    let (from, to) = changed_part::of(&change.from, &change.to);
     format!("{}: {from} → {to}", escape(&change.path))
+}
+
+/// Like `field`, with both values whole.
+pub fn whole_field(change: &FieldChange) -> String {
+    escape(&format!(
+        "{}: {} → {}",
+        change.path,
+        changed_part::plain(&change.from),
+        changed_part::plain(&change.to)
+    ))
 }
 
 /// A field's value, shortened if it is long.
 pub fn value(value: &Value) -> String {
-    let text = match value {
-        Value::Null => "(none)".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    match text.char_indices().nth(SHOWN_VALUE) {
-        Some((end, _)) => escape(&text[..end]) + "…",
-        None => escape(&text),
-    }
+    changed_part::shorten(&changed_part::plain(value), SHOWN_VALUE)
 }
 
 /// `pods/default/web-1`.
@@ -143,8 +147,8 @@ mod tests {
                 r"a: 3 → \x1b[2K\n".to_owned(),
             ),
             (
-                json!([{"path": "a", "from": "é".repeat(50)}]),
-                format!("a: {}… → (none)", "é".repeat(40)),
+                json!([{"path": "a", "from": "é".repeat(150)}]),
+                format!("a: {}… → (none)", "é".repeat(100)),
             ),
             (
                 json!(vec![line; 5]),

@@ -30,6 +30,7 @@ Examples:
   reckon history -n shop --verb delete --since yesterday --until today
   reckon history -A --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
   reckon history -A --since 10m --follow
+  reckon history secret/db --verb read
   reckon history deployment/web --backup s3://backups/reckon
 
 Without -n or -A, the namespace is that of the kubeconfig context, or 'default'. Changes are listed oldest first. A deleted object keeps its \
@@ -48,9 +49,13 @@ pub struct Args {
     /// Keep printing changes as they happen
     #[arg(short, long, conflicts_with_all = ["until", "before"])]
     pub follow: bool,
-    /// List controllers' status updates and other routine changes instead of counting them
+    /// List the routine changes of controllers and programs instead of counting them, and each change of a Helm operation
     #[arg(long)]
     unfold: bool,
+
+    /// Show every changed field with its whole values; the same as -o wide
+    #[arg(long, conflicts_with = "output")]
+    wide: bool,
     /// Show the outcome of one request, by the Audit-Id header of the request or its response
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
         "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "limit", "before", "follow", "unfold",
@@ -85,6 +90,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let namespace = client.namespace.as_deref().unwrap_or("default");
     let mut search = args.search.resolve(&client, Some(namespace)).await?;
     search.set("unfold", &args.unfold.to_string());
+    // JSON and YAML keep the rows that programs rely on.
+    if format.is_none() && !args.unfold {
+        search.summarize().await;
+    }
     if let Some(before) = args.before {
         search.set_range("before", &before.to_string());
     }
@@ -102,7 +111,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         (Some(_), _) => Scope::Object,
         (None, Some(_)) => Scope::Namespace,
         (None, None) => Scope::Cluster,
-    });
+    })
+    .wide(args.wide);
     if args.follow {
         note_older(&args, &listing, limit);
         let mut folded = listing.folded;
@@ -164,7 +174,7 @@ async fn object_history(
     }
     let value = json!({"items": listing.items, "before": listing.older});
     output::print(format, &value, || {
-        let mut table = Table::for_stdout(Scope::Object);
+        let mut table = Table::for_stdout(Scope::Object).wide(args.wide);
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
     note_older(args, &listing, limit);

@@ -20,12 +20,12 @@ Examples:
   reckon hold audit-2026                     keep history from now
   reckon hold incident-7 --at 120400         keep history from a revision
   reckon hold incident-7 --at 2026-11-21T08:00:00Z
-  reckon hold --list
+  reckon hold list
   reckon hold incident-7 --release
 
 'reckon retention' shows what is pruned without a hold.")]
 pub struct Args {
-    /// The name of the hold. An existing hold moves only if --at is given
+    /// The name of the hold, or 'list' to list them. An existing hold moves only if --at is given
     #[arg(required_unless_present = "list")]
     name: Option<String>,
     /// The revision or time (10m, 2026-11-21T08:00:00Z) from which to keep history [default for a new hold: now]
@@ -44,7 +44,11 @@ pub struct Args {
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
     let format = args.connection.output;
-    match args.name {
+    // A hold may have that name, and can still be moved and released.
+    match args
+        .name
+        .filter(|name| name != "list" || args.release || args.at.is_some())
+    {
         None => {
             let answer: Received<HoldList> = client.read(PATH).await?;
             output::print(format, &answer, || listed(&answer))?;

@@ -1,5 +1,6 @@
 //! One module for each command, with its `Args` and its `run`. For a command that also works on local files, the part that talks to a server.
 
+pub mod access;
 pub mod apply;
 pub mod blame;
 pub mod checkpoint;
@@ -10,11 +11,15 @@ pub mod effects;
 pub mod encryption;
 pub mod event_text;
 pub mod export;
+pub mod get;
 pub mod history;
 pub mod hold;
+pub mod images;
 pub mod kubeconfig;
 pub mod live_restore;
+pub mod logs;
 pub mod member;
+pub mod plan;
 pub mod resource;
 pub mod retention;
 pub mod revocation;

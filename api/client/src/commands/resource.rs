@@ -23,14 +23,12 @@ pub struct Target {
 impl Target {
     /// `word` is KIND/NAME. `namespace` counts for what is namespaced.
     pub async fn resolve(client: &Client, word: &str, namespace: Option<&str>) -> Result<Self> {
-        let Some((kind, name)) = word
-            .split_once('/')
-            .filter(|(kind, name)| !kind.is_empty() && !name.is_empty())
-        else {
-            bail!("invalid object '{word}': expected KIND/NAME, such as deployment/web");
-        };
-        let qualified = kind;
-        let (kind, qualifier) = kind.split_once('.').unwrap_or((kind, ""));
+        let (qualified, own, name) = crate::input::object::split(word)?;
+        if let Some((_, given)) = own.zip(namespace).filter(|(own, given)| own != given) {
+            bail!("'{word}' is not in the namespace {given}");
+        }
+        let (qualified, namespace) = (qualified.as_str(), own.or(namespace));
+        let (kind, qualifier) = qualified.split_once('.').unwrap_or((qualified, ""));
         let namespace = namespace
             .or(client.namespace.as_deref())
             .unwrap_or("default");
@@ -74,8 +72,7 @@ impl Target {
             ));
         }
         bail!(
-            "the server does not have a resource type '{}'; run 'kubectl api-resources' to list them",
-            word.split('/').next().unwrap_or(word)
+            "the server does not have a resource type '{qualified}'; run 'kubectl api-resources' to list them"
         )
     }
 
@@ -128,6 +125,24 @@ impl std::fmt::Display for Target {
             write!(f, " in namespace {}", self.namespace)
         }
     }
+}
+
+/// Rewrites a resource as history prints it, `apps/deployments`, as the kind `deployments.apps`. Any other word stays.
+pub async fn kind_or_object(client: &Client, word: String) -> Result<String> {
+    let Some((group, plural)) = word
+        .split_once('/')
+        .filter(|(group, plural)| crate::input::object::is_group(group) && !plural.contains('/'))
+    else {
+        return Ok(word);
+    };
+    let found = client
+        .read_optional::<Resource>(&format!("/reckon/v1/resource?resource={}", escape(&word)))
+        .await?;
+    Ok(if found.is_some() {
+        format!("{plural}.{group}")
+    } else {
+        word
+    })
 }
 
 /// For a query or a path's segment: all but unreserved characters (RFC 3986, 2.3).

@@ -36,9 +36,13 @@ pub struct Args {
     /// Only changes by this user (also as an impersonator), controller or node
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: Option<String>,
-    /// Only changes with one of these verbs; update includes patch
-    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete"])]
+    /// Only changes with one of these verbs; update includes patch. The last five are accesses
+    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue"])]
     verb: Vec<String>,
+
+    /// Also list accesses: reads of Secrets, exec, attach, port-forward, and issued tokens and certificates
+    #[arg(long, conflicts_with_all = ["selector", "field"])]
+    access: bool,
     /// Only objects with these labels before or after the change, such as app=web
     #[arg(short = 'l', long, value_name = "SELECTOR")]
     selector: Option<String>,
@@ -77,7 +81,7 @@ impl Args {
             &self.selector,
             &self.field,
         ];
-        texts.iter().any(|text| text.is_some()) || !self.verb.is_empty()
+        texts.iter().any(|text| text.is_some()) || !self.verb.is_empty() || self.access
     }
 
     /// `default_namespace` applies without `-n` and `-A`; None stands for all namespaces, except for a named object.
@@ -89,14 +93,15 @@ impl Args {
         let given = self.namespace.as_deref().filter(|name| !name.is_empty());
         let namespace = given.or(default_namespace).filter(|_| !self.all_namespaces);
         let mut search = Search {
-            client,
-            object: None,
             namespace: namespace.map(str::to_owned),
-            range: String::new(),
-            filters: String::new(),
+            ..Search::new(client)
         };
         if let Some(first) = &self.object {
-            let word = input::object::join(first, self.name.as_deref())?;
+            let word = super::resource::kind_or_object(
+                client,
+                input::object::join(first, self.name.as_deref())?,
+            )
+            .await?;
             if word.contains('/') {
                 let target = Target::resolve(client, &word, given).await?;
                 search.set("resource", &target.resource());
@@ -121,6 +126,9 @@ impl Args {
         ] {
             search.set(name, &value.unwrap_or_default());
         }
+        if self.access {
+            search.set("access", "true");
+        }
         for (name, moment) in [("since", &self.since), ("until", &self.until)] {
             if let Some(moment) = moment {
                 let moment = input::time::for_reading(moment, Some(client)).await?;
@@ -131,7 +139,29 @@ impl Args {
     }
 }
 
-impl Search<'_> {
+impl<'a> Search<'a> {
+    /// Of all changes.
+    pub fn new(client: &'a Client) -> Self {
+        Self {
+            client,
+            object: None,
+            namespace: None,
+            range: String::new(),
+            filters: String::new(),
+        }
+    }
+
+    /// Asks to fold programs' routine writes and to name Helm's operations, unless the server's release would refuse that.
+    pub async fn summarize(&mut self) {
+        let probe = format!(
+            "/reckon/v1/changes?summarize=true&continue=1-0{}",
+            self.filters
+        );
+        if self.client.read::<ChangePage>(&probe).await.is_ok() {
+            self.set("summarize", "true");
+        }
+    }
+
     /// Adds a query parameter.
     pub fn set(&mut self, name: &str, value: &str) {
         self.filters += &format!("&{name}={}", escape(value));

@@ -229,6 +229,11 @@ fn text(summary: &Summary) -> String {
             names.join(", ")
         ));
     }
+    if let Some(holds @ 1..) = furthest.map(|status| status.holds) {
+        note(&format!(
+            "Holds that keep history from being pruned: {holds}. See 'reckon hold list'."
+        ));
+    }
     if let Some(secrets) = furthest.and_then(|status| status.secrets.as_ref()) {
         note(&super::encryption::summary(secrets));
     }

@@ -1,5 +1,6 @@
 //! `reckon why`: prints an object's present state, and the chains of causes from its creation and its deletion back to a request.
 
+mod diagnosis;
 mod state;
 
 use std::process::ExitCode;
@@ -18,10 +19,11 @@ use crate::{input, output};
 Examples:
   reckon why pod/web-5d4f9c-abcde
   reckon why deployment web -n shop
+  reckon why deployment web --at 2h
   reckon why pod/web-1 --revision 1203
   reckon why pod/web-1 -o json
 
-It shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
+For a workload, pod, Service, claim or node, the first lines give the symptom and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
 causes from the object's creation, or only those from the change given by --revision, to an event that no other event caused.")]
 pub struct Args {
     /// The object, named as in kubectl, such as deployment/web
@@ -35,6 +37,15 @@ pub struct Args {
     /// Explain the change at this revision instead of the object's present state
     #[arg(long)]
     revision: Option<u64>,
+
+    /// Explain the state at this revision or time (10m, yesterday, 2026-11-21T08:00:00Z) [default: now]
+    #[arg(
+        long,
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true,
+        conflicts_with = "revision"
+    )]
+    at: Option<String>,
     /// Print the values of Secrets instead of masking them
     #[arg(long)]
     show_secrets: bool,
@@ -49,9 +60,21 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let mut path = format!("/reckon/v1/why?{}", target.query());
     path.push_str(&match args.revision {
         Some(revision) => format!("&revision={revision}"),
-        None => format!("&state=true&showSecrets={}", args.show_secrets),
+        None => format!(
+            "&state=true&diagnose=true&showSecrets={}",
+            args.show_secrets
+        ),
     });
+    if let Some(at) = &args.at {
+        path += &format!(
+            "&at={}",
+            super::resource::escape(&input::time::for_reading(at, Some(&client)).await?)
+        );
+    }
     let mut answer: Received<Chain> = client.read(&path).await?;
+    if args.at.is_some() && answer.at.is_none() {
+        bail!("this server cannot explain the past; upgrade it");
+    }
     if args.connection.output.is_none() && !args.show_secrets {
         for link in &mut answer.chain {
             mask::change(link.key.as_ref(), link.diff.as_mut());
@@ -68,6 +91,18 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 
 fn text(target: &str, answer: &Chain) -> String {
     let mut state = answer.state.as_deref().map(present).unwrap_or_default();
+    state.insert_str(
+        0,
+        &answer
+            .diagnosis
+            .as_deref()
+            .map(diagnosis::text)
+            .unwrap_or_default(),
+    );
+    let at = answer
+        .at
+        .map(|at| format!(", at revision {at}"))
+        .unwrap_or_default();
     if !state.is_empty() {
         state += match answer.chain.first().and_then(|link| link.change.as_ref()) {
             Some(ChangeType::Created) => "\nCreated:\n",
@@ -75,7 +110,7 @@ fn text(target: &str, answer: &Chain) -> String {
             None => "\nIts history has been pruned.\n",
         };
     }
-    format!("{}\n{state}{}", output::escape(target), causes(answer))
+    format!("{}{at}\n{state}{}", output::escape(target), causes(answer))
 }
 
 fn present(state: &ObjectState) -> String {

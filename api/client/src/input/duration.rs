@@ -34,7 +34,7 @@ fn whole(text: &str, unit: i64, name: &str) -> Result<u64, String> {
 }
 
 /// Nanoseconds. Every number needs a unit.
-pub(super) fn nanos(text: &str) -> Result<u128, String> {
+fn nanos(text: &str) -> Result<u128, String> {
     duration::unsigned(text, Units::Calendar).map_err(|error| match error {
         Error::MissingNumber | Error::MissingUnit => {
             format!("invalid duration '{text}': expected a value such as 40s, 1h30m, 1.5h or 2w")

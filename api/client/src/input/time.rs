@@ -2,29 +2,27 @@
 //!
 //! A bare number is a revision. It is Unix seconds only if it has ten digits and the cluster has not reached that revision.
 
-mod parse;
-
-use std::ops::Range;
-
 use anyhow::{Result, bail};
 use chrono::{DateTime, FixedOffset, Local, SecondsFormat, TimeZone, Utc};
 use protocol::{EventPage, Revision};
 
 use crate::output;
 use crate::rest::Client;
-use parse::{Parsed, parse};
-
-/// The bare numbers that may be Unix seconds: the years 2001 to 2286.
-const UNIX_SECONDS: Range<u64> = 1_000_000_000..10_000_000_000;
+use protocol::moment::{Parsed, UNIX_SECONDS, parse};
 
 /// For commands that only read: a time without an offset is local. `client` is `None` for a backup.
 pub async fn for_reading(text: &str, client: Option<&Client>) -> Result<String> {
-    resolve(text, parse(text, &Local::now())?, client).await
+    resolve(
+        text,
+        parse(text, &Local::now()).map_err(anyhow::Error::msg)?,
+        client,
+    )
+    .await
 }
 
 /// For commands that change something: a time without an offset is refused, because a wrong guess would be hours off.
 pub async fn for_writing(text: &str, client: Option<&Client>) -> Result<String> {
-    let parsed = parse(text, &Local::now())?;
+    let parsed = parse(text, &Local::now()).map_err(anyhow::Error::msg)?;
     if let Parsed::Local(time) = parsed {
         let as_utc = Utc.from_utc_datetime(&time.naive_local()).fixed_offset();
         bail!(
@@ -69,7 +67,7 @@ async fn unix_time(number: u64, client: Option<&Client>) -> Result<Option<DateTi
 }
 
 async fn current_revision(client: &Client) -> Result<u64> {
-    if let Some(Revision { revision }) = client.read_optional("/reckon/v1/revision").await? {
+    if let Some(Revision { revision, .. }) = client.read_optional("/reckon/v1/revision").await? {
         return Ok(revision);
     }
     // Servers of 0.1 lack that route.

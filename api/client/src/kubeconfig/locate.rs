@@ -29,6 +29,22 @@ fn choose(list: &OsStr, candidates: &[PathBuf]) -> Vec<PathBuf> {
     Vec::from_iter(found.or(candidates.first()).cloned())
 }
 
+/// A warning if the default file leads to another server than kubectl's does.
+pub fn note_other_default(paths: &[PathBuf], config: &kube::config::Kubeconfig) -> Option<String> {
+    let is_default = std::env::var_os("KUBECONFIG").is_none_or(|list| list.is_empty());
+    let of_kubectl = super::read(&[std::env::home_dir()
+        .filter(|_| is_default)?
+        .join(".kube/config")])
+    .ok()?;
+    let [own, other] =
+        [config, &of_kubectl].map(|config| Some(super::resolve(config, None).ok()?.cluster_url));
+    let (own, other) = own.zip(other).filter(|(own, other)| own != other)?;
+    Some(format!(
+        "Warning: using {} ({own}), while kubectl uses ~/.kube/config ({other}); set KUBECONFIG to choose one.",
+        paths.first()?.display()
+    ))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -73,6 +73,44 @@ impl Client {
         })
     }
 
+    /// Replaces the time that is allowed until an answer begins.
+    #[must_use]
+    pub fn with_timeout(mut self, timeout: Option<std::time::Duration>) -> Self {
+        self.servers
+            .iter_mut()
+            .for_each(|server| server.timeout = timeout.unwrap_or(server.timeout));
+        self
+    }
+
+    /// Reads a Kubernetes list page by page. `path` ends within its query, and `accept` may ask for a table.
+    pub async fn pages(
+        &self,
+        path: &str,
+        accept: &str,
+        visit: &mut dyn FnMut(Value),
+    ) -> Result<(), RequestError> {
+        let mut token = String::new();
+        loop {
+            let path = &format!("{path}&limit=500&continue={token}");
+            let page = self
+                .with_failover(RequestKind::Idempotent, |server| {
+                    server.get_as(path, accept).boxed()
+                })
+                .await?;
+            token = url::form_urlencoded::byte_serialize(
+                page["metadata"]["continue"]
+                    .as_str()
+                    .unwrap_or_default()
+                    .as_bytes(),
+            )
+            .collect();
+            visit(page);
+            if token.is_empty() {
+                return Ok(());
+            }
+        }
+    }
+
     /// A member at its `host:port`. Its certificate is verified by its name, as the other servers do.
     pub fn member(&self, name: &str, address: &str) -> Result<Server> {
         let mut config = self.config.clone();

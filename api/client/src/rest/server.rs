@@ -30,6 +30,7 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Server {
     pub name: String,
     url: String,
+    pub(super) timeout: Duration,
     identity: Identity,
     http: legacy::Client<HttpsConnector<Connector>, Full<Bytes>>,
 }
@@ -64,6 +65,7 @@ impl Server {
             .build(builder.enable_all_versions().wrap_connector(tcp));
         Ok(Self {
             name: name.to_string(),
+            timeout: RESPONSE_TIMEOUT,
             url,
             identity: identity.clone(),
             http,
@@ -80,7 +82,16 @@ impl Server {
     }
 
     pub async fn get(&self, path: &str) -> Result<Value, RequestError> {
-        let body = self.bytes(path).await?;
+        self.get_as(path, "application/json").await
+    }
+
+    pub(super) async fn get_as(&self, path: &str, accept: &str) -> Result<Value, RequestError> {
+        let body = self
+            .body(
+                self.exchange_as(Method::GET, path, accept, Bytes::new())
+                    .await?,
+            )
+            .await?;
         eventstore::json::parse(&body, MAX_DEPTH).map_err(|error| self.invalid_response(error))
     }
 
@@ -152,14 +163,13 @@ impl Server {
         let request = request
             .body(Full::new(body))
             .map_err(|error| self.unreachable(false, error))?;
-        let answer = match tokio::time::timeout(RESPONSE_TIMEOUT, self.http.request(request)).await
-        {
+        let answer = match tokio::time::timeout(self.timeout, self.http.request(request)).await {
             Ok(Ok(answer)) => answer,
             Ok(Err(error)) => {
                 return Err(self.unreachable(!error.is_connect(), RootCause(&error)));
             }
             Err(_) => {
-                let waited = format!("timed out after {} s", RESPONSE_TIMEOUT.as_secs());
+                let waited = format!("timed out after {} s", self.timeout.as_secs());
                 return Err(self.unreachable(true, waited));
             }
         };

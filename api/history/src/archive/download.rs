@@ -28,6 +28,12 @@ pub(crate) async fn serve(
     for resource in [ALL_HISTORY, SECRET_HISTORY] {
         authorize(&call.api, &call.user, &own("get", resource, "")).await?;
     }
+    if matches!(what, "base" | "events") {
+        let all = eventstore::Key::new(apiserver::secrets::SECRETS, "", "");
+        call.registry()
+            .access_log()
+            .read(&call.request().actor, [&all], "backup, as stored");
+    }
     // All that was acknowledged before it was asked for is in the backup.
     call.replica()
         .linearizable(call.deadline)

@@ -86,7 +86,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
 }
 
 /// The moment that a query parameter names, or the present if it is empty.
-pub(super) async fn moment_or_now(
+pub(crate) async fn moment_or_now(
     call: &RequestContext,
     text: &str,
 ) -> Result<Moment, StatusError> {
@@ -95,6 +95,17 @@ pub(super) async fn moment_or_now(
     }
     let view = call.replica().linearizable(call.deadline).await;
     view.map(Moment::now).map_err(|error| unavailable(&error))
+}
+
+/// The revision at the start of a range. A time before the cluster's first event gives 0.
+pub(crate) async fn start_of_range(call: &RequestContext, text: &str) -> Result<u64, StatusError> {
+    let is_before_all = |time| matches!(call.replica().store().revision_at(time), Ok(None));
+    match eventstore::Time::parse(text).is_some_and(is_before_all) {
+        true => Ok(0),
+        false => Ok(Moment::named(call.replica(), text, call.deadline)
+            .await?
+            .revision()),
+    }
 }
 
 /// The token holds both revisions, so that all pages compare the same two states, and the last key that was compared.

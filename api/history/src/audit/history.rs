@@ -45,6 +45,7 @@ pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError
     Ok(Reply::json(
         200,
         &Revision {
+            cluster: cluster_name(&view),
             revision: view.revision,
         },
     ))
@@ -223,4 +224,20 @@ async fn outcome(call: &RequestContext, viewer: &Viewer, id: &str) -> Result<Rep
         },
     };
     Ok(Reply::json(200, &answer))
+}
+
+/// An annotation of `kube-system`, or else the start of the id.
+fn cluster_name(view: &eventstore::View) -> String {
+    let system = view
+        .get(&Key::namespace_object("kube-system"))
+        .map(|it| it.to_value())
+        .unwrap_or_default();
+    let id = format!("cluster {:08x}", view.cluster.as_fields().0);
+    let name = system["metadata"]["annotations"]["reckon.dev/cluster-name"]
+        .as_str()
+        .unwrap_or(&id);
+    match apiserver::registry::outbound::is_disabled(view) {
+        true => format!("{name} (fork)"),
+        false => name.to_owned(),
+    }
 }

@@ -32,6 +32,8 @@ struct Caller {
     user: User,
     is_administrator: bool,
     sees_everything: bool,
+    /// The actor and the route, if the answer has the values of Secrets that the caller may see.
+    reader: Option<(Actor, String)>,
     memo: Mutex<Memo>,
 }
 
@@ -55,7 +57,7 @@ impl Viewer {
     }
 
     /// Unless the caller is an administrator, it first waits for all acknowledged writes, so that a lagging server honors no revoked right.
-    pub(crate) async fn of(call: &RequestContext) -> Result<Self, StatusError> {
+    pub async fn of(call: &RequestContext) -> Result<Self, StatusError> {
         let viewer = Self::without_waiting(call).await;
         if viewer.is_administrator() {
             return Ok(viewer);
@@ -74,13 +76,37 @@ impl Viewer {
         let all = own("get", ALL_HISTORY, "");
         let sees_everything =
             is_administrator || decide_confirmed(api, user, &all).await.is_allowed();
+        let route = call.info.path.trim_start_matches(protocol::routes::PREFIX);
+        // The first two leave the masking to the client, and a policy's message can quote a value.
+        let shows_values =
+            matches!(route, "history" | "why" | "plan") || call.query.flag("showSecrets");
         Self(Some(Arc::new(Caller {
+            reader: shows_values.then(|| {
+                (
+                    call.request().actor,
+                    if route == "changes" { "history" } else { route }.to_owned(),
+                )
+            }),
             api: api.clone(),
             user: user.clone(),
             is_administrator,
             sees_everything,
             memo: Mutex::default(),
         })))
+    }
+
+    /// For an object whose values are not masked.
+    pub(super) fn record_read(&self, key: &Key) {
+        if let Some(caller) = &self.0
+            && let Some((actor, route)) = &caller.reader
+        {
+            caller.api.registry().access_log().read(actor, [key], route);
+        }
+    }
+
+    /// Whether it may see who accessed something in a namespace, or with an empty one in the cluster.
+    pub(crate) fn audits(&self, namespace: &str) -> bool {
+        self.sees_everything() || self.may(&own("get", ALL_HISTORY, namespace))
     }
 
     /// Without a server there are no keys.
@@ -99,7 +125,7 @@ impl Viewer {
     }
 
     /// An object that the request does not name needs the right to list, because its name is shown.
-    pub(crate) fn sees(&self, key: &Key) -> bool {
+    pub fn sees(&self, key: &Key) -> bool {
         let Some(caller) = self.restricted() else {
             return true;
         };
@@ -178,7 +204,7 @@ impl Viewer {
         })
     }
 
-    pub(crate) fn sees_nodes(&self) -> bool {
+    pub fn sees_nodes(&self) -> bool {
         self.sees_collection(&"nodes".into(), &Text::default())
     }
 
@@ -251,7 +277,7 @@ impl Viewer {
     }
 
     /// True if an authorizer that had to be waited for allows something that was refused. The work must then be done again.
-    pub(crate) async fn confirm(&self) -> bool {
+    pub async fn confirm(&self) -> bool {
         let Some(caller) = self.limited() else {
             return false;
         };

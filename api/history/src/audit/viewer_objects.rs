@@ -12,6 +12,9 @@ use serde_json::Value;
 impl Viewer {
     /// The whole object, decrypted, and with its secret values.
     fn read(&self, object: &Object) -> Value {
+        if !self.masks(&object.key) {
+            self.record_read(&object.key);
+        }
         self.secrets().show(object)
     }
 
@@ -33,6 +36,14 @@ impl Viewer {
         if let Some(object) = before.or(after).filter(|object| self.masks(&object.key)) {
             mask::pair(&object.key.resource, old.as_mut(), new.as_mut());
         }
+        (old.unwrap_or_default(), new.unwrap_or_default())
+    }
+
+    /// Like `open_change`, and masked whatever the caller's rights.
+    pub(crate) fn masked_change(&self, change: &eventstore::Folded) -> (Value, Value) {
+        let [mut old, mut new] = [&change.before, &change.after]
+            .map(|side| side.as_ref().map(|object| self.secrets().show(object)));
+        mask::pair(&change.key.resource, old.as_mut(), new.as_mut());
         (old.unwrap_or_default(), new.unwrap_or_default())
     }
 

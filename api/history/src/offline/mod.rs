@@ -59,6 +59,8 @@ pub struct Inspection {
     pub name: Option<String>,
     /// The cluster's name to raft: the authority's digest, with an end of its own after a recovery.
     pub cluster: String,
+    /// The id by which backups and `reckon status` name the cluster.
+    pub cluster_id: uuid::Uuid,
     /// Why it serves nobody, if it does not: its state is not what the majority's is.
     pub fenced: Option<String>,
     /// The last term that it has heard of.
@@ -282,6 +284,7 @@ impl Opened {
             id: whose.id,
             name: own.map(|member| member.peer.name.clone()),
             cluster: whose.cluster,
+            cluster_id: state.view().cluster,
             fenced: replica::why_fenced(&*self.directory)?,
             term: self.log.term(),
             last_term: last.term,

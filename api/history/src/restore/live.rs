@@ -100,7 +100,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         return Ok(restore.stream());
     }
     let mut end = restore.run().await?;
-    end.items = Some(restore.report.items);
+    end.items = Some(restore.take_items());
     Ok(Reply::json(200, &end))
 }
 
@@ -432,10 +432,25 @@ impl Restore {
         self.send(line).await;
     }
 
+    /// The items that are about to be sent. Their diffs show the values of Secrets.
+    fn take_items(&mut self) -> Vec<protocol::RestoreItem> {
+        let items = std::mem::take(&mut self.report.items);
+        let keys = items
+            .iter()
+            .filter(|item| !item.diff.is_empty())
+            .map(|item| eventstore::Key::from(&item.key));
+        let shown = Vec::from_iter(keys.filter(|key| !self.rights.viewer.masks(key)));
+        self.call
+            .registry()
+            .access_log()
+            .read(&self.call.request().actor, &shown, "restore");
+        items
+    }
+
     /// A line of the stream. It takes the items that were not sent yet.
     fn progress(&mut self, to_do: usize) -> RestoreProgress {
         let items = match self.lines {
-            Some(_) => std::mem::take(&mut self.report.items),
+            Some(_) => self.take_items(),
             None => Vec::new(),
         };
         let done = self.restored.len();

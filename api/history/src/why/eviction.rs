@@ -85,7 +85,7 @@ fn last_taint(
 }
 
 /// The loss of the node's session, if it was lost at a revision.
-fn lost_session(store: &Store, name: &str, at: u64) -> Result<Option<u64>, ReadError> {
+pub(super) fn lost_session(store: &Store, name: &str, at: u64) -> Result<Option<u64>, ReadError> {
     let (from, mut to, mut bytes) = (store.horizon().max(1), at - 1, 0);
     while bytes < MAX_SCAN_BYTES {
         let batch = store.scan_events(None, from..=to, Order::Descending, BATCH_BYTES)?;

@@ -7,16 +7,19 @@
 
 mod autoscaling;
 mod deletion;
+mod diagnosis;
 mod eviction;
 mod pod;
 mod state;
 
+use crate::Worlds;
+use crate::audit::compare::moment_or_now;
 use crate::audit::event_json::{self, Restores};
 use crate::audit::mutations;
 use crate::audit::query::{before_horizon, named, number, unseen_revision};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
-use apiserver::response::{Reply, past_error, unavailable};
+use apiserver::response::{Reply, past_error};
 use eventstore::{Envelope, Event, Folded, Key};
 use eventstore_disk::ReadError;
 use protocol::{Chain, Link};
@@ -27,36 +30,53 @@ const LINKS_MAX: usize = 64;
 /// Versions read at once while the creation is looked for.
 const VERSIONS: usize = 256;
 
-/// `?resource=&namespace=&name=[&revision=][&state=true][&showSecrets=true]`
-pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
+/// `?resource=&namespace=&name=[&revision=][&at=][&state=true][&diagnose=true][&showSecrets=true]`
+pub(crate) async fn serve(
+    call: &RequestContext,
+    viewer: &Viewer,
+    worlds: &Worlds,
+) -> Result<Reply, StatusError> {
     let retention = call.replica().view().retention;
-    let answer = explain(call, viewer).await;
+    let answer = explain(call, viewer, worlds).await;
     // A horizon may have passed the change at which the answer began. Horizons move seconds apart, so once more is enough.
     if answer.is_ok() || call.replica().view().retention == retention {
         return answer;
     }
     drop(answer);
-    explain(call, viewer).await
+    explain(call, viewer, worlds).await
 }
 
-async fn explain(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
-    let view = call
-        .replica()
-        .linearizable(call.deadline)
-        .await
-        .map_err(|error| unavailable(&error))?;
+async fn explain(
+    call: &RequestContext,
+    viewer: &Viewer,
+    worlds: &Worlds,
+) -> Result<Reply, StatusError> {
+    let moment = moment_or_now(call, call.query.text("at")).await?;
     let (kind, key) = named(call)?;
     viewer.require(&key).await?;
+    viewer.require_moment(&key, moment.revision())?;
+    let exists = moment.get(&key)?.is_some();
     let revision = number(call, "revision")?;
     let wants_state = call.query.flag("state");
     let created = match revision.is_none() || wants_state {
-        true => created(call, &key)?
-            .filter(|revision| view.get(&key).is_some() || viewer.sees_at(&key, *revision)),
+        true => created(call, &key, moment.revision())?
+            .filter(|revision| exists || viewer.sees_at(&key, *revision)),
+        false => None,
+    };
+    let turn = match wants_state || call.query.flag("diagnose") {
+        true => Some(state::turn(call).await?),
         false => None,
     };
     let state = match wants_state {
-        true => Some(state::of(call, viewer, &view, &key, created).await?),
+        true => Some(state::of(call, viewer, worlds, &moment, &key, created).await?),
         false => None,
+    };
+    let found = (exists && call.query.flag("diagnose"))
+        .then(|| seams::blocking(|| diagnosis::of(call, viewer, &moment, &key)));
+    drop(turn);
+    let diagnosis = match found.transpose()?.flatten() {
+        Some(found) => Some(Box::new(found.with_log(call, &moment).await)),
+        None => None,
     };
     // An object whose changes are all pruned may still have a state to explain.
     let has_state = state
@@ -64,13 +84,15 @@ async fn explain(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Status
         .is_some_and(|state| !state.waiting.is_empty() || state.scheduling.is_some());
     let mut answer = match revision.or(created) {
         Some(start) => chain(call, viewer, key, start)?,
-        None if has_state => Chain::default(),
+        None if has_state || diagnosis.is_some() => Chain::default(),
         None => {
             before_horizon(call, &key)?;
             return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
         }
     };
     answer.state = state.map(Box::new);
+    answer.diagnosis = diagnosis;
+    answer.at = (!call.query.text("at").is_empty()).then(|| moment.revision());
     Ok(Reply::json(200, &answer))
 }
 
@@ -128,13 +150,13 @@ fn links(chain: Vec<Link>, is_complete: bool, is_forbidden: bool) -> Chain {
         chain,
         complete: is_complete,
         forbidden: is_forbidden,
-        state: None,
+        ..Chain::default()
     }
 }
 
 /// The revision of the object's last creation; None: it was never there, as far as history reaches.
-fn created(call: &RequestContext, key: &Key) -> Result<Option<u64>, StatusError> {
-    let mut before = None;
+fn created(call: &RequestContext, key: &Key, at: u64) -> Result<Option<u64>, StatusError> {
+    let mut before = Some(at + 1);
     let mut oldest = None;
     loop {
         let versions = call

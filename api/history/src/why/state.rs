@@ -2,11 +2,12 @@
 
 use super::{autoscaling, deletion, pod};
 use crate::audit::viewer::Viewer;
+use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Key, View};
 use protocol::{Actor, ActorKind, ObjectState, WaitReason};
-use reconcilers::{Config, Waiting, World, all_indexes};
+use reconcilers::{Config, Waiting, World};
 use seams::blocking;
 use shares::Pool;
 use std::sync::LazyLock;
@@ -23,34 +24,45 @@ const MAX_MESSAGE_BYTES: usize = 1_000;
 
 static RUNNING: LazyLock<Pool> = LazyLock::new(|| Pool::new(MAX_EXPLANATIONS));
 
-/// `created` is the revision of the object's creation, or of its oldest retained change.
+/// Waits until this server may begin another explanation.
+pub(super) async fn turn(call: &RequestContext) -> Result<shares::Share, StatusError> {
+    let turn = timeout_at(
+        call.deadline.min(Instant::now() + TIME_LIMIT),
+        RUNNING.take(call.user.share_holder(), 1),
+    );
+    turn.await.map_err(|_| {
+        StatusError::too_many_requests(
+            "this server is busy explaining other objects; try again later",
+            5,
+        )
+    })
+}
+
+/// Of a past moment, only the deletion is known. `created` is the revision of the object's creation, or of its oldest retained change.
 pub(super) async fn of(
     call: &RequestContext,
     viewer: &Viewer,
-    view: &View,
+    worlds: &crate::Worlds,
+    moment: &Moment,
     key: &Key,
     created: Option<u64>,
 ) -> Result<ObjectState, StatusError> {
-    let object = view.get(key);
+    let object = moment.get(key)?;
     let mut state = ObjectState {
         exists: object.is_some(),
         ..ObjectState::default()
     };
-    if object.is_none_or(|object| object.is_terminating()) {
+    if object.as_ref().is_none_or(|object| object.is_terminating()) {
         state.deletion =
-            blocking(|| deletion::of(call, viewer, key, view.revision)).map_err(past_error)?;
+            blocking(|| deletion::of(call, viewer, key, moment.revision())).map_err(past_error)?;
     }
-    if object.is_none() {
+    if object.is_none() || moment.is_past() {
         return Ok(state);
     }
     let deadline = call.deadline.min(Instant::now() + TIME_LIMIT);
-    let turn = RUNNING.take(call.user.share_holder(), 1);
-    let _share = timeout_at(deadline, turn).await.map_err(|_| {
-        let message = "this server is busy explaining other objects; try again later";
-        StatusError::too_many_requests(message, 5)
-    })?;
+    let (view, world) = worlds.current(call.replica().store()).await;
+    let view = &view;
     blocking(|| {
-        let world = World::from_view(view, &all_indexes());
         state.waiting = waiting(viewer, &world, key, view);
         state.autoscaling = autoscaling::last_rescale(call, viewer, &world, key)?;
         state.scheduling = match pod::pending(viewer, &world, key, view.time()) {
@@ -68,7 +80,17 @@ pub(super) async fn of(
 fn waiting(viewer: &Viewer, world: &World, key: &Key, view: &View) -> Vec<WaitReason> {
     let config = world.config().and_then(|stored| Config::read(stored));
     let reconcilers = reconcilers::all(&config.unwrap_or_default());
-    let reasons = reconcilers::waiting_for(&reconcilers, world, key, view.time());
+    let mut reasons = reconcilers::waiting_for(&reconcilers, world, key, view.time());
+    for (_, waiting) in &mut reasons {
+        // The decision assumes that its own creation of the pod is admitted.
+        if let Waiting::Pod { name, until } = waiting
+            && world
+                .get(&Key::new("pods", key.namespace.clone(), name.as_str()))
+                .is_none()
+        {
+            *until = "be created";
+        }
+    }
     let of_reconciler = |(name, waiting): &(&str, Waiting)| {
         let actor = Some(Actor::new(ActorKind::Reconciler, name));
         reason(actor, waiting.name(), viewer.waiting_text(key, waiting))

@@ -67,7 +67,11 @@ pub(super) fn start(
     counters: &Counters,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Sender, String> {
-    append(config, &[], &Now::of(replica))
+    config
+        .path
+        .parent()
+        .map_or(Ok(()), std::fs::create_dir_all)
+        .and_then(|()| append(config, &[], &Now::of(replica)))
         .map_err(|error| format!("--audit-log-path {}: {error}", config.path.display()))?;
     let (sender, receiver) = queue::new("log", QUEUED_EVENTS, counters);
     background.push(

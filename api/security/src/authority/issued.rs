@@ -35,6 +35,18 @@ pub struct Issued {
 }
 
 impl Issued {
+    /// A certificate's subject, serial number and end, for the access history.
+    pub fn describe(pem: &str) -> Option<String> {
+        let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+        let (Self { serial, ends_s, .. }, (_, certificate)) =
+            (Self::from_der(&der)?, X509Certificate::from_der(&der).ok()?);
+        Some(format!(
+            "certificate {serial} for {}, until {}",
+            certificate.subject(),
+            eventstore::Time::from_s(ends_s)
+        ))
+    }
+
     pub fn from_der(der: &[u8]) -> Option<Self> {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
         let (subject, validity) = (certificate.subject(), certificate.validity());

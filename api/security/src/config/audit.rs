@@ -9,6 +9,10 @@ pub struct AuditConfig {
     pub policy_file: Option<PathBuf>,
     pub log: Option<AuditLogConfig>,
     pub webhook: Option<AuditWebhookConfig>,
+    /// History records no reads of Secrets, connections to pods or issued tokens.
+    pub no_access_history: bool,
+    /// The record of an exec has the whole command.
+    pub exec_arguments: bool,
 }
 
 #[derive(Clone, Debug)]

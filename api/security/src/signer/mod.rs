@@ -172,6 +172,12 @@ impl Signers {
         }
         conditions::remove(&mut request["status"], UNAVAILABLE);
         conditions::remove(&mut request["status"], APPROVAL_REQUIRED);
+        let issued = signed
+            .as_ref()
+            .ok()
+            .and_then(|pem| crate::authority::Issued::describe(pem));
+        let requester =
+            apiserver::access_log::user(types::json::text(&request["spec"]["username"]));
         let what = match signed {
             Ok(certificate) => {
                 request["status"]["certificate"] = STANDARD.encode(certificate).into();
@@ -183,7 +189,16 @@ impl Signers {
             }
         };
         self.write(object, what, Operation::Status(request), None)
-            .await
+            .await?;
+        if let Some(issued) = issued {
+            self.api.registry().access_log().record(
+                &requester,
+                protocol::AccessVerb::Issue,
+                &object.key,
+                &issued,
+            );
+        }
+        Ok(())
     }
 
     async fn report_unsigned(

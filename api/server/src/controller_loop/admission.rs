@@ -57,7 +57,7 @@ enum Failure {
 }
 
 /// Decisions that are proposed together. Each sees the changes of those before it.
-pub(super) struct Batch {
+pub(crate) struct Batch {
     registry: Registry,
     env: Environment,
     term: u64,
@@ -72,7 +72,7 @@ impl Batch {
     pub fn new(registry: &Registry, term: u64) -> Self {
         Self {
             env: registry.environment(Origin::Controller, &actor("leader", term)),
-            overlay: Overlay::new(registry.replica().view()),
+            overlay: Overlay::new(registry.view()),
             registry: registry.clone(),
             term,
             admitted: Vec::new(),
@@ -338,7 +338,7 @@ fn is_below_admission(reconciler: &str, key: &Key) -> bool {
         || (reconciler == "crd-controller" && key.resource != DEFINITIONS)
 }
 
-pub(super) fn actor(reconciler: &str, term: u64) -> Actor {
+pub(crate) fn actor(reconciler: &str, term: u64) -> Actor {
     Actor::Reconciler {
         name: reconciler.into(),
         term,

@@ -10,7 +10,7 @@ const MAX_RESUMES: usize = 16;
 
 /// Whose decision it is, and why it was made.
 #[derive(Clone, Debug)]
-pub(super) struct Source {
+pub(crate) struct Source {
     pub reconciler: &'static str,
     pub key: Key,
     pub cause: Cause,
@@ -21,13 +21,13 @@ pub(super) struct Source {
 
 /// The drafts that one reconciler has made for one key.
 #[derive(Clone, Debug)]
-pub(super) struct Decision {
+pub(crate) struct Decision {
     pub source: Source,
     pub drafts: Vec<Draft>,
 }
 
 /// A decision whose webhooks have been called.
-pub(super) struct Answered {
+pub(crate) struct Answered {
     pub decision: Decision,
     pub answers: Answers,
     /// The positions of the drafts that the log has accepted.
@@ -54,7 +54,7 @@ impl Answered {
 }
 
 /// What admission has made of a decision.
-pub(super) struct Admitted {
+pub(crate) struct Admitted {
     pub source: Source,
     pub drafts: Vec<AdmittedDraft>,
     /// The first refusal.
@@ -65,7 +65,7 @@ pub(super) struct Admitted {
     pub answered: Option<Answered>,
 }
 
-pub(super) struct AdmittedDraft {
+pub(crate) struct AdmittedDraft {
     /// Among its decision's drafts.
     pub position: usize,
     pub intent: Intent,
@@ -87,7 +87,7 @@ impl Admitted {
 }
 
 /// Groups a round's drafts by decision.
-pub(super) fn decisions(drafts: Vec<Decided>) -> Vec<Decision> {
+pub(crate) fn decisions(drafts: Vec<Decided>) -> Vec<Decision> {
     let mut decisions: Vec<Decision> = Vec::new();
     for decided in drafts {
         match decisions.last_mut() {

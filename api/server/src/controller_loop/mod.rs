@@ -4,10 +4,10 @@
 //! log holds its configuration. The loop decides nothing itself: `reconcilers` does, and `term` carries the decisions to the log.
 
 mod adapter_metrics;
-mod admission;
+pub(crate) mod admission;
 mod broken;
 mod deaths;
-mod decision;
+pub(crate) mod decision;
 mod metrics;
 mod propose;
 mod readings;
@@ -44,7 +44,11 @@ pub enum LeaderError {
     Events(#[from] eventstore_disk::ReadError),
 }
 
+/// The requests of `history::Worlds`.
+type Borrowers = tokio::sync::mpsc::Receiver<tokio::sync::oneshot::Sender<World>>;
+
 struct ControllerLoop {
+    borrowers: Borrowers,
     shared: Shared,
     /// From this server's flags and catalog. Rounds never read it, only what is stored.
     wanted: Config,
@@ -76,7 +80,7 @@ pub async fn run(
     broken: BrokenDecisions,
     mut deaths: DeathRecorder,
     mut trust: watch::Receiver<Arc<Trust>>,
-    metrics: LoopMetrics,
+    (metrics, borrowers): (LoopMetrics, Borrowers),
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
     let mut collector = readings::Collector::new(hub, api);
@@ -94,6 +98,7 @@ pub async fn run(
     let mut this = ControllerLoop {
         world: World::from_view(&view, &all_indexes()),
         wanted: config,
+        borrowers,
         term: None,
         configured_term: None,
         shared: Shared {
@@ -136,6 +141,10 @@ impl ControllerLoop {
         };
         let batch = tokio::select! {
             biased;
+            Some(borrower) = self.borrowers.recv() => {
+                drop(borrower.send(self.world.clone()));
+                return Ok(());
+            }
             batch = events.next_batch(EVENTS_MAX) => batch,
             () = has_work => return Ok(()),
         };

@@ -1,22 +1,20 @@
 //! `POST /reckon/v1/certificates`: an administrator has a user's key signed. The log records who asked for which user and groups.
 
 use super::{Settings, body, forbidden, servers};
+use apiserver::access_log::UserCertificate;
 use apiserver::filters::authorization;
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::server_write;
-use eventstore::{Digest, Intent, Key, Time, View};
+use eventstore::{Intent, Key, Time, View};
 use protocol::{CertificateRequest, NewCertificate};
 use replica::Draft;
 use replica::membership::stored;
 use security::authority::{Authority, Issued, NODE_USER_PREFIX, NODES_GROUP, Now, SERVERS_GROUP};
-use serde_json::json;
 use std::sync::Arc;
 use types::access::Access;
 use types::error::StatusError;
 
-/// Hidden from the API. One object for each user; its history lists the certificates.
-const RESOURCE: &str = "~user-certificates";
 const NAME_BYTES_MAX: usize = 253;
 const GROUPS_MAX: usize = 64;
 
@@ -40,10 +38,14 @@ pub(super) async fn create(
     let Issued { serial, ends_s, .. } = Issued::from_pem(signed.certificate_pem.as_bytes())
         .ok_or_else(|| StatusError::internal("failed to read the new certificate"))?;
     let expires = Time::from_ms(ends_s * 1_000).to_string();
-    let record = json!({
-        "user": user, "groups": groups, "expires": expires, "key": signed.key.to_string(), "serial": serial,
-    });
-    let key = Key::new(RESOURCE, "", Digest::of(&[user.as_bytes()]).to_string());
+    let record = UserCertificate {
+        user: user.clone(),
+        groups: groups.clone(),
+        expires: expires.clone(),
+        key: signed.key.to_string(),
+        serial: serial.clone(),
+    };
+    let key = UserCertificate::key(user);
     server_write::hidden(call.replica(), &mut call.request(), call.deadline, |view| {
         let expectations = vec![stored::unchanged(view, key.clone())];
         let changes = vec![stored::put(key.clone(), "UserCertificate", &record)];
@@ -130,4 +132,16 @@ pub(super) fn ensure_unrevoked(
 
 pub(super) fn invalid_request(why: String) -> StatusError {
     StatusError::bad_request(format!("invalid certificate request: {why}"))
+}
+
+/// Records the certificate of a node or a server that joins.
+pub(super) fn record_join(call: &RequestContext, certificate_pem: &str) {
+    if let Some(issued) = Issued::describe(certificate_pem) {
+        call.registry().access_log().record(
+            &call.request().actor,
+            protocol::AccessVerb::Issue,
+            &Key::new("", "", ""),
+            &issued,
+        );
+    }
 }

@@ -246,6 +246,7 @@ fn sign(
             host,
             certificates::now(call, settings),
         )
+        .inspect(|signed| certificates::record_join(call, &signed.certificate_pem))
         .map_err(invalid_request)
 }
 

@@ -3,8 +3,10 @@
 mod selectors;
 
 use crate::authorizers::Authorizer;
+use crate::authorizers::past;
 use crate::errors;
 use crate::filters::authorization;
+use crate::registry::read_at::Moment;
 use crate::request::{RequestContext, User};
 use admission::node_access::node_name;
 use admission::rbac::aggregate;
@@ -32,6 +34,7 @@ pub(super) async fn access(
     kind: &str,
     namespace: &str,
     review: &mut Value,
+    moment: Option<&Moment>,
 ) -> Result<Value, StatusError> {
     place(review, namespace)?;
     let errors = validate(kind, review);
@@ -53,7 +56,10 @@ pub(super) async fn access(
         let caught_up = authorizers.catch_up(call.replica()).await;
         caught_up.map_err(|why| errors::unavailable_for(&why))?;
     }
-    let verdict = authorization::verdict(&call.api, &user, &asked).await;
+    let verdict = match moment {
+        Some(moment) => Ok(past::decide(&authorizers.chain(), moment, &user, &asked)?),
+        None => authorization::verdict(&call.api, &user, &asked).await,
+    };
     let verdict = verdict.map_err(|why| errors::unavailable_for(&why))?;
     let mut status = json!({"allowed": verdict.decision.is_allowed()});
     if matches!(verdict.decision, Decision::Deny(_)) {
@@ -172,7 +178,11 @@ fn asked(spec: &Value) -> (Access, Vec<String>) {
 }
 
 /// The status of a SelfSubjectRulesReview.
-pub(super) async fn rules(call: &RequestContext, review: &mut Value) -> Result<Value, StatusError> {
+pub(super) async fn rules(
+    call: &RequestContext,
+    review: &mut Value,
+    moment: Option<&Moment>,
+) -> Result<Value, StatusError> {
     let spec = std::mem::replace(&mut review["spec"], json!({}));
     let namespace = text(&spec["namespace"]);
     if namespace.is_empty() {
@@ -187,7 +197,12 @@ pub(super) async fn rules(call: &RequestContext, review: &mut Value) -> Result<V
             Authorizer::Node => node_name(&call.user).map(|_| "node"),
             Authorizer::Webhook(_) => Some("webhook"),
             Authorizer::Rbac => {
-                let held = authorizers.rules(call.replica(), &call.user, namespace);
+                let held = match moment {
+                    Some(moment) => {
+                        past::policy(moment, namespace)?.rules_for(&call.user, namespace)
+                    }
+                    None => authorizers.rules(call.replica(), &call.user, namespace),
+                };
                 rules.extend(held.rules);
                 errors.extend(held.errors);
                 None

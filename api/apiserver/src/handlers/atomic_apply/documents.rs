@@ -2,7 +2,7 @@
 
 use crate::request::RequestContext;
 use encoding::{weight, yaml};
-use protocol::ApplyRequest;
+use protocol::Manifest;
 use schema::decode::FieldValidation;
 use serde_json::Value;
 use types::error::StatusError;
@@ -32,15 +32,11 @@ pub(super) struct Document {
 
 pub(super) fn read(
     call: &RequestContext,
+    files: &[Manifest],
     validation: FieldValidation,
 ) -> Result<Vec<Document>, StatusError> {
-    let body: ApplyRequest = serde_json::from_slice(&call.body).map_err(|error| {
-        StatusError::bad_request(format!(
-            r#"the body must be {{"files": [{{"name": …, "text": …}}]}}: {error}"#
-        ))
-    })?;
     let (mut documents, budget) = (Vec::new(), yaml::Budget::new(MAX_WEIGHT));
-    for file in &body.files {
+    for file in files {
         let name = &file.name[file
             .name
             .ceil_char_boundary(file.name.len().saturating_sub(MAX_NAME_BYTES))..];

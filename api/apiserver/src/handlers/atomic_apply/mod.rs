@@ -12,8 +12,8 @@ use crate::response::Reply;
 use crate::routes::Routes;
 use eventstore::{Intent, Rejection};
 use futures::future::BoxFuture;
-use plan::{Failure, Plan};
-use protocol::ApplyResult;
+pub use plan::{Failure, Plan};
+use protocol::{ApplyRequest, ApplyResult, Manifest};
 use replica::{ATTEMPTS_MAX, Draft, ProposeError};
 use serde_json::json;
 use types::error::StatusError;
@@ -35,19 +35,13 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         return Err(StatusError::method_not_allowed());
     }
     let options = WriteOptions::read(call, "PatchOptions")?;
-    // Only the documents name their namespaces and kinds, so no more can be authorized before they are parsed.
-    let authorizers = &call.api.security.authorizers;
-    if authorizers
-        .refuses_everywhere(call.replica(), &call.user, "patch")
-        .await
-    {
-        let why = format!(
-            "User {:?} cannot patch any resource, so nothing was applied",
-            call.user.name
-        );
-        return Err(StatusError::forbidden("", "", "", &why));
-    }
-    let documents = documents::read(call, options.validation)?;
+    authorize(call).await?;
+    let body: ApplyRequest = serde_json::from_slice(&call.body).map_err(|error| {
+        StatusError::bad_request(format!(
+            r#"the body must be {{"files": [{{"name": …, "text": …}}]}}: {error}"#
+        ))
+    })?;
+    let documents = documents::read(call, &body.files, options.validation)?;
     let intent = Intent::Apply {
         manager: options.manager.as_str().into(),
         force: call.query.flag("force"),
@@ -57,8 +51,16 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     for _ in 0..ATTEMPTS_MAX {
         let view = replica.linearizable(call.deadline).await;
         let view = view.map_err(|error| errors::unavailable(&error))?;
-        let plan = plan::plan(call, &options, view, &documents, &answers).await;
-        let Plan { prepared, objects } = plan.map_err(|failures| refused(&failures))?;
+        let plan = plan::plan(call, call.registry(), &options, view, &documents, &answers).await;
+        let Plan {
+            prepared,
+            objects,
+            failures,
+            ..
+        } = plan;
+        if !failures.is_empty() {
+            return Err(refused(&failures));
+        }
         let mut revision = None;
         if !options.dry_run && !prepared.changes.is_empty() {
             let draft = Draft::objects(intent.clone(), prepared.expectations, prepared.changes);
@@ -78,6 +80,42 @@ async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     }
     let message = "the objects change faster than they could be applied, please try again";
     Err(StatusError::too_many_requests(message, 1))
+}
+
+async fn authorize(call: &RequestContext) -> Result<(), StatusError> {
+    // Only the documents name their namespaces and kinds, so no more can be authorized before they are parsed.
+    let authorizers = &call.api.security.authorizers;
+    if authorizers
+        .refuses_everywhere(call.replica(), &call.user, "patch")
+        .await
+    {
+        let why = format!(
+            "User {:?} cannot patch any resource, so nothing was applied",
+            call.user.name
+        );
+        return Err(StatusError::forbidden("", "", "", &why));
+    }
+    Ok(())
+}
+
+/// Admits manifests in a sandbox. The result has the objects that were not refused.
+pub async fn admit(
+    call: &RequestContext,
+    sandbox: &crate::registry::Registry,
+    files: &[Manifest],
+) -> Result<Plan, StatusError> {
+    let options = WriteOptions::read(call, "PatchOptions")?;
+    authorize(call).await?;
+    let documents = documents::read(call, files, options.validation)?;
+    Ok(plan::plan(
+        call,
+        sandbox,
+        &options,
+        sandbox.view(),
+        &documents,
+        &Answers::until(call.deadline),
+    )
+    .await)
 }
 
 fn refused(failures: &[Failure]) -> StatusError {

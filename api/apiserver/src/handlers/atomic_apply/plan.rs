@@ -5,7 +5,7 @@ use crate::conversion;
 use crate::conversion::webhook::{MAX_ROUNDS, answer_questions, too_many_rounds};
 use crate::filters::authorization;
 use crate::handlers::{body, review};
-use crate::registry::{Answers, Webhooks};
+use crate::registry::{Answers, Registry, Webhooks};
 use crate::request::options::WriteOptions;
 use crate::request::{RequestContext, Target};
 use admission::write::{Effect, Origin, Overlay, Prepared, Transaction, Write, Written};
@@ -28,13 +28,16 @@ pub(super) const MAX_FAILURES: usize = 100;
 /// For each object in the answer.
 const MAX_WARNINGS: usize = 100;
 
-pub(super) struct Plan {
+pub struct Plan {
     pub prepared: Prepared,
     /// The response's entry for each object.
     pub objects: Vec<AppliedObject>,
+    /// Of all documents, also the refused ones.
+    pub keys: Vec<Key>,
+    pub failures: Vec<Failure>,
 }
 
-pub(super) struct Failure {
+pub struct Failure {
     pub source: String,
     pub error: StatusError,
     pub is_unauthorized: bool,
@@ -42,6 +45,7 @@ pub(super) struct Failure {
 
 struct Planner<'a> {
     call: &'a RequestContext,
+    registry: &'a Registry,
     options: &'a WriteOptions,
     transaction: Transaction<'a>,
     answers: &'a Answers,
@@ -55,23 +59,23 @@ struct Planner<'a> {
 
 pub(super) async fn plan(
     call: &RequestContext,
+    registry: &Registry,
     options: &WriteOptions,
     view: View,
     documents: &[Document],
     answers: &Answers,
-) -> Result<Plan, Vec<Failure>> {
-    let mut env = call
-        .registry()
-        .environment(Origin::Client, &call.request().actor);
+) -> Plan {
+    let mut env = registry.environment(Origin::Client, &call.request().actor);
     env.dry_run = options.dry_run;
     env.requester = Some(call.requester.clone());
     answers.pin(&mut env);
     let mut planner = Planner {
         call,
+        registry,
         answers,
         options,
         transaction: Transaction::new(&env, Overlay::new(view)),
-        catalog: call.registry().catalogs().refreshed(),
+        catalog: registry.catalogs().refreshed(),
         sources: BTreeMap::new(),
         is_unauthorized: false,
     };
@@ -99,9 +103,11 @@ pub(super) async fn plan(
         }
     }
     let prepared = planner.transaction.finish();
-    match failures.is_empty() {
-        true => Ok(Plan { prepared, objects }),
-        false => Err(failures),
+    Plan {
+        prepared,
+        objects,
+        keys: planner.sources.into_keys().collect(),
+        failures,
     }
 }
 
@@ -121,7 +127,7 @@ impl<'a> Planner<'a> {
         if stored.is_none() {
             self.authorize("create", &target).await?;
         }
-        let secrets = self.call.registry().secrets();
+        let secrets = self.registry.secrets();
         let old = match stored {
             Some(stored) => Some(
                 conversion::one_to_served(&target.kind, secrets.open(&stored)?)
@@ -215,8 +221,7 @@ impl<'a> Planner<'a> {
             .find(|namespace| found.namespaced && !namespace.is_empty());
         Ok(Target {
             kind: self
-                .call
-                .registry()
+                .registry
                 .converting(found, Some(self.call.deadline), false),
             namespace: namespace.unwrap_or_default().to_owned(),
             name: required("/metadata/name")?.to_owned(),
@@ -228,8 +233,7 @@ impl<'a> Planner<'a> {
             deadline: self.call.deadline,
         };
         let written = self
-            .call
-            .registry()
+            .registry
             .admit(&mut self.transaction, write, webhooks, self.answers)
             .await;
         let written = written.map_err(|mut refusal| {
@@ -244,12 +248,8 @@ impl<'a> Planner<'a> {
         let key = Key::new("serviceaccounts", namespace, "default");
         if self.transaction.cluster().get(&key).is_none() {
             let account = json!({"kind": "ServiceAccount", "apiVersion": "v1", "metadata": {"name": "default", "namespace": namespace}});
-            self.admit(
-                self.call
-                    .registry()
-                    .resolve(key, Operation::Create(account))?,
-            )
-            .await?;
+            self.admit(self.registry.resolve(key, Operation::Create(account))?)
+                .await?;
         }
         Ok(())
     }

@@ -73,7 +73,7 @@ pub(crate) async fn serve(
     }
     let response = response.body(full(Bytes::new()));
     let response = response.map_err(|error| StatusError::internal(&error.to_string()))?;
-    let log = super::open(call, &target).await?;
+    let log = super::open(call, &target, None).await?;
     let log = log.unwrap_or_else(|| Box::pin(futures::stream::empty()));
     let upgrade = hyper::upgrade::on(&mut request);
     let task = async move {

@@ -5,6 +5,7 @@
 use super::events::{Event, converted_events, seen};
 use super::printer::{AROUND_BYTES, Printer};
 use crate::catalogs::Catalogs;
+use crate::handlers::secret_reads::SecretReads;
 use crate::metrics::Open;
 use crate::request::negotiate::Form;
 use crate::request::selection::Selection;
@@ -64,7 +65,7 @@ pub(super) struct Feed {
     pub selection: Selection,
     pub printer: Printer,
     /// Some in a watch of Secrets.
-    pub secrets: Option<Secrets>,
+    pub secrets: Option<(Secrets, SecretReads)>,
     /// What there is, to be sent as ADDED before anything else.
     pub initial: std::vec::IntoIter<Arc<Object>>,
     /// The revision that a bookmark names behind it.
@@ -143,7 +144,7 @@ impl Feed {
             changes.retain(|change| change.revision <= revision);
         }
         let kind = &self.printer.target.kind;
-        if let Some(secrets) = &self.secrets {
+        if let Some((secrets, reads)) = &self.secrets {
             let mut events = Vec::with_capacity(changes.len());
             for change in &changes {
                 if let Some((what, secret)) =
@@ -152,6 +153,7 @@ impl Feed {
                     events.push((what, secrets.open(&secret)?));
                 }
             }
+            reads.record(events.iter().map(|(_, secret)| secret));
             self.converted = events.into_iter();
         } else if !kind.converts() && kind.definition.is_none() {
             self.taken = changes.into_iter();

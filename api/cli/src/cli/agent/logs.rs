@@ -17,12 +17,20 @@ pub struct Flags {
     /// The number of log files kept for each container, at least 2
     #[arg(long, value_name = "N", default_value_t = 5, value_parser = clap::value_parser!(u16).range(2..))]
     container_log_max_files: u16,
+    /// How long the logs of deleted pods and earlier restarts are kept; 0s keeps none
+    #[arg(long, value_name = "DURATION", default_value = "24h", value_parser = client::input::duration::seconds_with_unit)]
+    kept_logs_max_age: u64,
+    /// The total size of those logs
+    #[arg(long, value_name = "QUANTITY", default_value = "1Gi", value_parser = size)]
+    kept_logs_max_size: u64,
 }
 
 impl Flags {
     pub fn into_config(self) -> LogConfig {
         LogConfig {
             dir: Some(self.pod_logs_dir),
+            kept_for: std::time::Duration::from_secs(self.kept_logs_max_age),
+            kept_bytes: self.kept_logs_max_size,
             max_file_bytes: self.container_log_max_size,
             max_files: self.container_log_max_files.into(),
         }

@@ -31,6 +31,8 @@ use client::input;
 use client::output::eprint_line;
 use directory::Directory;
 
+/// How much history a fork of a running cluster copies.
+const PAST_REVISIONS: u64 = 50_000;
 /// The time that the runtime's threads get to end before the files are removed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -65,7 +67,7 @@ pub struct Args {
     api_port: Option<u16>,
     #[command(flatten)]
     keys: BackupKeyArgs,
-    /// If the key of the Secrets is not at hand, fork everything else
+    /// If the key of the Secrets is not at hand, fork everything else instead of asking the cluster for them
     #[arg(long)]
     without_secrets: bool,
     #[command(flatten)]
@@ -170,21 +172,58 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)>
     }
     let client = &args.connection.client()?;
     let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
-    // A list tells the revision that a moment stands for.
-    let path = format!("/at/{}/api/v1/namespaces?limit=1", escape(&at));
-    let list = client.get(&path).await?;
-    let revision = list["metadata"]["resourceVersion"].as_str();
-    let revision = revision.and_then(|text| text.parse().ok());
-    let revision = revision.filter(|revision| *revision > 0);
-    let revision = revision.with_context(|| format!("the cluster has no state at {at}"))?;
+    let revision = revision_of(client, &at).await?;
+    let status: protocol::Status = client.read("/reckon/v1/status").await?;
+    let start = match status
+        .horizons
+        .into_values()
+        .fold(status.horizon, u64::max)
+        .max(revision.saturating_sub(PAST_REVISIONS))
+        .min(revision)
+    {
+        0 => 0,
+        // A recovery skips revisions, which name no moment.
+        start => revision_of(client, &start.to_string())
+            .await
+            .unwrap_or(revision),
+    };
     let progress = &Progress::start("Copying the objects");
     let source = ApiSource { client, progress };
     let copy = source.keyring_after(0).await?;
-    let unlocking = args
-        .keys
-        .secrets
-        .unlock(copy.as_slice(), &pki, args.without_secrets);
+    let unlocking = args.keys.secrets.unlock(
+        copy.as_slice(),
+        &pki,
+        args.without_secrets || !args.keys.secrets.is_given(),
+    );
     let Unlocked { keys, key_file } = unlocking.await?;
-    let forking = fork::of_cluster(&source, revision, data_dir, &user, &keys);
+    let mut secrets = Vec::new();
+    if copy.is_some() && keys.keyring.is_none() && !args.without_secrets {
+        let mut add =
+            |page: serde_json::Value| secrets.extend_from_slice(types::json::items(&page["items"]));
+        let listed = client
+            .pages(
+                &format!("/at/{revision}/api/v1/secrets?"),
+                "application/json",
+                &mut add,
+            )
+            .await;
+        listed.context(
+            "failed to read the Secrets; give --secrets-key-file, or fork --without-secrets",
+        )?;
+    }
+    let forking = fork::of_cluster(&source, [start, revision], &secrets, data_dir, &user, &keys);
     Ok((forking.await?, key_file))
+}
+
+/// A list tells the revision that a moment stands for.
+async fn revision_of(client: &client::rest::Client, at: &str) -> Result<u64> {
+    let list = client
+        .get(&format!("/at/{}/api/v1/namespaces?limit=1", escape(at)))
+        .await?;
+    let revision = list["metadata"]["resourceVersion"]
+        .as_str()
+        .and_then(|text| text.parse().ok());
+    revision
+        .filter(|revision| *revision > 0)
+        .with_context(|| format!("the cluster has no state at {at}"))
 }

@@ -171,7 +171,12 @@ async fn run_nodes(
 
 async fn wait_until_ready(directory: &Directory, pki: Pki, url: String) -> Result<Ready> {
     let path = directory.root().join(ADMIN_FILE);
-    let config = pki.admin_kubeconfig(&path, &[(SERVER_NAME.to_owned(), url.clone())])?;
+    let mut config = pki.admin_kubeconfig(&path, &[(SERVER_NAME.to_owned(), url.clone())])?;
+    // So that a prompt tells the fork from its source.
+    config.current_context = config
+        .current_context
+        .filter(|name| name != ALIAS)
+        .or(Some(SERVER_NAME.to_owned()));
     files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
     let client = Client::new(&config, Some(ALIAS))?;
     let _progress = Progress::start("Starting the fork");

@@ -91,6 +91,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let connection = Connection {
         kubeconfig: None,
         context: None,
+        overrides: Default::default(),
         output: None,
     };
     // A drill on a running server must not fail because that server uses the default directory.

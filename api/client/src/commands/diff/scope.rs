@@ -57,6 +57,11 @@ pub async fn run(
         output::eprint_line(&format!(
             "No differences between revisions {from} and {to}."
         ));
+        if args.namespace.is_none() && !args.all_namespaces {
+            output::eprint_line(&format!(
+                "Only the namespace {namespace} was compared; use -A for the cluster."
+            ));
+        }
     }
     let answer = json!({ "from": from, "to": to, "items": collected });
     output::print(format, &answer, String::new)

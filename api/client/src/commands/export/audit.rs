@@ -64,6 +64,19 @@ fn request(change: &Change) -> (&str, &'static str) {
         change.event.actor.kind == ActorKind::User,
     );
     match (change.event.intent.as_str(), verb) {
+        (_, "read") if change.key.as_ref().is_some_and(|key| key.name.is_empty()) => ("list", ""),
+        (_, "read") => ("get", ""),
+        (_, "exec") => ("create", "exec"),
+        (_, "attach") => ("create", "attach"),
+        (_, "portforward") => ("create", "portforward"),
+        (_, "issue")
+            if change
+                .key
+                .as_ref()
+                .is_some_and(|key| key.resource == "serviceaccounts") =>
+        {
+            ("create", "token")
+        }
         ("Patch" | "Apply", _) => ("patch", ""),
         ("Update", _) if is_user && verb == "delete" => ("update", ""),
         ("DeleteCollection", _) => ("deletecollection", ""),
@@ -100,7 +113,11 @@ fn resource(change: &Change) -> Option<(&Key, &str, &str, &str)> {
         .object
         .as_ref()
         .and_then(|object| object["apiVersion"].as_str());
-    let version = api_version.unwrap_or_default().rsplit('/').next()?;
+    let version = api_version
+        .or(change.access.as_ref().map(|_| "v1"))
+        .unwrap_or_default()
+        .rsplit('/')
+        .next()?;
     Some((key, group, version, plural))
 }
 
@@ -144,11 +161,13 @@ fn object_reference(change: &Change, subresource: &str) -> Option<Value> {
 
 fn annotations(change: &Change) -> Value {
     let deleter = change.deleted_by.as_ref().map(|deletion| &deletion.actor);
-    let happened = change.key.is_none().then_some(&change.event.happened);
+    let happened =
+        (change.key.is_none() || change.access.is_some()).then_some(&change.event.happened);
     json!({
         "reckon.dev/revision": change.change_revision.to_string(),
         "reckon.dev/intent": change.event.intent_text,
         "reckon.dev/happened": happened,
+        "reckon.dev/access": change.access.as_ref().map(|access| &access.detail),
         "reckon.dev/deleted-by": deleter.map(|actor| &actor.name),
         "reckon.dev/deleted-by-impersonator": deleter.and_then(Actor::impersonator),
     })

@@ -38,6 +38,7 @@ pub struct Table {
     /// The widths of all columns but the last. They only grow, so that followed rows line up.
     columns: Vec<usize>,
     has_header: bool,
+    is_wide: bool,
 }
 
 impl Table {
@@ -49,12 +50,22 @@ impl Table {
         Self::new(scope, width.filter(|width| *width > 0))
     }
 
+    /// A wide table shortens nothing.
+    pub fn wide(self, is_wide: bool) -> Self {
+        Self {
+            is_wide,
+            width: self.width.filter(|_| !is_wide),
+            ..self
+        }
+    }
+
     fn new(scope: Scope, width: Option<usize>) -> Self {
         Self {
             scope,
             width: width.map(|width| width.max(MIN_WIDTH)),
             columns: Vec::new(),
             has_header: false,
+            is_wide: false,
         }
     }
 
@@ -70,7 +81,11 @@ impl Table {
             "CHANGE",
         ];
         let header = self.in_scope(header.map(String::from));
-        let rows: Vec<_> = items.iter().map(|one| self.in_scope(cells(one))).collect();
+        let rows: Vec<_> = self
+            .entries(items)
+            .iter()
+            .map(|entry| self.in_scope(self.cells(entry)))
+            .collect();
         self.columns.resize(header.len() - 1, 0);
         for row in rows.iter().chain([&header]) {
             for (column, cell) in self.columns.iter_mut().zip(row) {
@@ -106,6 +121,64 @@ impl Table {
         let counts = counts.join(" and ");
         let text = format!("Folded: {counts} by controllers (see --unfold)");
         wrap(&text, self.width.unwrap_or(usize::MAX)).join("\n") + "\n"
+    }
+
+    /// One change each, or all changes of a Helm operation.
+    fn entries<'a>(&self, items: &'a [Received<Change>]) -> Vec<Vec<&'a Change>> {
+        let (mut entries, mut last) = (
+            Vec::<Vec<&Change>>::new(),
+            std::collections::BTreeMap::new(),
+        );
+        for item in items {
+            let mut position = entries.len();
+            if let Some(operation) = item
+                .operation
+                .as_ref()
+                .filter(|_| self.scope > Scope::Object && !self.is_wide)
+            {
+                let known: &mut usize = last
+                    .entry((&operation.namespace, &operation.release))
+                    .or_insert(position);
+                // Any client can call itself Helm, so another user's change never joins an entry.
+                let continues = entries.get(*known).is_some_and(|entry| {
+                    entry[0].operation == item.operation && who(entry[0]) == who(item)
+                });
+                position = if continues { *known } else { position };
+                *known = position;
+            }
+            entries.resize_with(entries.len().max(position + 1), Vec::new);
+            entries[position].push(item);
+        }
+        entries
+    }
+
+    fn cells(&self, entry: &[&Change]) -> [String; 7] {
+        let mut row = cells(entry[0], self.is_wide);
+        let [.., namespace, object, intent, change] = &mut row;
+        let Some(operation) = &entry[0].operation else {
+            return row;
+        };
+        *intent = escape(&format!(
+            "Helm {} {} v{}",
+            operation.action, operation.release, operation.version
+        ));
+        if entry.len() > 1 {
+            let own = entry.iter().filter(|item| {
+                item.key
+                    .as_ref()
+                    .is_some_and(|key| !key.name.starts_with("sh.helm.release.v1."))
+            });
+            let parts = Vec::from_iter(
+                own.map(|item| cells(item, false))
+                    .map(|[.., object, _, change]| format!("{object} {change}")),
+            );
+            (*namespace, *object, *change) = (
+                escape(&operation.namespace),
+                format!("({} changes)", entry.len()),
+                parts.join("; "),
+            );
+        }
+        row
     }
 
     fn in_scope(&self, cells: [String; 7]) -> Vec<String> {
@@ -148,8 +221,9 @@ fn stacked(row: &[String], width: usize) -> String {
     lines.map(|line| line + "\n").collect()
 }
 
-fn cells(item: &Change) -> [String; 7] {
+fn cells(item: &Change, is_wide: bool) -> [String; 7] {
     let object = match (&item.key, &item.kind) {
+        (Some(key), _) if key.name.is_empty() => key.resource.clone(),
         (Some(key), Some(Some(kind))) => format!("{}/{}", kind.to_lowercase(), key.name),
         (Some(key), _) => format!("{}/{}", key.resource, key.name),
         (None, _) => String::new(),
@@ -163,7 +237,7 @@ fn cells(item: &Change) -> [String; 7] {
         namespace.unwrap_or_default(),
         object,
         intent(&item.event),
-        [vec![what(item)], mutations(&item.mutations)]
+        [vec![what(item, is_wide)], mutations(&item.mutations)]
             .concat()
             .join("; "),
     ]
@@ -182,9 +256,12 @@ fn who(item: &Change) -> String {
     format!("{} via {}", actor(&user), item.event.actor.name)
 }
 
-fn what(item: &Change) -> String {
+fn what(item: &Change, is_wide: bool) -> String {
     let Some(change) = &item.change else {
-        return item.event.happened.clone();
+        let single = item.access.as_ref().filter(|access| access.count == 1);
+        return single
+            .map_or(&item.event.happened, |access| &access.detail)
+            .clone();
     };
     let mut diff = item.diff.clone().unwrap_or_default();
     if item.verb.as_deref() == Some("delete") {
@@ -198,6 +275,10 @@ fn what(item: &Change) -> String {
             }
             _ => state.to_string(),
         };
+    }
+    if is_wide && !diff.is_empty() {
+        return Vec::from_iter(diff.iter().map(crate::commands::event_text::whole_field))
+            .join("; ");
     }
     // A search for a field gives its first value.
     if let (ChangeType::Created, Some(first)) = (change, diff.first()) {

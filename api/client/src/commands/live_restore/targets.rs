@@ -15,6 +15,14 @@ pub async fn include(
 ) -> Result<()> {
     for word in words(arguments)? {
         let (target, namespace) = resolve(client, &word, namespace).await?;
+        if request
+            .namespace
+            .as_ref()
+            .zip(namespace.as_ref())
+            .is_some_and(|(first, own)| first != own)
+        {
+            bail!("the objects are in different namespaces; restore one namespace at a time");
+        }
         request.include.push(target);
         request.namespace = request.namespace.take().or(namespace);
     }
@@ -35,8 +43,14 @@ pub async fn include(
 /// Each as `KIND` or `KIND/NAME`.
 pub fn words(arguments: &[String]) -> Result<Vec<String>> {
     let has_kind = |word: &String| word.contains('/');
+    let is_printed_kind = |word: &str| {
+        word.split_once('/')
+            .is_some_and(|(group, _)| crate::input::object::is_group(group))
+    };
     match arguments {
-        [kinds] if !has_kind(kinds) => Ok(kinds.split(',').map(str::to_owned).collect()),
+        [kinds] if !has_kind(kinds) || kinds.split(',').skip(1).any(is_printed_kind) => {
+            Ok(kinds.split(',').map(str::to_owned).collect())
+        }
         [kinds, names @ ..] if !arguments.iter().any(has_kind) => Ok(kinds
             .split(',')
             .flat_map(|kind| names.iter().map(move |name| format!("{kind}/{name}")))
@@ -55,6 +69,7 @@ pub(super) async fn resolve(
     word: &str,
     namespace: Option<&str>,
 ) -> Result<(RestoreTarget, Option<String>)> {
+    let word = &crate::commands::resource::kind_or_object(client, word.to_owned()).await?;
     let has_name = word.contains('/');
     let object = if has_name {
         word.to_owned()

@@ -17,6 +17,8 @@ enum Step {
     Key(String),
     Index(usize),
     AnyIndex,
+    /// The item with these values, as `[type=Available]` names it.
+    Keyed(Vec<(String, String)>),
 }
 
 impl FieldPath {
@@ -81,6 +83,13 @@ fn bracket(text: &str) -> Option<(Step, &str)> {
     }
     match text.split_once(']')? {
         ("*", rest) => Some((Step::AnyIndex, rest)),
+        (pairs, rest) if pairs.contains('=') => {
+            let pairs = pairs.split(',').map(|pair| {
+                pair.split_once('=')
+                    .map(|(key, value)| (key.to_owned(), value.to_owned()))
+            });
+            Some((Step::Keyed(pairs.collect::<Option<_>>()?), rest))
+        }
         (index, rest) => Some((Step::Index(index.parse().ok()?), rest)),
     }
 }
@@ -90,6 +99,17 @@ fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut V
         lines.extend(diff_at(path, before, after));
         return;
     };
+    if let Step::Keyed(pairs) = step {
+        let name =
+            Vec::from_iter(pairs.iter().map(|(key, value)| format!("{key}={value}"))).join(",");
+        return walk(
+            rest,
+            &format!("{path}[{name}]"),
+            keyed(before, pairs),
+            keyed(after, pairs),
+            lines,
+        );
+    }
     let length = |value: &Value| value.as_array().map(Vec::len);
     let Some(items) = length(before).max(length(after)) else {
         if let Step::Key(key) = step {
@@ -101,9 +121,25 @@ fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut V
         let steps = match step {
             Step::Key(_) => steps,
             Step::Index(wanted) if *wanted != index => continue,
-            Step::Index(_) | Step::AnyIndex => rest,
+            Step::Index(_) | Step::AnyIndex | Step::Keyed(_) => rest,
         };
         let path = format!("{path}[{index}]");
         walk(steps, &path, &before[index], &after[index], lines);
     }
+}
+
+/// An empty key stands for the item itself, in a set.
+fn keyed<'a>(list: &'a Value, pairs: &[(String, String)]) -> &'a Value {
+    let has = |item: &Value, (key, wanted): &(String, String)| match if key.is_empty() {
+        item
+    } else {
+        &item[key]
+    } {
+        Value::String(text) => text == wanted,
+        other => wanted.parse::<Value>().is_ok_and(|wanted| wanted == *other),
+    };
+    types::json::items(list)
+        .iter()
+        .find(|item| pairs.iter().all(|pair| has(item, pair)))
+        .unwrap_or(&Value::Null)
 }

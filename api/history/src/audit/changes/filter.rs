@@ -15,11 +15,15 @@ pub(super) struct Filter {
     pub namespace: Option<Text>,
     pub name: Option<Text>,
     pub user: Option<Text>,
-    /// Empty for all verbs.
+    /// Empty if only accesses are searched.
     pub verbs: Vec<Verb>,
     pub labels: Option<LabelSelector>,
     pub field: Option<FieldPath>,
     pub unfold: bool,
+    /// Programs' routine writes are folded too, and Helm's operations are named.
+    pub summarize: bool,
+    /// Empty unless accesses are searched.
+    pub access: Vec<protocol::AccessVerb>,
 }
 
 /// The count that a change of a controller, an agent or a server is folded into.
@@ -54,7 +58,7 @@ impl Filter {
     }
 
     pub fn matches_verb(&self, verb: Verb) -> bool {
-        self.verbs.is_empty() || self.verbs.iter().any(|wanted| wanted.includes(verb))
+        self.verbs.iter().any(|wanted| wanted.includes(verb))
     }
 
     /// A namespace's history includes the Namespace object.
@@ -101,6 +105,9 @@ impl Filter {
 
     /// None if the change is listed.
     pub fn fold(&self, origin: Origin, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
+        if origin == Origin::Routine {
+            return (self.summarize && !self.unfold).then_some(Fold::Other);
+        }
         if self.unfold || origin == Origin::User {
             return None;
         }

@@ -64,7 +64,10 @@ impl Scan<'_> {
         revisions: &RangeInclusive<u64>,
     ) -> Result<Option<Interest>, ReadError> {
         let filter = &self.search.filter;
-        if !filter.matches_group(group) {
+        if filter.may_match_access(group) {
+            return Ok(Some(Interest::Read));
+        }
+        if group.resource == Group::ACCESS || !filter.matches_group(group) {
             return Ok(None);
         }
         if group.resource.is_empty() {

@@ -60,7 +60,12 @@ pub(super) fn without_object(viewer: &Viewer, event: &Envelope, verb: Verb) -> C
     item
 }
 
-fn of_event(viewer: &Viewer, event: &Envelope, verb: Verb, change_revision: u64) -> Change {
+pub(super) fn of_event(
+    viewer: &Viewer,
+    event: &Envelope,
+    verb: Verb,
+    change_revision: u64,
+) -> Change {
     // Finding the event that continues a restore would take a search of all outcomes.
     let mut event = Restores::default().item(viewer, event);
     event.restore = None;

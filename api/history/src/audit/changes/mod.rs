@@ -3,10 +3,12 @@
 //! `range` turns times into revisions, `scan` reads one bounded page of that range, `indexed` lets it skip by the search
 //! index, `filter` chooses changes, and `item` renders them.
 
+mod access;
 pub(crate) mod deleter;
 mod field;
 mod filter;
 mod follow;
+mod helm;
 mod indexed;
 mod item;
 mod range;

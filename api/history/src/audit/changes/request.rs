@@ -6,6 +6,7 @@ use crate::audit::query::{kind, number};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use eventstore_disk::Verb;
+use protocol::AccessVerb;
 use protocol::routes::SEARCH;
 use seams::Order;
 use types::error::StatusError;
@@ -63,6 +64,12 @@ impl Search {
     /// A search for one object, or for one kind in one namespace, is refused if the caller may not read it. A wider one leaves that out.
     pub async fn authorize(&self, viewer: &Viewer) -> Result<(), StatusError> {
         let filter = &self.filter;
+        if !filter.access.is_empty()
+            && !viewer.audits(filter.namespace.as_deref().unwrap_or_default())
+        {
+            let why = "the history of access needs the right to get history/all in the API group reckon.dev, as the ClusterRole reckon:auditor has";
+            return Err(StatusError::forbidden("", "", "", why));
+        }
         match (filter.key(), &filter.resource, &filter.namespace) {
             (Some(key), ..) => viewer.require(&key).await,
             (_, Some(resource), Some(namespace)) => {
@@ -87,7 +94,27 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         _ => given("namespace"),
     };
     let verbs = query.all("verb").flat_map(|verbs| verbs.split(','));
-    let verbs = verbs.filter(|verb| !verb.is_empty()).map(parse_verb);
+    let (mut changes, mut access) = (Vec::new(), Vec::new());
+    for verb in verbs.filter(|verb| !verb.is_empty()) {
+        match AccessVerb::SEARCHED
+            .into_iter()
+            .find(|known| known.as_str().eq_ignore_ascii_case(verb))
+        {
+            Some(verb) => access.push(verb),
+            None => changes.push(parse_verb(verb)?),
+        }
+    }
+    if changes.is_empty() && access.is_empty() {
+        changes = Verb::ALL.into();
+    }
+    if query.flag("access") && access.is_empty() {
+        access = AccessVerb::SEARCHED.into();
+    }
+    if !access.is_empty() && given("labelSelector").or(given("field")).is_some() {
+        return Err(StatusError::bad_request(
+            "accesses cannot be searched by labels or by a field",
+        ));
+    }
     let labels = given("labelSelector").map(LabelSelector::parse).transpose();
     let labels = labels
         .map_err(|error| StatusError::bad_request(format!("invalid label selector: {error}")))?;
@@ -100,7 +127,9 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         namespace: namespace.map(Into::into),
         name: given("name").map(Into::into),
         user: given("user").map(Into::into),
-        verbs: verbs.collect::<Result<_, _>>()?,
+        verbs: changes,
+        access,
+        summarize: query.flag("summarize"),
         labels,
         field,
         unfold: query.flag("unfold") || asks_for_folded,
@@ -113,7 +142,7 @@ fn parse_verb(text: &str) -> Result<Verb, StatusError> {
         .find(|verb| verb.name().eq_ignore_ascii_case(text));
     verb.ok_or_else(|| {
         StatusError::bad_request(format!(
-            "unknown verb {text:?}; history records create, update, patch and delete"
+            "unknown verb {text:?}; history records create, update, patch and delete, and the accesses read, exec, attach, portforward and issue"
         ))
     })
 }

@@ -122,6 +122,8 @@ pub(super) struct Scan<'a> {
 impl Scan<'_> {
     fn run(&mut self) -> Result<(), ReadError> {
         let (store, order, key) = (self.store, self.search.order, self.search.filter.key());
+        // The records of access are not among an object's versions.
+        let key = key.filter(|_| self.search.filter.access.is_empty());
         while !self.is_full() {
             let Revisions { from, to } = self.page.rest;
             let from = from.max(self.page.horizon).max(1);
@@ -160,7 +162,13 @@ impl Scan<'_> {
     /// Adds the event's matching changes to the page. False if the page was full before the event's end.
     pub fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
         let filter = &self.search.filter;
-        if filter.matches_actor(&event.actor) {
+        if let Some(record) = super::access::record_of(event) {
+            if self.is_full() {
+                return Ok(false);
+            }
+            let item = super::access::item(self.store, self.viewer, filter, event, record)?;
+            self.page.items.extend(item);
+        } else if filter.matches_actor(&event.actor) {
             let records = event.happened.changes();
             for step in 0..records.len() {
                 let record = match self.search.order {
@@ -205,7 +213,7 @@ impl Scan<'_> {
         }
         let catalog = self.catalog_with(resource)?;
         let kind = catalog.by_resource(resource);
-        let fold = filter.fold(Origin::of(event), verb, kind);
+        let fold = filter.fold(Origin::of(event, resource), verb, kind);
         let is_update = record.before > 0 && record.hash.is_some();
         let shows_objects = fold.is_none() && (is_update || search.objects);
         let (before, after) = match filter.needs_objects() || shows_objects {
@@ -238,6 +246,10 @@ impl Scan<'_> {
                 };
                 let mut item = item.into_change(self.viewer, search.show_secrets);
                 item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
+                if filter.summarize {
+                    item.operation =
+                        super::helm::operation(self.store, event, record, &mut self.cost)?;
+                }
                 self.page.items.push(item);
             }
         }

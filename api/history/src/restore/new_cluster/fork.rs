@@ -92,21 +92,25 @@ pub async fn of_chains(
     let extent = (moment, Until::Moment);
     let loading = chains.load(archive, extent, &*directory, &database, on_progress);
     loading.await?;
-    detach(directory, &database, user, keys)
+    detach(directory, &database, user, keys, &[])
 }
 
-/// Reads only the objects as of `revision`, the end of an event, so the fork has no earlier history.
+/// Copies the objects as of the revision `start` and the events up to `revision`; both are the ends of events, or 0. `secrets` are
+/// decrypted Secrets of that revision, which replace those that the keys do not open.
 pub async fn of_cluster(
     source: &dyn Source,
-    revision: u64,
+    [start, revision]: [u64; 2],
+    secrets: &[serde_json::Value],
     data_dir: &Path,
     user: &str,
     keys: &SecretKeys,
 ) -> Result<Forked, ArchiveError> {
     let (directory, database) = open(data_dir)?;
     let config = StoreConfig::default();
-    let mut loader = Loader::new(&*directory, &database, &config, []).map_err(failed)?;
-    let mut next = Some(Continue::at(revision));
+    let mut loader = Loader::new(&*directory, &database, &config, [])
+        .map_err(failed)?
+        .up_to(revision);
+    let mut next = (start > 0).then(|| Continue::at(start));
     while let Some(from) = next {
         let page = source.base_page(Some(from)).await?;
         let page = page.ok_or_else(|| refused("the cluster has no events yet".to_owned()))?;
@@ -114,8 +118,21 @@ pub async fn of_cluster(
         next = page.head.next.clone();
         loader.base(page).map_err(failed)?;
     }
+    while loader.view().revision < revision {
+        let after = loader.view().revision;
+        if let crate::archive::Next::Segment(file) = source.segment_after(after).await? {
+            loader
+                .segment(eventstore_disk::backup::Segment::read(&file).map_err(failed)?)
+                .map_err(failed)?;
+        }
+        if loader.view().revision == after {
+            return Err(refused(format!(
+                "the history after revision {after} was pruned while it was copied; try again"
+            )));
+        }
+    }
     loader.finish().map_err(failed)?;
-    detach(directory, &database, user, keys)
+    detach(directory, &database, user, keys, secrets)
 }
 
 fn open(data_dir: &Path) -> Result<(Arc<dyn Directory>, String), ArchiveError> {
@@ -132,11 +149,17 @@ fn detach(
     database: &str,
     user: &str,
     keys: &SecretKeys,
+    secrets: &[serde_json::Value],
 ) -> Result<Forked, ArchiveError> {
     let store = Store::open(directory.clone(), database, StoreConfig::default()).map_err(failed)?;
     let source = store.view();
     let missing = keys.unreadable(&keys.secrets(&source), source.list(SECRETS, None));
-    let missing = missing.map_err(refused)?;
+    let mut decrypted =
+        std::collections::BTreeMap::from_iter(secrets.iter().filter_map(decrypted_secret));
+    let (replaced, missing): (Vec<Key>, _) = missing
+        .map_err(refused)?
+        .into_iter()
+        .partition(|key| decrypted.contains_key(key));
     let outside = RestoreSeams {
         directory,
         clock: &SystemClock,
@@ -171,6 +194,12 @@ fn detach(
     changes.extend(keys.state_change(&source));
     for changes in changes.chunks(MAX_CHANGES) {
         writer.objects(changes.to_vec())?;
+    }
+    for (key, what) in replaced
+        .iter()
+        .filter_map(|key| decrypted.remove_entry(key))
+    {
+        writer.objects(vec![Change { key, what }])?;
     }
     let record = stored::put(key(), "Fork", &forked);
     writer.objects(vec![outbound::disable(), record])?;
@@ -209,4 +238,22 @@ fn change(object: &Object) -> Option<Change> {
     };
     let key = key.clone();
     Some(Change { key, what })
+}
+
+/// `item` is from a list, and so does not name its kind.
+fn decrypted_secret(item: &serde_json::Value) -> Option<(Key, Mutation)> {
+    let mut secret = serde_json::json!({"kind": "Secret", "apiVersion": "v1"});
+    secret.as_object_mut()?.extend(item.as_object()?.clone());
+    let key = Key::new(
+        SECRETS,
+        item["metadata"]["namespace"].as_str()?,
+        item["metadata"]["name"].as_str()?,
+    );
+    Some((
+        key,
+        Mutation::Put {
+            body: Body::cut(&secret).ok()?,
+            delete_grace_s: None,
+        },
+    ))
 }

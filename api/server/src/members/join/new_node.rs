@@ -84,6 +84,7 @@ pub(super) async fn admit(
     let signed = signer
         .sign_client(certificate_request, &user, &groups, now, u64::MAX)
         .map_err(certificates::invalid_request)?;
+    certificates::record_join(call, &signed.certificate_pem);
     let answer = JoinedNode {
         certificate: signed.certificate_pem,
         authority: settings.ca_pem(),

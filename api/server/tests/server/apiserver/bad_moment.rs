@@ -6,9 +6,11 @@ use crate::harness::{MAPS, server};
 async fn discovery_succeeds_so_that_kubectl_prints_the_error_of_the_read() {
     let server = server().await;
     for (moment, expected, cause) in [
-        ("10m", 400, "not a revision or a time"),
+        ("10m", 410, "before this cluster's first"),
+        ("1798283", 400, "If you meant a time"),
+        ("soon", 400, "not a revision or a time"),
         ("1999-01-01T00:00:00Z", 410, "before this cluster's first"),
-        ("1798283540", 400, "If you meant a time"),
+        ("1000000000", 410, "before this cluster's first"),
     ] {
         for path in ["/api", "/apis", "/apis/apps/v1", "/openapi/v3"] {
             let (code, _) = server.get(&format!("/at/{moment}{path}")).await;

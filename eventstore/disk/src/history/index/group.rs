@@ -25,6 +25,8 @@ pub enum Origin {
     /// A controller's garbage collection or eviction.
     Removal,
     Other,
+    /// A write of a status, a Lease or an Event by a service account, a node or a Kubernetes component.
+    Routine,
 }
 
 /// The Kubernetes verb of a change.
@@ -38,6 +40,9 @@ pub enum Verb {
 }
 
 impl Group {
+    /// The hidden resource of access records, which searches can list.
+    pub const ACCESS: &str = "~access";
+
     /// `record` is None for an event that changed no API object.
     pub fn of(event: &Envelope, record: Option<&ChangeRecord>) -> Self {
         let (writer, impersonator) = match &event.actor {
@@ -55,7 +60,7 @@ impl Group {
         Self {
             writer: writer.clone(),
             impersonator,
-            origin: Origin::of(event),
+            origin: Origin::of(event, &resource),
             resource,
             namespace,
             verb: Verb::of(event, record),
@@ -65,9 +70,10 @@ impl Group {
     /// The revision and group of each change that a search can find in an event.
     pub(super) fn of_changes(event: &Envelope) -> Vec<(u64, Self)> {
         let records = event.happened.changes().iter();
-        let records = records.filter(|record| !record.key.hidden());
+        let records =
+            records.filter(|record| !record.key.hidden() || record.key.resource == Self::ACCESS);
         let mut groups = Vec::from_iter(records.map(|it| (it.revision, Self::of(event, Some(it)))));
-        if groups.is_empty() && Origin::of(event) == Origin::User {
+        if groups.is_empty() && matches!(event.actor, Actor::User { .. }) {
             groups.push((event.last, Self::of(event, None)));
         }
         groups
@@ -75,8 +81,21 @@ impl Group {
 }
 
 impl Origin {
-    pub fn of(event: &Envelope) -> Self {
+    pub fn of(event: &Envelope, resource: &str) -> Self {
+        let is_routine = match event.intent {
+            Intent::Status => true,
+            Intent::Delete { .. } | Intent::DeleteCollection => false,
+            _ => matches!(resource, "events" | "coordination.k8s.io/leases"),
+        };
         match (&event.actor, &event.intent) {
+            (
+                Actor::User {
+                    user,
+                    impersonator: None,
+                    ..
+                },
+                _,
+            ) if is_routine && is_program(user) => Self::Routine,
             (Actor::User { .. }, _) => Self::User,
             (_, Intent::Status) => Self::Report,
             (_, Intent::Collect { .. } | Intent::Evict { .. }) => Self::Removal,
@@ -138,4 +157,10 @@ fn starts_deletion(event: &Envelope, record: &ChangeRecord) -> bool {
         }
         _ => false,
     }
+}
+
+fn is_program(user: &str) -> bool {
+    ["system:serviceaccount:", "system:node:", "system:kube-"]
+        .iter()
+        .any(|prefix| user.starts_with(prefix))
 }

@@ -13,6 +13,12 @@ const WEBHOOK: &str = "audit_webhook_config_file";
 
 #[derive(clap::Args)]
 pub struct AuditArgs {
+    /// Do not record reads of Secrets, exec, attach, port-forward and issued tokens in history
+    #[arg(long)]
+    no_access_history: bool,
+    /// Record the arguments of exec commands in history. They may contain passwords, and are not encrypted
+    #[arg(long, conflicts_with = "no_access_history")]
+    record_exec_arguments: bool,
     /// An audit.k8s.io/v1 Policy that chooses the requests to record [default: only refused requests]
     #[arg(long, value_name = "FILE")]
     audit_policy_file: Option<PathBuf>,
@@ -65,6 +71,8 @@ impl AuditArgs {
         });
         AuditConfig {
             policy_file: self.audit_policy_file.clone(),
+            no_access_history: self.no_access_history,
+            exec_arguments: self.record_exec_arguments,
             log,
             webhook,
         }
@@ -101,8 +109,20 @@ impl AuditArgs {
                 ms(self.audit_webhook_initial_backoff),
             ),
         ];
+        let switches = [
+            ("--no-access-history", self.no_access_history),
+            ("--record-exec-arguments", self.record_exec_arguments),
+        ];
+        let switches = switches
+            .into_iter()
+            .filter_map(|(flag, is_set)| is_set.then_some((flag, None)));
         // A flag without a value would be passed on as a switch.
-        Vec::from_iter(flags.into_iter().filter(|(_, value)| value.is_some()))
+        Vec::from_iter(
+            flags
+                .into_iter()
+                .filter(|(_, value)| value.is_some())
+                .chain(switches),
+        )
     }
 }
 

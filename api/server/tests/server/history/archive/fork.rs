@@ -45,6 +45,8 @@ async fn a_fork_has_the_objects_of_its_moment_and_nothing_that_admits_an_agent()
         (Some(Moment::Revision(late.revision)), &late, base + 1),
         (Some(Moment::Time(late.time)), &late, base + 1),
         (None, &early, early.revision + 1),
+        (None, &late, early.revision + 1),
+        (None, &early, 0),
     ];
     for (row, (moment, was, horizon)) in rows.into_iter().enumerate() {
         let folder = scene.folder.path().join(row.to_string());
@@ -62,7 +64,15 @@ async fn a_fork_has_the_objects_of_its_moment_and_nothing_that_admits_an_agent()
                 .await
             }
             None => {
-                fork::of_cluster(&source, was.revision, &folder, "me", &Default::default()).await
+                fork::of_cluster(
+                    &source,
+                    [horizon.max(1) - 1, was.revision],
+                    &[],
+                    &folder,
+                    "me",
+                    &Default::default(),
+                )
+                .await
             }
         };
         let (forked, store) = (forked.unwrap(), open(&folder));

@@ -1,12 +1,11 @@
 //! The grammar of moments. It is pure: the current time and the local zone are an argument.
 
-use anyhow::{Context, Result, bail};
 use chrono::{
     DateTime, Datelike, FixedOffset, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta,
     TimeZone,
 };
 
-use crate::input::duration;
+use encoding::duration::{self, Units};
 
 /// The words that `10 minutes ago` may use, and the duration unit of each.
 const UNIT_WORDS: [(&str, &str); 7] = [
@@ -19,10 +18,12 @@ const UNIT_WORDS: [(&str, &str); 7] = [
     ("week", "w"),
 ];
 
+/// A moment as it was written.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub enum Parsed {
     /// A revision, or possibly Unix seconds.
     Number(u64),
+    /// The word `now`.
     Now,
     /// Servers take the text as it is.
     Rfc3339,
@@ -32,7 +33,8 @@ pub enum Parsed {
     Local(DateTime<FixedOffset>),
 }
 
-pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed> {
+/// The error is a message for the user.
+pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed, String> {
     let text = text.trim();
     if let Ok(number) = text.parse() {
         return Ok(Parsed::Number(number));
@@ -57,25 +59,25 @@ pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed>
     if let Some(time) = instant {
         // RFC 3339 has four digits for the year.
         let time = Some(time).filter(|time| (0..=9999).contains(&time.year()));
-        return time.map(Parsed::Instant).with_context(invalid);
+        return time.map(Parsed::Instant).ok_or_else(invalid);
     }
     if let Some((rest, offset)) = split_offset(&lower) {
         let today = now.with_timezone(&offset).date_naive();
         let time =
             wall_clock(rest, today).and_then(|time| time.and_local_timezone(offset).single());
-        return time.map(Parsed::Instant).with_context(invalid);
+        return time.map(Parsed::Instant).ok_or_else(invalid);
     }
-    let time = wall_clock(&lower, now.date_naive()).with_context(invalid)?;
+    let time = wall_clock(&lower, now.date_naive()).ok_or_else(invalid)?;
     match now.timezone().from_local_datetime(&time) {
         LocalResult::Single(time) => Ok(Parsed::Local(time.fixed_offset())),
-        LocalResult::Ambiguous(one, other) => bail!(
+        LocalResult::Ambiguous(one, other) => Err(format!(
             "'{text}' occurs twice in the local time zone, because the clocks changed: use {} or {}",
             one.fixed_offset().to_rfc3339(),
             other.fixed_offset().to_rfc3339()
-        ),
-        LocalResult::None => bail!(
+        )),
+        LocalResult::None => Err(format!(
             "'{text}' does not exist in the local time zone, because the clocks changed: add a UTC offset"
-        ),
+        )),
     }
 }
 
@@ -104,7 +106,7 @@ fn ago(text: &str) -> Option<TimeDelta> {
     if words.windows(2).any(joins_numbers) {
         return None;
     }
-    let nanos = duration::nanos(&words.concat()).ok()?;
+    let nanos = duration::unsigned(&words.concat(), Units::Calendar).ok()?;
     TimeDelta::try_milliseconds(i64::try_from(nanos / 1_000_000).ok()?)
 }
 
@@ -129,7 +131,7 @@ fn split_offset(text: &str) -> Option<(&str, FixedOffset)> {
     numeric().or_else(|| Some((before_name?, FixedOffset::east_opt(0)?)))
 }
 
-/// A day, a clock time, or both. A day alone is its midnight, and a clock time alone is today's.
+/// A day, a clock time, or both. A day alone is its midnight, and a clock time alone is today's. A weekday is the latest one.
 fn wall_clock(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
     let clock = |text: &str| {
         let formats = ["%H:%M:%S%.f", "%H:%M"].iter();
@@ -141,6 +143,14 @@ fn wall_clock(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
         (today, rest)
     } else if let Some(rest) = text.strip_prefix("yesterday") {
         (today.pred_opt()?, rest)
+    } else if let Some((word, Ok(weekday))) =
+        text.split(' ').next().map(|word| (word, word.parse()))
+    {
+        let days = today.weekday().days_since(weekday);
+        (
+            today.checked_sub_days(chrono::Days::new(days.into()))?,
+            &text[word.len()..],
+        )
     } else if let Some(time) = clock(text) {
         return Some(today.and_time(time));
     } else {
@@ -152,6 +162,17 @@ fn wall_clock(text: &str, today: NaiveDate) -> Option<NaiveDateTime> {
         "" => Some(day.and_time(NaiveTime::MIN)),
         _ => Some(day.and_time(clock(rest.strip_prefix([' ', 't'])?)?)),
     }
+}
+
+/// The bare numbers that may be Unix seconds: the years 2001 to 2286.
+pub const UNIX_SECONDS: std::ops::Range<u64> = 1_000_000_000..10_000_000_000;
+
+/// Like `parse`, for a server, whose zone is UTC.
+pub fn parse_in_utc(text: &str, now_ms: i64) -> Result<Parsed, String> {
+    parse(
+        text,
+        &DateTime::from_timestamp_millis(now_ms).unwrap_or_default(),
+    )
 }
 
 #[cfg(test)]
@@ -235,6 +256,21 @@ mod tests {
                 error.contains("not a revision or a time"),
                 "{text}: {error}"
             );
+        }
+    }
+
+    #[test]
+    fn a_weekday_is_the_latest_one() {
+        let wednesday = DateTime::parse_from_rfc3339("2026-12-30T10:00:00Z").unwrap();
+        for (text, expected) in [
+            ("Tuesday", "2026-12-29T00:00:00"),
+            ("wed 08:30", "2026-12-30T08:30:00"),
+            ("thursday", "2026-12-24T00:00:00"),
+        ] {
+            let Ok(Parsed::Local(time)) = parse(text, &wednesday) else {
+                panic!("{text}")
+            };
+            assert_eq!(time.to_rfc3339(), format!("{expected}+00:00"));
         }
     }
 }

@@ -1,0 +1,66 @@
+//! Tells the access history which Secrets a response of the Kubernetes API shows the values of.
+
+use crate::access_log::AccessLog;
+use crate::request::negotiate::Form;
+use crate::request::{RequestContext, Target};
+use eventstore::{Actor, Key, Object};
+use kinds::table::IncludeObject;
+use std::sync::Arc;
+
+/// `kubectl apply` keeps the values in this annotation, so the metadata alone shows them.
+const COPY: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+pub(super) struct SecretReads {
+    log: AccessLog,
+    actor: Actor,
+    route: String,
+    shown: IncludeObject,
+}
+
+impl SecretReads {
+    /// None for any other kind.
+    pub fn of(call: &RequestContext, target: &Target) -> Option<Self> {
+        if target.kind.strategy.sensitive_fields().is_empty() {
+            return None;
+        }
+        let shown = match call.accept().ok()?.form {
+            Form::Whole => IncludeObject::Object,
+            Form::Partial => IncludeObject::Metadata,
+            Form::Table => call.include().ok()?,
+        };
+        let part = if shown == IncludeObject::Metadata {
+            " of annotations"
+        } else {
+            ""
+        };
+        let route = format!(
+            "{}{part}{}",
+            call.info.verb,
+            if call.info.at.is_some() {
+                " in the past"
+            } else {
+                ""
+            }
+        );
+        Some(Self {
+            log: call.registry().access_log().clone(),
+            actor: call.request().actor,
+            route,
+            shown,
+        })
+    }
+
+    /// `secrets` are decrypted.
+    pub fn record<'a>(&self, secrets: impl IntoIterator<Item = &'a Arc<Object>>) {
+        let shown = secrets.into_iter().filter(|secret| match self.shown {
+            IncludeObject::Object => true,
+            IncludeObject::Metadata => String::from_utf8_lossy(&secret.bytes).contains(COPY),
+            IncludeObject::None => false,
+        });
+        self.record_keys(shown.map(|secret| &secret.key));
+    }
+
+    pub fn record_keys<'a>(&self, keys: impl IntoIterator<Item = &'a Key>) {
+        self.log.read(&self.actor, keys, &self.route);
+    }
+}

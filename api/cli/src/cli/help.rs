@@ -1,0 +1,50 @@
+//! `reckon --help`, with the commands grouped by task. clap itself has only one list of commands.
+
+use clap::Command;
+
+pub const GROUPS: [(&str, &str); 7] = [
+    ("Run a cluster", "up server agent status member token clock"),
+    (
+        "Investigate",
+        "why history get logs diff blame effects images replay console",
+    ),
+    ("Change and repair", "plan apply undo restore fork"),
+    ("Audit", "access export verify checkpoint"),
+    (
+        "Keep history",
+        "backup recover recovery-key retention hold usage",
+    ),
+    (
+        "Users and keys",
+        "kubeconfig certificate token-key secrets shred",
+    ),
+    ("Other", "version completion demo-image simulate"),
+];
+
+const GLOBAL_FLAGS: &str = "\
+kubectl's global flags work before or after a command:
+  --kubeconfig --context --namespace --server --cluster --user --token --as --as-group --as-uid
+  --certificate-authority --client-certificate --client-key --tls-server-name
+  --insecure-skip-tls-verify --request-timeout";
+
+pub fn grouped(program: Command) -> Command {
+    let (header, mut commands) = (program.get_styles().get_header(), String::new());
+    for (title, names) in GROUPS {
+        commands += &format!("{header}{title}:{header:#}\n");
+        for command in names
+            .split(' ')
+            .filter_map(|name| program.find_subcommand(name))
+        {
+            commands += &format!(
+                "  {:<14}{}\n",
+                command.get_name(),
+                command.get_about().unwrap_or_default()
+            );
+        }
+        commands.push('\n');
+    }
+    let template = format!(
+        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{commands}{header}Options:{header:#}\n{{options}}\n\n{GLOBAL_FLAGS}{{after-help}}"
+    );
+    program.help_template(template)
+}

@@ -1,0 +1,250 @@
+//! `reckon plan`: prints what a change would do, or which past changes a policy would have refused.
+
+use super::event_text::{actor, key};
+use super::resource::{Target, escape};
+use crate::connection::Connection;
+use crate::exit_code::{PLAN_HAS_PROBLEMS, PLAN_IS_INCOMPLETE};
+use crate::rest::{Client, RequestError};
+use crate::{input, output};
+use anyhow::Result;
+use protocol::{Consequence, Plan, PlanItem, PlanRequest, PlanTarget};
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+/// The pods that are named in a workload's row.
+const SHOWN_PODS: usize = 3;
+/// Of a check of the past.
+const MAX_ITEMS: usize = 10_000;
+
+#[derive(clap::Args)]
+#[command(after_help = "\
+Examples:
+  reckon plan -f manifests/ -R
+  reckon plan --delete namespace/shop
+  reckon plan --drain node-1
+  reckon plan --lose topology.kubernetes.io/zone=b
+  reckon plan -f policy.yaml --since 30d
+
+The server makes the change in a copy of the cluster, and lets its controllers run ahead. Nothing is written. The exit code is 4 if \
+there is a problem, such as a refusal or a pod that stays pending, and 5 if the plan reached a bound.")]
+#[command(group(clap::ArgGroup::new("change").args(["filenames", "delete", "drain", "lose"]).required(true).multiple(true)))]
+pub struct Args {
+    /// Apply this YAML or JSON file, directory, or - for standard input; may be repeated
+    #[arg(short, long = "filename", value_name = "PATH")]
+    filenames: Vec<PathBuf>,
+
+    /// Also read subdirectories
+    #[arg(short = 'R', long)]
+    recursive: bool,
+
+    /// The manager that owns the applied fields
+    #[arg(long, value_name = "NAME", default_value = "kubectl")]
+    field_manager: String,
+
+    /// Delete this object; may be repeated
+    #[arg(long, value_name = "KIND/NAME")]
+    delete: Vec<String>,
+
+    /// Drain this node; may be repeated
+    #[arg(long, value_name = "NODE")]
+    drain: Vec<String>,
+
+    /// Lose the nodes with these labels, or the one with this name
+    #[arg(long, value_name = "SELECTOR")]
+    lose: Option<String>,
+
+    /// List the changes since this revision or time that the files' ValidatingAdmissionPolicies would have refused
+    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true, conflicts_with_all = ["delete", "drain", "lose"])]
+    since: Option<String>,
+
+    /// The namespace [default: the context's, or 'default']
+    #[arg(short, long)]
+    namespace: Option<String>,
+
+    #[command(flatten)]
+    connection: Connection,
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let client = args.connection.client()?;
+    let mut request = request(&args, &client).await?;
+    let namespace = args
+        .namespace
+        .as_deref()
+        .or(client.namespace.as_deref())
+        .unwrap_or("default");
+    let path = format!(
+        "/reckon/v1/plan?fieldValidation=Strict&force=true&fieldManager={}&namespace={}",
+        escape(&args.field_manager),
+        escape(namespace)
+    );
+    let mut plan: Plan = match client.post(&path, &request).await {
+        Err(RequestError::Rejected { code, .. }) if code == 405 => {
+            anyhow::bail!("this server cannot plan; upgrade it")
+        }
+        answer => answer?,
+    };
+    while let Some(next) = plan.next {
+        request.since = Some(next.to_string());
+        add_page(&mut plan, client.post(&path, &request).await?);
+    }
+    output::print(args.connection.output, &plan, || if args.since.is_some() { past(&plan) } else { future(&plan) } + &notes(&plan))?;
+    Ok(match (&plan.incomplete, plan.counts.problems) {
+        (Some(_), _) => PLAN_IS_INCOMPLETE.into(),
+        (None, 0) => ExitCode::SUCCESS,
+        (None, _) => PLAN_HAS_PROBLEMS.into(),
+    })
+}
+
+async fn request(args: &Args, client: &Client) -> Result<PlanRequest> {
+    let node = |word: &String| {
+        word.strip_prefix("node/")
+            .or(word.strip_prefix("nodes/"))
+            .unwrap_or(word)
+            .to_owned()
+    };
+    let mut request = PlanRequest {
+        drain: args.drain.iter().map(node).collect(),
+        lose: args.lose.as_ref().map(node),
+        ..PlanRequest::default()
+    };
+    for path in &args.filenames {
+        super::apply::read(path, args.recursive, &mut request.files)?;
+    }
+    for word in &args.delete {
+        let target = Target::resolve(client, word, args.namespace.as_deref()).await?;
+        request.delete.push(PlanTarget {
+            resource: target.resource(),
+            namespace: target.namespace,
+            name: target.name,
+        });
+    }
+    if let Some(since) = &args.since {
+        request.since = Some(input::time::for_reading(since, Some(client)).await?);
+    }
+    Ok(request)
+}
+
+fn add_page(plan: &mut Plan, page: Plan) {
+    plan.counts.checked += page.counts.checked;
+    plan.counts.refused += page.counts.refused;
+    plan.counts.problems += page.counts.problems;
+    plan.items.extend(page.items);
+    plan.omitted += plan.items.len().saturating_sub(MAX_ITEMS);
+    plan.items.truncate(MAX_ITEMS);
+    (plan.revision, plan.next, plan.hidden) =
+        (page.revision, page.next, plan.hidden || page.hidden);
+}
+
+fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
+    if rows.is_empty() {
+        String::new()
+    } else {
+        output::table(header, rows) + "\n"
+    }
+}
+
+fn past(plan: &Plan) -> String {
+    let row = |item: &PlanItem| {
+        let event = item.event.as_ref()?;
+        Some(vec![
+            event.revision.to_string(),
+            event.time.clone(),
+            actor(&event.actor),
+            key(item.key.as_ref()?),
+            item.consequence.to_string(),
+            item.message.clone(),
+        ])
+    };
+    let rows = table(
+        &["REVISION", "TIME", "ACTOR", "OBJECT", "RESULT", "MESSAGE"],
+        plan.items.iter().filter_map(row).collect(),
+    );
+    format!(
+        "{rows}{} of {} checked changes would have been refused.\n",
+        plan.counts.refused, plan.counts.checked
+    )
+}
+
+fn future(plan: &Plan) -> String {
+    let rows = plan.items.chunk_by(|one, next| {
+        one.owner.is_some() && one.owner == next.owner && one.consequence == next.consequence
+    });
+    let (rows, counts) = (
+        table(
+            &["EFFECT", "OBJECT", "PODS", "DETAIL"],
+            rows.map(row).collect(),
+        ),
+        &plan.counts,
+    );
+    format!(
+        "{rows}Pods: {} stop, {} start, {} stay pending. Problems: {}.\nPlanned from revision {}, assuming that new pods become ready. Nothing was written.\n",
+        counts.stopped, counts.started, counts.pending, counts.problems, plan.revision
+    )
+}
+
+/// For one item, or for the pods of one workload.
+fn row(items: &[PlanItem]) -> Vec<String> {
+    let first = &items[0];
+    let mut pods = first
+        .owner
+        .as_ref()
+        .map(|_| items.len().to_string())
+        .unwrap_or_default();
+    if first.owner.is_some()
+        && !matches!(
+            first.consequence,
+            Consequence::Created | Consequence::Pending
+        )
+    {
+        let names = Vec::from_iter(
+            items
+                .iter()
+                .take(SHOWN_PODS)
+                .filter_map(|item| Some(item.key.as_ref()?.name.as_str())),
+        );
+        pods += &format!(
+            ": {}{}",
+            names.join(", "),
+            if items.len() > SHOWN_PODS {
+                ", …"
+            } else {
+                ""
+            }
+        );
+    }
+    let effect = match &first.consequence {
+        Consequence::NoEndpoints => "no endpoints",
+        Consequence::VolumeDeleted => "volume deleted",
+        other => other.as_str(),
+    };
+    vec![
+        effect.to_owned(),
+        first
+            .owner
+            .as_ref()
+            .or(first.key.as_ref())
+            .map(key)
+            .unwrap_or_default(),
+        pods,
+        first.message.clone(),
+    ]
+}
+
+fn notes(plan: &Plan) -> String {
+    let notes = [
+        (plan.omitted > 0).then(|| format!("{} more items are not shown.", plan.omitted)),
+        (!plan.not_run.is_empty()).then(|| format!("Not run: {}.", plan.not_run.join("; "))),
+        plan.hidden.then(|| {
+            "Objects that you may not read are affected too, and are left out.".to_owned()
+        }),
+        plan.incomplete
+            .as_ref()
+            .map(|why| format!("The plan is incomplete, because {why}.")),
+    ];
+    notes
+        .iter()
+        .flatten()
+        .map(|note| output::escape(note) + "\n")
+        .collect()
+}

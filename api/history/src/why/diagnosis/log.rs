@@ -1,0 +1,87 @@
+//! Adds the last lines of the failed container's log to a diagnosis.
+
+use apiserver::filters::authorization::authorize_confirmed;
+use apiserver::handlers::log;
+use apiserver::node_streams::LogsRequest;
+use apiserver::registry::read_at::Moment;
+use apiserver::request::RequestContext;
+use eventstore::Object;
+use futures::StreamExt;
+use protocol::Diagnosis;
+use std::sync::Arc;
+use std::time::Duration;
+use types::access::Access;
+
+const LINES: usize = 3;
+const MAX_BYTES: usize = 16 << 10;
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+pub(in crate::why) struct Finding {
+    pub(super) diagnosis: Diagnosis,
+    pub(super) run: Option<Run>,
+}
+
+/// The current or the previous run of a container.
+pub(super) struct Run {
+    pub pod: Arc<Object>,
+    pub container: String,
+    pub is_previous: bool,
+}
+
+impl Finding {
+    pub async fn with_log(mut self, call: &RequestContext, moment: &Moment) -> Diagnosis {
+        if let Some(run) = self.run {
+            match tokio::time::timeout(TIMEOUT, tail(call, run, moment.is_past())).await {
+                Ok(Ok(lines)) => self.diagnosis.log = lines,
+                Ok(Err(why)) => self.diagnosis.no_log = Some(why),
+                Err(_) => {
+                    self.diagnosis.no_log = Some("the node did not answer in time".to_owned())
+                }
+            }
+        }
+        self.diagnosis
+    }
+}
+
+async fn tail(call: &RequestContext, run: Run, is_past: bool) -> Result<Vec<String>, String> {
+    let access = Access::to(
+        "get",
+        "",
+        "pods/log",
+        &run.pod.key.namespace,
+        &run.pod.key.name,
+    );
+    authorize_confirmed(&call.api, &call.user, &access)
+        .await
+        .map_err(|_| "you may not get pods/log")?;
+    // The container may have restarted since its status was stored. An agent can be asked for the exact run, and a kubelet cannot.
+    let request = LogsRequest {
+        container: run.container,
+        previous: run.is_previous,
+        tail_lines: Some(LINES as i64),
+        limit_bytes: Some(MAX_BYTES as i64),
+        ..LogsRequest::default()
+    };
+    let opened = match log::of_pod(call, &run.pod, request.clone(), true, None)
+        .await
+        .map_err(|error| error.message)
+    {
+        Err(_) if !is_past => log::of_pod(call, &run.pod, request, false, None)
+            .await
+            .map_err(|error| error.message),
+        opened => opened,
+    };
+    let (mut bytes, Some(mut pieces)) = (Vec::new(), opened?) else {
+        return Ok(Vec::new());
+    };
+    while bytes.len() < MAX_BYTES
+        && let Some(piece) = pieces.next().await
+    {
+        bytes.extend(piece.map_err(|error| error.message)?);
+    }
+    Ok(String::from_utf8_lossy(&bytes)
+        .lines()
+        .take(LINES)
+        .map(str::to_owned)
+        .collect())
+}

@@ -1,0 +1,79 @@
+//! Who accessed something, and which rights a user has.
+
+use crate::open_enum::open_enum;
+use crate::{Key, LogEvent};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+open_enum! {
+    /// A kind of access. A `gap` stands for records that were lost.
+    AccessVerb {
+        Read = "read",
+        Exec = "exec",
+        Attach = "attach",
+        Portforward = "portforward",
+        Issue = "issue",
+        Gap = "gap",
+    }
+}
+
+impl AccessVerb {
+    /// The verbs that a search can name.
+    pub const SEARCHED: [Self; 5] = [
+        Self::Read,
+        Self::Exec,
+        Self::Attach,
+        Self::Portforward,
+        Self::Issue,
+    ];
+}
+
+/// One access, or the repeats of one. It is also the stored form, so a new field needs a default.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct AccessRecord {
+    /// What was done.
+    pub verb: AccessVerb,
+    /// The route, container or credential, for people.
+    pub detail: String,
+    /// The number of accesses. For a gap, the number of lost ones, or 0 if that is unknown.
+    pub count: u64,
+    /// The time of the first, in RFC 3339.
+    pub first: String,
+    /// The time of the last.
+    pub last: String,
+    /// The server that recorded it.
+    pub server: String,
+}
+
+/// A user's rights at a moment.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Rights {
+    /// The moment.
+    pub revision: u64,
+    /// The groups that the user is taken to have.
+    pub groups: Vec<String>,
+    /// The certificates, then the ClusterRoleBindings, then the RoleBindings.
+    pub items: Vec<Grant>,
+    /// What the list may lack, for people.
+    pub notes: Vec<String>,
+}
+
+/// A binding or a certificate that gives a user rights.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Grant {
+    /// Null for a certificate.
+    pub binding: Option<Key>,
+    /// The binding's role.
+    pub role: Option<Key>,
+    /// How it names the user, such as `Group "dev"`.
+    pub subject: String,
+    /// What it allows, for people.
+    pub rules: Vec<String>,
+    /// The event that added the subject. Null if it has been pruned.
+    pub granted: Option<LogEvent>,
+    /// The last change of the role's rules, if it came later.
+    pub rules_changed: Option<LogEvent>,
+}

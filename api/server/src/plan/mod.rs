@@ -1,0 +1,117 @@
+//! `POST /reckon/v1/plan`: makes a change in a copy of the state, and lets the controllers run ahead. See docs/plan.md.
+//!
+//! `sandbox` is the copy with the production reconcilers, admission and apply. `nodes` stands in for the agents, `change` makes the
+//! user's requests, and `report` compares the end with the start.
+
+mod change;
+mod nodes;
+mod not_run;
+mod report;
+mod sandbox;
+
+use apiserver::Routes;
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
+use futures::future::BoxFuture;
+use history::{Viewer, Worlds};
+use protocol::{Plan, PlanRequest};
+use sandbox::Sandbox;
+use seams::blocking;
+use shares::Pool;
+use std::time::Duration;
+use types::error::StatusError;
+
+/// Each takes a core, and memory for what it changes.
+const MAX_PLANS: usize = 2;
+const MAX_WAIT: Duration = Duration::from_secs(5);
+/// Objects to delete and nodes to drain.
+const MAX_TARGETS: usize = 2_000;
+
+pub(crate) struct PlanRoutes {
+    worlds: Worlds,
+    running: Pool,
+}
+
+impl Routes for PlanRoutes {
+    fn paths(&self) -> &'static [&'static str] {
+        &["/reckon/v1/plan"]
+    }
+
+    fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>> {
+        Box::pin(async { Ok(Reply::json(200, &self.plan(call).await?)) })
+    }
+}
+
+impl PlanRoutes {
+    pub fn new(worlds: Worlds) -> Self {
+        Self {
+            worlds,
+            running: Pool::new(MAX_PLANS),
+        }
+    }
+
+    async fn plan(&self, call: &RequestContext) -> Result<Plan, StatusError> {
+        let turn =
+            tokio::time::timeout(MAX_WAIT, self.running.take(call.user.share_holder(), 1)).await;
+        let _turn = turn.map_err(|_| {
+            StatusError::too_many_requests(
+                "this server is busy with other plans; try again later",
+                5,
+            )
+        })?;
+        let request = parse(call)?;
+        call.replica()
+            .linearizable(call.deadline)
+            .await
+            .map_err(|error| unavailable(&error))?;
+        let viewer = Viewer::of(call).await?;
+        let (view, world) = self.worlds.current(call.replica().store()).await;
+        let revision = view.revision;
+        let mut sandbox = Sandbox::new(call.registry(), view, world);
+        if let Some(since) = &request.since {
+            let keys = change::apply(call, &mut sandbox, &request.files).await?;
+            if let Some(refused) = sandbox
+                .record
+                .items
+                .iter()
+                .find(|item| item.consequence.is_problem())
+            {
+                return Err(StatusError::bad_request(refused.message.clone()));
+            }
+            loop {
+                let plan =
+                    history::policy_check::run(call, &viewer, sandbox.view(), &keys, since).await;
+                if !viewer.confirm().await {
+                    return plan;
+                }
+            }
+        }
+        // What is under way already is no effect of the change.
+        let before = blocking(|| sandbox.settle());
+        change::make(call, &mut sandbox, &request).await?;
+        loop {
+            let plan = blocking(|| report::of(&viewer, &before, &sandbox));
+            if !viewer.confirm().await {
+                return Ok(Plan { revision, ..plan });
+            }
+        }
+    }
+}
+
+fn parse(call: &RequestContext) -> Result<PlanRequest, StatusError> {
+    if call.info.verb != "create" {
+        return Err(StatusError::method_not_allowed());
+    }
+    let request: PlanRequest = serde_json::from_slice(&call.body)
+        .map_err(|error| StatusError::bad_request(format!("invalid plan request: {error}")))?;
+    let fault =
+        match request.delete.len() + request.drain.len() + usize::from(request.lose.is_some()) {
+            0 if request.files.is_empty() => {
+                "there is nothing to plan: give files, delete, drain or lose".to_owned()
+            }
+            1.. if request.since.is_some() => "since goes only with files".to_owned(),
+            ..=MAX_TARGETS => return Ok(request),
+            _ => format!("a plan takes at most {MAX_TARGETS} objects to delete and nodes to drain"),
+        };
+    Err(StatusError::bad_request(fault))
+}

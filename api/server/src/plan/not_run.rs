@@ -1,0 +1,71 @@
+//! Names what would also act on the changed objects, and has no part in a plan.
+
+use super::report::workload;
+use super::sandbox::Sandbox;
+use history::Viewer;
+use kinds::catalog::Catalog;
+use reconcilers::{World, autoscaler, scheduler};
+use std::collections::BTreeSet;
+
+const MAX_NAMES: usize = 100;
+const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
+
+pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox) -> Vec<String> {
+    let (mut names, mut resources, builtin) =
+        (BTreeSet::new(), BTreeSet::new(), Catalog::builtin());
+    for key in sandbox
+        .record
+        .changed
+        .keys()
+        .filter(|key| key.resource != "events" && viewer.sees(key))
+    {
+        resources.insert(&key.resource);
+        let Some((world, cached)) = [&sandbox.world, before]
+            .into_iter()
+            .find_map(|world| Some((world, world.get(key)?)))
+        else {
+            continue;
+        };
+        let owner = &workload(world, cached).object.key.resource;
+        if builtin.by_resource(owner).is_none() {
+            names.insert(format!("the operator of {owner}"));
+        }
+        if !autoscaler::autoscalers_of(world, cached).is_empty() {
+            names.insert(format!("the autoscaler of {key}"));
+        }
+        if let Some(pod) = cached.pod().filter(|pod| pod.node.is_none()) {
+            names.insert(match scheduler::handles(world, &pod.scheduler) {
+                true => "any node autoscaler".to_owned(),
+                false => format!("the scheduler {}", pod.scheduler),
+            });
+        }
+        if cached.object.is_terminating() && sandbox.world.get(key).is_some() {
+            names.extend(
+                cached
+                    .meta
+                    .finalizers
+                    .iter()
+                    .filter(|name| !name.starts_with("kubernetes.io/"))
+                    .map(|name| format!("the finalizer {name}")),
+            );
+        }
+        match &*key.resource {
+            "batch/cronjobs" => drop(names.insert("the schedules of CronJobs".to_owned())),
+            "persistentvolumeclaims" => {
+                let claim = cached.object.to_value();
+                let provisioner = claim["metadata"]["annotations"][PROVISIONER]
+                    .as_str()
+                    .filter(|name| *name != types::local_volume::PROVISIONER);
+                names.extend(provisioner.map(|name| format!("the provisioner {name}")));
+            }
+            _ => {}
+        }
+    }
+    let catalog = sandbox.registry.catalogs().current();
+    let webhooks = resources
+        .iter()
+        .filter_map(|resource| catalog.by_resource(resource))
+        .flat_map(|kind| sandbox.registry.webhooks_for(kind));
+    let webhooks = BTreeSet::from_iter(webhooks.map(|name| format!("the webhook {name}")));
+    webhooks.into_iter().chain(names).take(MAX_NAMES).collect()
+}
