@@ -73,7 +73,7 @@ help:
 	@echo "make bench-kubernetes  measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
-	@echo "make bench-console     measure the console with 10,000 pods and 1,000,000 events"
+	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
 	@echo "make bench-isolation   measure how much one team's costliest input slows another"

@@ -4,7 +4,7 @@ use crate::cluster::reckon;
 use crate::script;
 
 /// Matches the titles of the tests that `make test` runs.
-const SHORT: &str = "takes a token|a user of one namespace|a bad rollout";
+const SHORT: &str = "takes a token|a user of one namespace|a bad rollout|an outage";
 
 fn playwright(selection: &str) {
     if !prerequisites::is_waived("chromium") {

@@ -1,4 +1,4 @@
-// Measures the first paint and a move of the slider, on a cluster with 10,000 pods and 1,000,000 events.
+// Measures the first paint and a move of the slider, and `reckon why` and `reckon plan`, on a cluster with 10,000 pods and 1,000,000 events.
 // BENCH_PODS and BENCH_EVENTS choose other sizes.
 
 import { once } from "node:events";
@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { expect, type Page } from "@playwright/test";
 import type { Cluster } from "./cluster";
 import { test } from "./fixtures";
-import { configMap, deployment, namespace } from "./objects";
+import { badRollout, configMap, deployment, namespace } from "./objects";
 
 const PODS = Number(process.env.BENCH_PODS ?? 10_000);
 const EVENTS = Number(process.env.BENCH_EVENTS ?? 1_000_000);
@@ -20,7 +20,7 @@ const WRITERS = 64;
 /** One write in so many changes a Deployment, which rolls out its pods again. */
 const ROLLOUT_EVERY = 20_000;
 const [LOADS, MOVES] = [5, 20];
-const VIEWS = ["overview", "timeline", "workloads", "nodes", "resources", "history"];
+const VIEWS = ["overview", "health", "timeline", "workloads", "nodes", "resources", "history"];
 
 test.use({ upFlags: `--servers 3 --agents 0 --simulated-nodes ${Math.ceil(PODS / 80)}` });
 
@@ -91,6 +91,33 @@ function summary(times: number[]): string {
   return `${sorted[sorted.length >> 1]} / ${sorted.at(-1)}`;
 }
 
+/** Times each command from its start to its end, around an incident that is then repaired. */
+async function timeCommands(cluster: Cluster) {
+  const rows: Record<string, string> = {};
+  const time = (title: string, command: string, expected: RegExp) => {
+    rows[title] = summary(
+      Array.from({ length: LOADS }, () => {
+        const began = performance.now();
+        expect(cluster.reckon(...command.split(" "))).toMatch(expected);
+        return performance.now() - began;
+      }),
+    );
+  };
+  time("plan --drain (target 2000)", "plan --drain simulated-1", /Pods: [1-9]\d* stop/);
+  cluster.kubectl(`-n team-1 patch deployment app-1 -p ${badRollout("app-1")}`);
+  await expect.poll(() => cluster.kubectl("-n team-1 get pods -l app=app-1"), { timeout: 60_000 }).not.toContain("Terminating");
+  const [why, cause] = ["why deployment/app-1 -n team-1", /Insufficient cpu.*10m → 500/s];
+  await expect.poll(() => cluster.reckon(...why.split(" "))).toMatch(cause);
+  const at = cluster.revision();
+  time("why (target 200)", why, cause);
+  cluster.kubectl("-n team-1 rollout undo deployment/app-1");
+  await waitForPods(cluster);
+  time("why --at (target 200)", `${why} --at ${at}`, cause);
+  const [pod] = cluster.kubectl("-n team-1 get pods -l app=app-1 -o name").split("\n");
+  time("why for a pod, with its scores (target 200)", `why ${pod} -n team-1`, /TOTAL/);
+  console.table(rows);
+}
+
 test("benchmark", async ({ browser, cluster }) => {
   cluster.kubectl("create serviceaccount bench");
   cluster.kubectl("create clusterrolebinding bench --clusterrole cluster-admin --serviceaccount default:bench");
@@ -105,6 +132,8 @@ test("benchmark", async ({ browser, cluster }) => {
   await writeEvents(cluster, token);
   await waitForPods(cluster);
   const range = `span=${Date.now() - began}&end=${new Date().toISOString()}`;
+
+  await timeCommands(cluster);
 
   const rows: Record<string, Record<string, string>> = {};
   for (const view of VIEWS) {

@@ -16,6 +16,7 @@ import { setParams, useParams, useView } from "./state/location";
 import { applyTheme, savedTheme, THEMES } from "./state/theme";
 import { Causes } from "./views/causes";
 import { Diff } from "./views/diff";
+import { HealthView } from "./views/health";
 import { History } from "./views/history";
 import { Nodes } from "./views/nodes";
 import { ObjectView } from "./views/object/view";
@@ -29,6 +30,7 @@ import { Workloads } from "./views/workloads";
 
 const MENU: [string, ComponentType][] = [
   ["Overview", Overview],
+  ["Health", HealthView],
   ["Timeline", Timeline],
   ["Workloads", Workloads],
   ["Nodes", Nodes],
@@ -85,6 +87,7 @@ function Console({ user, canSignOut }: { user: string; canSignOut: boolean }) {
         <Link to="overview" className="brand">
           <img src="/console/icon.svg" alt="" /> Reckon
         </Link>
+        <ClusterName />
         <nav aria-label="Views">
           {MENU.map(([name]) => (
             <Link key={name} to={name.toLowerCase()} aria-current={name === title ? "page" : undefined}>
@@ -121,6 +124,17 @@ function NamespaceField() {
   // A link to a diff or a restore may name an object's own namespace, which this field then replaces.
   const clears = useView() === "object" ? [] : ["namespace"];
   return <TextField label="Namespace" name="ns" placeholder="all" suggestions={names} clears={clears} />;
+}
+
+function ClusterName() {
+  const { cluster } = useLive();
+  return (
+    cluster && (
+      <span className="badge plain" title="Cluster">
+        {visible(cluster)}
+      </span>
+    )
+  );
 }
 
 function ThemeSelect() {

@@ -11,6 +11,7 @@ import "./styles/shell.css";
 import "./styles/components.css";
 import "./styles/views.css";
 import "./styles/timeline.css";
+import "./styles/health.css";
 
 applyTheme(savedTheme());
 await startSession();

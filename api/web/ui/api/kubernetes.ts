@@ -39,13 +39,21 @@ export interface PodSpec {
 export interface Container {
   name: string;
   image?: string;
-  resources?: { requests?: Resources };
+  resources?: { requests?: Resources; limits?: Resources };
 }
 
-interface ContainerStatus {
+export interface ContainerState {
+  waiting?: { reason?: string };
+  running?: object;
+  terminated?: { reason?: string; exitCode?: number; finishedAt?: string };
+}
+
+export interface ContainerStatus {
+  name: string;
   ready?: boolean;
   restartCount?: number;
-  state?: { waiting?: { reason?: string }; terminated?: { reason?: string; exitCode?: number } };
+  state?: ContainerState;
+  lastState?: ContainerState;
 }
 
 export interface Selector {
@@ -73,6 +81,8 @@ export interface KubeObject {
     conditions?: Condition[];
     containerStatuses?: ContainerStatus[];
     initContainerStatuses?: ContainerStatus[];
+    ephemeralContainerStatuses?: ContainerStatus[];
+    podIP?: string;
     replicas?: number;
     readyReplicas?: number;
     updatedReplicas?: number;

@@ -2,7 +2,7 @@
 
 import { nodeHealth, podHealth, workloadHealth } from "./health";
 import { controllerOf, WORKLOADS } from "./kinds";
-import type { Change, Key } from "./types";
+import type { Actor, Change, Key } from "./types";
 
 /** The most important first. */
 export const MARK_TYPES = ["failure", "restart", "rollout", "change"] as const;
@@ -20,6 +20,8 @@ export interface Mark {
   time: number;
   type: MarkType;
   byPerson: boolean;
+  /** A person, or a program that uses the API. */
+  byUser: boolean;
   actor: string;
   text: string;
   key: Key;
@@ -57,10 +59,15 @@ function classify(change: Change): [MarkType, string] {
   }
   const failure = failureOf(change);
   if (failure) return ["failure", failure];
+  if (change.change === "deleted" && WORKLOAD_KINDS.includes(kind ?? "") && change.deletedBy && !controllerOf(change.object))
+    return ["failure", intentText];
   const changesTemplate = WORKLOAD_KINDS.includes(kind ?? "") && diff?.some(({ path }) => path.startsWith("spec.template"));
   const addsRevision = change.change === "created" && (kind === "ReplicaSet" || kind === "ControllerRevision");
   return [changesTemplate || addsRevision ? "rollout" : "change", intentText];
 }
+
+export const isPerson = ({ kind, name, impersonator }: Actor) =>
+  kind === "user" && (!!impersonator || !/^system:(node:|serviceaccount:|kube-)/.test(name));
 
 export function markOf(change: Change): Mark | undefined {
   const { key, object, actor } = change;
@@ -79,10 +86,10 @@ export function markOf(change: Change): Mark | undefined {
     owner = { ...owner, kind: "Deployment", name: owner.name.slice(0, -suffix.length) };
   }
   const [type, text] = classify(change);
-  const byPerson = actor.kind === "user" && !/^system:(node|serviceaccount:kube-system|kube-)/.test(actor.name);
+  const byPerson = isPerson(actor);
   const node = subject.kind === "Node" ? subject.name : (object?.spec?.nodeName ?? object?.source?.host);
   const [revision, time] = [change.changeRevision, Date.parse(change.time)];
-  return { revision, time, type, byPerson, actor: actor.name, text, key, subject, owner, node };
+  return { revision, time, type, byPerson, byUser: actor.kind === "user", actor: actor.name, text, key, subject, owner, node };
 }
 
 const idOf = ({ kind, namespace, name }: Subject) => `${namespace}/${name}/${kind}`;
@@ -114,7 +121,7 @@ export function lanesOf(marks: Mark[], by: "workload" | "node"): Lane[] {
   }
   const rank = ({ kind, marks }: Lane) => {
     if (marks.some(({ type }) => type === "failure" || type === "restart")) return 0;
-    return WORKLOAD_KINDS.includes(kind) ? 1 : marks.some((mark) => mark.byPerson) ? 2 : 3;
+    return WORKLOAD_KINDS.includes(kind) ? 1 : marks.some((mark) => mark.byUser) ? 2 : 3;
   };
   // The objects that servers create by themselves, such as the default roles, would bury the rest.
   const ranked = [...lanes.values()].map((lane) => ({ lane, rank: rank(lane) }));

@@ -49,8 +49,12 @@ export function useAt<T>(path: string, query: Query = {}, options?: Options) {
   return useGet<T>(pathAt(at, path), query, !at, options);
 }
 
-export const changePage = (query: Query, signal?: AbortSignal) =>
-  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal });
+export const changePage = (query: Query, signal?: AbortSignal): Promise<ChangePage> =>
+  json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal }).catch((error): Promise<ChangePage> => {
+    // `reckon console` may talk to an earlier release.
+    if (query.summarize && codeOf(error) === 400) return changePage({ ...query, summarize: false }, signal);
+    throw error;
+  });
 
 /** Reads pages until it has `limit` changes, because a page may be empty and still have a token. */
 export async function searchChanges(query: Query, limit: number, signal?: AbortSignal): Promise<ChangePage> {

@@ -38,7 +38,7 @@ function withOlder(known: Marks | undefined, page: ChangePage): Marks {
 }
 
 /** Rounds the range outwards, so that a small move needs no new search. */
-function bounds({ start, end, follows, oldest }: Range): Query {
+export function bounds({ start, end, follows, oldest }: Range): Query {
   const step = 2 ** Math.ceil(Math.log2((end - start) / 8));
   const [since, until] = [Math.floor(start / step) * step, Math.ceil(end / step) * step];
   return { since: since > (oldest ?? 0) ? iso(since) : "", until: follows ? "" : iso(until) };
@@ -46,7 +46,7 @@ function bounds({ start, end, follows, oldest }: Range): Query {
 
 /** Stops after `limit` changes. While `isPaused`, it asks for no further page. */
 export function useMarks(filter: Query, range: Range, limit: number, isPaused = false) {
-  const search: Query = { ...filter, ...bounds(range), limit: PAGE };
+  const search: Query = { ...filter, ...bounds(range), limit: PAGE, summarize: !filter.unfold };
   const queryKey = ["marks", search];
   const queryFn = async ({ signal }: { signal: AbortSignal }): Promise<Marks> => {
     let known = queryClient.getQueryData<Marks>(queryKey);

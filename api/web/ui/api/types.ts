@@ -3,6 +3,41 @@
 import type { KubeObject } from "./kubernetes";
 
 /**
+ * One access, or the repeats of one. It is also the stored form, so a new field needs a default.
+ */
+export interface AccessRecord {
+  /**
+   * What was done.
+   */
+  verb: AccessVerb;
+  /**
+   * The route, container or credential, for people.
+   */
+  detail: string;
+  /**
+   * The number of accesses. For a gap, the number of lost ones, or 0 if that is unknown.
+   */
+  count: number;
+  /**
+   * The time of the first, in RFC 3339.
+   */
+  first: string;
+  /**
+   * The time of the last.
+   */
+  last: string;
+  /**
+   * The server that recorded it.
+   */
+  server: string;
+}
+
+/**
+ * A kind of access. A `gap` stands for records that were lost.
+ */
+export type AccessVerb = "read" | "exec" | "attach" | "portforward" | "issue" | "gap";
+
+/**
  * The author of an event.
  */
 export interface Actor {
@@ -313,6 +348,11 @@ export interface Cause {
 }
 
 /**
+ * Whether the records link a change to a symptom, or only its time does.
+ */
+export type Certainty = "recorded" | "suspect";
+
+/**
  * A user's key to sign.
  */
 export interface CertificateRequest {
@@ -354,6 +394,14 @@ export interface Chain {
    * With `state=true`, and only in the outermost chain: the object's present state.
    */
   state?: ObjectState | null;
+  /**
+   * With `diagnose=true`, for a kind that has a health.
+   */
+  diagnosis?: Diagnosis | null;
+  /**
+   * The revision that the parameter `at` stands for.
+   */
+  at?: number | null;
 }
 
 /**
@@ -458,6 +506,14 @@ export interface Change {
    * The changes that admission made to the request's object.
    */
   mutations?: Mutation[];
+  /**
+   * Present if the item is an access to the object. An empty name then stands for many objects.
+   */
+  access?: AccessRecord | null;
+  /**
+   * With `summarize=true`: the Helm operation that made the change.
+   */
+  operation?: HelmOperation | null;
 }
 
 /**
@@ -585,6 +641,45 @@ export interface ClockRequest {
 export type Comparison = "equal" | "different" | "notComparable";
 
 /**
+ * What would happen to an object.
+ */
+export type Consequence =
+  | "restarted"
+  | "deleted"
+  | "created"
+  | "preempted"
+  | "pending"
+  | "unreachable"
+  | "refused"
+  | "blocked"
+  | "noEndpoints"
+  | "interrupted"
+  | "volumeDeleted"
+  | "warning";
+
+/**
+ * A change that is, or may be, behind a symptom.
+ */
+export interface Culprit {
+  /**
+   * How sure that is.
+   */
+  certainty: Certainty;
+  /**
+   * What links the two, for people.
+   */
+  evidence: string;
+  /**
+   * The change, with the relevant fields first.
+   */
+  change: Link;
+  /**
+   * The command that inverts it.
+   */
+  undo: string | null;
+}
+
+/**
  * The bound that ended a search for effects.
  */
 export type Cut = "limit" | "search";
@@ -669,6 +764,52 @@ export interface Deletion {
    * The object that the user deleted.
    */
   key: Key;
+}
+
+/**
+ * The health of a workload, pod, Service, claim or node at a moment.
+ */
+export interface Diagnosis {
+  /**
+   * Null if it is healthy.
+   */
+  symptom: string | null;
+  /**
+   * The start of the symptom.
+   */
+  since: Point | null;
+  /**
+   * The search for the start ended at its bound or at the horizon.
+   */
+  sinceOrEarlier: boolean;
+  /**
+   * The pod that `reason` and `log` are about.
+   */
+  pod: Key | null;
+  /**
+   * The exit reason, refusal or other report.
+   */
+  reason: string | null;
+  /**
+   * The last lines of the container's run.
+   */
+  log: string[];
+  /**
+   * Why the log could not be read.
+   */
+  noLog: string | null;
+  /**
+   * The likeliest first.
+   */
+  causes: Culprit[];
+  /**
+   * The caller may not read everything that the object depends on, or some of its history was not searched.
+   */
+  partial: boolean;
+  /**
+   * For a healthy object.
+   */
+  lastOutage: HealthSpan | null;
 }
 
 /**
@@ -972,6 +1113,125 @@ export type FollowLine =
   | {
       [k: string]: unknown;
     };
+
+/**
+ * A binding or a certificate that gives a user rights.
+ */
+export interface Grant {
+  /**
+   * Null for a certificate.
+   */
+  binding: Key | null;
+  /**
+   * The binding's role.
+   */
+  role: Key | null;
+  /**
+   * How it names the user, such as `Group "dev"`.
+   */
+  subject: string;
+  /**
+   * What it allows, for people.
+   */
+  rules: string[];
+  /**
+   * The event that added the subject. Null if it has been pruned.
+   */
+  granted: LogEvent | null;
+  /**
+   * The last change of the role's rules, if it came later.
+   */
+  rulesChanged: LogEvent | null;
+}
+
+/**
+ * How well an object works.
+ */
+export type Health = "healthy" | "degraded" | "down";
+
+/**
+ * The health of a workload or a node over time.
+ */
+export interface HealthBand {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * Its Helm release or application label, or else its name.
+   */
+  application: string;
+  /**
+   * Oldest first. Where there is none, the object did not exist.
+   */
+  spans: HealthSpan[];
+  /**
+   * Users' changes of the object.
+   */
+  changes: LogEvent[];
+  /**
+   * Its earlier versions in the range were not read.
+   */
+  truncated: boolean;
+}
+
+/**
+ * A page of health bands.
+ */
+export interface HealthPage {
+  /**
+   * By resource, namespace and name.
+   */
+  items: HealthBand[];
+  /**
+   * The `skip` parameter of the next page.
+   */
+  next: number | null;
+}
+
+/**
+ * A period of equal health.
+ */
+export interface HealthSpan {
+  /**
+   * In a diagnosis, the worst of the period.
+   */
+  health: Health;
+  /**
+   * At the end of the period.
+   */
+  symptom: string;
+  /**
+   * Its start.
+   */
+  from: Point;
+  /**
+   * The start of the next period. Null if it lasts.
+   */
+  to: Point | null;
+}
+
+/**
+ * An install, upgrade, rollback or uninstall.
+ */
+export interface HelmOperation {
+  /**
+   * The release's namespace.
+   */
+  namespace: string;
+  /**
+   * Its name.
+   */
+  release: string;
+  /**
+   * The version that was written or uninstalled.
+   */
+  version: number;
+  /**
+   * `install`, `upgrade`, `rollback` or `uninstall`.
+   */
+  action: string;
+}
 
 /**
  * One object's changes.
@@ -1712,6 +1972,178 @@ export interface Peer {
 }
 
 /**
+ * What a change would do.
+ */
+export interface Plan {
+  /**
+   * The revision that the plan started from.
+   */
+  revision: number;
+  /**
+   * Also of omitted items.
+   */
+  counts: PlanCounts;
+  /**
+   * Problems first.
+   */
+  items: PlanItem[];
+  /**
+   * The number of further items.
+   */
+  omitted: number;
+  /**
+   * Objects that the caller may not read are left out.
+   */
+  hidden: boolean;
+  /**
+   * The webhooks, operators and controllers that could change the result.
+   */
+  notRun: string[];
+  /**
+   * The bound that ended the plan early.
+   */
+  incomplete: string | null;
+  /**
+   * With `since`: the value of `since` that continues the check.
+   */
+  next: number | null;
+}
+
+/**
+ * The totals of a plan, over the objects that the caller may read.
+ */
+export interface PlanCounts {
+  /**
+   * Pods that would be deleted, including the restarted and the preempted ones.
+   */
+  stopped: number;
+  /**
+   * Pods that would get a node, including replacements.
+   */
+  started: number;
+  /**
+   * Pods that would be replaced, or whose containers would.
+   */
+  restarted: number;
+  /**
+   * Pods that the scheduler would evict.
+   */
+  preempted: number;
+  /**
+   * New pods that would get no node.
+   */
+  pending: number;
+  /**
+   * Refused writes: one for each manifest, workload or past change.
+   */
+  refused: number;
+  /**
+   * Pods that a disruption budget would keep on a drained node.
+   */
+  blocked: number;
+  /**
+   * Services that would be left without a ready endpoint.
+   */
+  noEndpoints: number;
+  /**
+   * Volumes whose data would be deleted.
+   */
+  volumesDeleted: number;
+  /**
+   * Items that should stop a pipeline.
+   */
+  problems: number;
+  /**
+   * With `since`: the past changes that were checked.
+   */
+  checked: number;
+}
+
+/**
+ * One consequence of a change.
+ */
+export interface PlanItem {
+  /**
+   * What would happen.
+   */
+  consequence: Consequence;
+  /**
+   * The object. Null for a manifest that was refused. A new pod's name is only an example.
+   */
+  key: Key | null;
+  /**
+   * A pod's workload.
+   */
+  owner: Key | null;
+  /**
+   * The details, for people.
+   */
+  message: string;
+  /**
+   * With `since`: the past change.
+   */
+  event: LogEvent | null;
+}
+
+/**
+ * The changes to plan, which are made in this order.
+ */
+export interface PlanRequest {
+  /**
+   * Manifests to apply.
+   */
+  files?: Manifest[];
+  /**
+   * Objects to delete.
+   */
+  delete?: PlanTarget[];
+  /**
+   * The label selector of nodes that fail.
+   */
+  lose?: string | null;
+  /**
+   * Nodes to drain.
+   */
+  drain?: string[];
+  /**
+   * Checks the changes after this revision or time against the policies in `files`, instead.
+   */
+  since?: string | null;
+}
+
+/**
+ * An object to delete.
+ */
+export interface PlanTarget {
+  /**
+   * Such as `apps/deployments`.
+   */
+  resource?: string;
+  /**
+   * Empty for a cluster-scoped object.
+   */
+  namespace?: string;
+  /**
+   * The object's name.
+   */
+  name?: string;
+}
+
+/**
+ * A revision with its time.
+ */
+export interface Point {
+  /**
+   * The revision.
+   */
+  revision: number;
+  /**
+   * In RFC 3339.
+   */
+  time: string;
+}
+
+/**
  * An event with its digest.
  */
 export interface RecordedEvent {
@@ -2390,6 +2822,10 @@ export interface Revision {
    * It includes every write that was acknowledged before the request.
    */
   revision: number;
+  /**
+   * The cluster's name, for people.
+   */
+  cluster: string;
 }
 
 /**
@@ -2440,6 +2876,28 @@ export interface RevocationRequest {
    * Allows revoking the caller's or the administrator's certificate.
    */
   force?: boolean;
+}
+
+/**
+ * A user's rights at a moment.
+ */
+export interface Rights {
+  /**
+   * The moment.
+   */
+  revision: number;
+  /**
+   * The groups that the user is taken to have.
+   */
+  groups: string[];
+  /**
+   * The certificates, then the ClusterRoleBindings, then the RoleBindings.
+   */
+  items: Grant[];
+  /**
+   * What the list may lack, for people.
+   */
+  notes: string[];
 }
 
 /**
@@ -2656,6 +3114,10 @@ export interface Status {
   horizons: {
     [k: string]: number;
   };
+  /**
+   * The number of holds on history.
+   */
+  holds: number;
   /**
    * The size and growth of its history. Absent just after its start, and before 0.3.
    */

@@ -1,41 +1,72 @@
 // A list of changes, as `reckon history` prints it. A row's revision opens the change.
 
+import { useMemo } from "react";
 import { keyText } from "../api/kinds";
 import type { Change } from "../api/types";
-import { clock, visible } from "../format";
+import { clock, count, visible } from "../format";
 import { setParams, useParams } from "../state/location";
 import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
 import { type Column, DataTable } from "./table";
 
-function summary({ change, diff, happened }: Change): string {
+function summary({ change, diff, happened, access }: Change): string {
+  if (access?.count === 1) return visible(access.detail);
   const paths = (diff ?? [])
     .map(({ path }) => path)
     .filter((path) => !/^metadata\.(resourceVersion|managedFields|generation)/.test(path));
   return visible(change === "updated" && paths.length > 0 ? paths.join(", ") : (change ?? happened));
 }
 
-const COLUMNS: Column<Change>[] = [
+type Row = Change & { others: number };
+
+const helmText = ({ operation }: Change) => operation && `Helm ${operation.action} ${operation.release} v${operation.version}`;
+
+/** One row stands for all that a user's Helm operation changed. It shows an object of the chart, and not Helm's own record. */
+function rowsOf(changes: Change[]): Row[] {
+  const [rows, open] = [[] as Row[], new Map<string, Row>()];
+  for (const change of changes) {
+    const release = `${change.operation?.namespace}/${change.operation?.release}`;
+    const row = change.operation && open.get(release);
+    if (row && helmText(row) === helmText(change) && actorText(row.actor) === actorText(change.actor)) {
+      Object.assign(row, row.key?.name.startsWith("sh.helm.release.") ? change : {}, { others: row.others + 1 });
+    } else {
+      const first = { ...change, others: 0 };
+      rows.push(first);
+      open.set(release, first);
+    }
+  }
+  return rows;
+}
+
+const COLUMNS: Column<Row>[] = [
   {
     title: "Revision",
     value: (change) => change.changeRevision,
-    cell: ({ changeRevision }) => (
-      <button type="button" className="link" onClick={() => setParams({ change: changeRevision })}>
-        {changeRevision}
-      </button>
-    ),
+    cell: ({ changeRevision, access }) =>
+      access ? (
+        changeRevision
+      ) : (
+        <button type="button" className="link" onClick={() => setParams({ change: changeRevision })}>
+          {changeRevision}
+        </button>
+      ),
   },
   { title: "Time (UTC)", value: (change) => clock(change.time) },
   { title: "By", value: (change) => actorText(change.actor), cell: (change) => <ActorName actor={change.actor} /> },
   { title: "Namespace", value: (change) => change.key?.namespace ?? "" },
-  { title: "Object", value: ({ key }) => (key ? keyText(key) : ""), cell: ({ key }) => key && <ObjectLink of={key} /> },
-  { title: "Action", value: (change) => visible(change.intentText) },
-  { title: "Change", value: summary },
+  {
+    title: "Object",
+    value: ({ key }) => (key ? keyText(key) : ""),
+    cell: ({ key }) => (key?.name ? <ObjectLink of={key} /> : key?.resource),
+  },
+  { title: "Action", value: (change) => visible(helmText(change) ?? change.intentText) },
+  { title: "Change", value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : "") },
 ];
 
 export function ChangeTable({ changes, empty }: { changes: Change[]; empty: string }) {
   const { change: selected, ns } = useParams();
+  const rows = useMemo(() => rowsOf(changes), [changes]);
   const columns = COLUMNS.filter(({ title }) => !ns || title !== "Namespace");
   const isSelected = (change: Change) => change.changeRevision === Number(selected);
-  return <DataTable label="Changes" rows={changes} columns={columns} empty={empty} isSelected={isSelected} />;
+  return <DataTable label="Changes" rows={rows} columns={columns} empty={empty} isSelected={isSelected} />;
 }

@@ -1,6 +1,7 @@
 // Small labels: a state, an actor, a share of a capacity.
 
 import type { Health, Tone } from "../api/health";
+import { isPerson } from "../api/marks";
 import type { Actor } from "../api/types";
 import { visible } from "../format";
 
@@ -18,9 +19,11 @@ export const actorText = (actor: Actor) => visible(actor.impersonator ? `${actor
 
 /** People have a diamond, as on the timeline. */
 export function ActorName({ actor }: { actor: Actor }) {
-  const isPerson = actor.kind === "user";
   return (
-    <span className={isPerson ? "actor person" : "actor"} title={isPerson ? `${actor.client} from ${actor.address}` : actor.kind}>
+    <span
+      className={isPerson(actor) ? "actor person" : "actor"}
+      title={actor.address ? `${actor.client} from ${actor.address}` : actor.kind}
+    >
       {actorText(actor)}
     </span>
   );

@@ -16,6 +16,7 @@ const REFRESH_MS = 10 * SECOND;
 const SKEW_MIN_MS = 2 * SECOND;
 
 interface Live {
+  cluster?: string;
   revision: number;
   /** The server's clock at the last poll. */
   now: number;
@@ -37,8 +38,8 @@ async function poll() {
     const response = await request("/reckon/v1/revision", { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
     const off = Date.parse(response.headers.get("Date") ?? "") - Date.now();
     if (!(Math.abs(off - skew) < SKEW_MIN_MS)) skew = Math.abs(off) >= SKEW_MIN_MS ? off : 0;
-    const { revision }: Revision = await response.json();
-    live = { revision, now: serverNow() };
+    const { revision, cluster }: Revision = await response.json();
+    live = { revision, cluster, now: serverNow() };
     void refresh(wasDisconnected);
   } catch (error) {
     const problem = codeOf(error) === undefined ? "the server does not answer in time" : (error as Error).message;

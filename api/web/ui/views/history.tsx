@@ -12,7 +12,9 @@ import { count, momentText } from "../format";
 import { useParams } from "../state/location";
 
 const PAGE = 100;
-const VERBS = ["create", "update", "patch", "delete"].map((verb): [string, string] => [verb, verb]);
+const VERBS = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue"].map(
+  (verb): [string, string] => [verb, verb],
+);
 
 export function History() {
   const { ns, resource, name, user, verb, labels, field, since } = useParams();
@@ -36,7 +38,7 @@ export function History() {
 
 export function Search({ filter }: { filter: Query }) {
   const { at = "", unfold } = useParams();
-  const search = { ...filter, until: at, unfold: !!unfold };
+  const search = { ...filter, until: at, unfold: !!unfold, summarize: !unfold };
   const query = useInfiniteQuery({
     queryKey: ["history", search],
     queryFn: ({ signal, pageParam }) => searchChanges({ ...search, continue: pageParam }, PAGE, signal),

@@ -1,7 +1,7 @@
-// A container's log, followed live. Logs are on the node and not in history, so the slider only dims the later lines.
+// A container's log, followed live. The slider chooses the run, also of a deleted pod, and dims the later lines.
 
 import { useEffect, useLayoutEffect, useRef, useState } from "react";
-import { request, withQuery } from "../../api/client";
+import { pathAt, request, withQuery } from "../../api/client";
 import { PODS, pathOf } from "../../api/kinds";
 import type { KubeObject } from "../../api/kubernetes";
 import { CheckField, SelectField } from "../../components/fields";
@@ -54,10 +54,10 @@ async function follow(url: string, signal: AbortSignal, show: (log: Log) => void
 export function Logs({ pod }: { pod: KubeObject }) {
   const { containers = [], initContainers = [], ephemeralContainers = [] } = pod.spec ?? {};
   const names = [...containers, ...initContainers, ...ephemeralContainers].map(({ name }) => name);
-  const { container = names[0], previous } = useParams();
+  const { at = "", container = names[0], previous } = useParams();
   const [attempt, setAttempt] = useState(0);
   const query = { container, previous: !!previous, follow: !previous, timestamps: true, tailLines: LINES_MAX };
-  const url = withQuery(`${pathOf(PODS, pod.metadata.namespace, pod.metadata.name)}/log`, query);
+  const url = withQuery(pathAt(at, `${pathOf(PODS, pod.metadata.namespace, pod.metadata.name)}/log`), query);
   if (!pod.spec?.nodeName) return <Notice title="There is no log yet, because the pod has no node" />;
   return (
     <>

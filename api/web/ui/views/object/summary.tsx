@@ -1,11 +1,10 @@
-// An object's metadata, owners and conditions; a workload's owner tree; a node's pods and their requests.
+// An object's metadata, owners and conditions; a pod's containers; a workload's owner tree; a node's pods and their requests.
 
 import { Fragment } from "react";
 import { podHealth } from "../../api/health";
 import { type Kind, keyOf, PODS, pathOf, resourceOf, useKinds } from "../../api/kinds";
 import type { KubeObject, List, Owner } from "../../api/kubernetes";
 import { useAt } from "../../api/queries";
-import { imagesOf } from "../../api/workloads";
 import { Badge, Gauge } from "../../components/labels";
 import { ObjectLink } from "../../components/link";
 import { OWNED, OwnerTree } from "../../components/owner-tree";
@@ -13,6 +12,7 @@ import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";
 import { bytes, clock, cores, quantity, visible } from "../../format";
 import { useParams } from "../../state/location";
+import { Containers } from "./containers";
 
 export function Summary({ kind, object }: { kind: Kind; object: KubeObject }) {
   const { labels = {}, annotations = {}, ownerReferences = [], creationTimestamp, namespace = "" } = object.metadata;
@@ -42,8 +42,8 @@ export function Summary({ kind, object }: { kind: Kind; object: KubeObject }) {
                 <dd>
                   <ObjectLink of={{ resource: "nodes", namespace: "", name: node }}>{node}</ObjectLink>
                 </dd>
-                <dt>Images</dt>
-                <dd>{imagesOf(object)}</dd>
+                <dt>IP</dt>
+                <dd>{object.status?.podIP}</dd>
               </>
             )}
             <Pairs title="Labels" pairs={labels} />
@@ -72,6 +72,7 @@ export function Summary({ kind, object }: { kind: Kind; object: KubeObject }) {
           <OwnerTree kind={kind} object={object} />
         </section>
       )}
+      {resource === "pods" && <Containers pod={object} />}
       {resource === "nodes" && <NodePods node={object} />}
     </div>
   );

@@ -1,8 +1,9 @@
-// Why an object is as it is: what it waits for, why its pod is on this node and not the others, and who caused it.
+// Why an object is as it is at the slider's moment: its diagnosis, what it waits for, its node, and who caused it.
 
 import { keyText } from "../../api/kinds";
 import { useGet } from "../../api/queries";
 import type { Chain, Key, Scheduling } from "../../api/types";
+import { DiagnosisFacts } from "../../components/diagnosis";
 import { ActorName, Badge } from "../../components/labels";
 import { Link } from "../../components/link";
 import { Loaded } from "../../components/states";
@@ -21,12 +22,17 @@ const NO_TRACE: Record<string, string> = {
 export function Why({ of }: { of: Key }) {
   const { at } = useParams();
   // It takes a core of the server, so it does not follow the present.
-  const query = useGet<Chain>("/reckon/v1/why", { ...of, state: true }, false);
+  const query = useGet<Chain>("/reckon/v1/why", { ...of, at, state: true, diagnose: true }, false);
   return (
     <Loaded query={query} what="the explanation">
-      {({ state, ...created }) => (
+      {({ state, diagnosis, ...created }) => (
         <div className="stack">
-          {at && <p className="muted">This tab explains the object's latest state, wherever the slider is.</p>}
+          {diagnosis && (
+            <section className="card" aria-label="Diagnosis">
+              <h2>Diagnosis</h2>
+              <DiagnosisFacts of={diagnosis} />
+            </section>
+          )}
           {!!state?.waiting.length && (
             <section className="card">
               <h2>Waiting</h2>

@@ -1,0 +1,51 @@
+// Health over time, the diagnosis at the slider's moment, and what is left of a deleted pod.
+
+import { expect } from "@playwright/test";
+import { as } from "./cluster";
+import { confirm, openTab, openView, test, withAgent } from "./fixtures";
+import { badRollout, deployment, namespace } from "./objects";
+
+test("an outage is found, explained and undone", async ({ page, cluster }) => {
+  cluster.kubectl("annotate --overwrite namespace kube-system reckon.dev/cluster-name=harbour");
+  cluster.apply([namespace("mill"), deployment("mill", "web", 4), deployment("mill", "cart", 1)], "alice");
+  cluster.kubectl("-n mill label deployment web cart app.kubernetes.io/part-of=store");
+  cluster.kubectl("-n mill rollout status deployment/web");
+  cluster.kubectl(`-n mill ${as("carol")} patch deployment web -p ${badRollout("web")}`);
+  cluster.kubectl(`-n mill ${as("bob")} scale deployment cart --replicas 2`);
+  await page.goto((await cluster.console()).url("health?ns=mill"));
+  await expect(page.getByTitle("Cluster", { exact: true })).toHaveText("harbour");
+  const bands = page.getByRole("region", { name: "store in mill" }).getByRole("listitem");
+  await expect(bands).toHaveCount(2);
+  const outage = bands
+    .filter({ hasText: "web" })
+    .getByRole("button", { name: /^degraded \d+s from/ })
+    .last();
+  await outage.click();
+  const diagnosis = page.getByRole("complementary", { name: "Diagnosis" });
+  await expect(diagnosis).toContainText(/2 of 4 pods are available.*Insufficient cpu.*carol.*500m → 500/);
+  await diagnosis.getByRole("link", { name: /^Undo/ }).click();
+  await confirm(page, "Undo");
+  await expect(page.getByText("Undone:", { exact: true })).toBeVisible();
+  cluster.kubectl("-n mill rollout status deployment/web");
+
+  await openView(page, "Health");
+  await expect(bands.filter({ hasText: "web" }).locator(".period").last()).toHaveClass(/healthy/);
+  await outage.click();
+  await diagnosis.getByRole("heading").getByRole("link").click();
+  await openTab(page, "Why");
+  await expect(page.getByRole("region", { name: "Suspect" })).toContainText("carol");
+  await page.goto(page.url().replace(/\bat=[^&]*/, ""));
+  await expect(page.getByRole("region", { name: "Diagnosis" })).toContainText("No symptom");
+});
+
+withAgent("a deleted pod shows its last exit and its log", async ({ page, cluster }) => {
+  cluster.runScript("flaky", "if mkdir /dev/shm/ran; then echo first run; sleep 2; exit 7; fi; sleep 999");
+  await expect.poll(() => cluster.kubectl("get pod flaky"), { timeout: 60_000 }).toMatch(/1\/1 +Running +1/);
+  const at = cluster.revision();
+  cluster.kubectl("delete pod flaky --grace-period 1");
+  await page.goto((await cluster.console()).url(`object?resource=pods&namespace=default&name=flaky&at=${at}`));
+  await expect(page.getByRole("row", { name: /shell/ })).toContainText(/Running1code 7 \(Error\)/);
+  await openTab(page, "Logs");
+  await page.getByLabel("Before the last restart").check();
+  await expect(page.getByRole("region", { name: "Log" })).toContainText("first run");
+});
