@@ -43,6 +43,7 @@ mod https_proxy;
 mod image;
 mod ingress;
 mod install;
+mod investigation;
 mod ipv6_only;
 mod isolation;
 mod kill_loop;

@@ -81,6 +81,22 @@ fn live_restore_scenarios_exit_with_0() {
 }
 
 #[test]
+fn readable_history_scenarios_exit_with_0() {
+    let mut cluster = one_server();
+    pass(
+        &cluster,
+        [
+            "certificate-in-history.sh",
+            "history-shows-the-change.sh",
+            "hold-list.sh",
+            "why-refused-pods.sh",
+            "operator-noise.sh",
+        ],
+    );
+    cluster.stop();
+}
+
+#[test]
 fn guard_scenarios_exit_with_0() {
     let mut cluster = one_server();
     crate::isolation::limit_memory(&cluster, "server-1");

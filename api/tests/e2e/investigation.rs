@@ -1,0 +1,34 @@
+//! Runs the scripts of `api/tests/investigation`: `why`, `plan`, the access history and the other questions about the past.
+
+use crate::cluster::reckon;
+use crate::script::{TESTS, passes};
+
+#[test]
+fn eleven_questions_have_an_answer_in_one_command() {
+    passes("investigation/questions", &[reckon()]);
+}
+
+#[test]
+fn why_names_the_change_behind_ten_incidents() {
+    passes("investigation/incidents", &[reckon()]);
+}
+
+#[test]
+fn plans_cover_volumes_rights_and_past_changes() {
+    if prerequisites::program("helm").is_some() {
+        passes("investigation/plans", &[reckon()]);
+    }
+}
+
+#[test]
+fn full_a_hundred_random_plans_come_true() {
+    let (cluster, script) = (
+        format!("{TESTS}/with-cluster"),
+        format!("{TESTS}/investigation/random_plans.py"),
+    );
+    let mut command = std::process::Command::new(cluster);
+    command
+        .args([reckon(), &script, reckon(), "1", "100"])
+        .env("RECKON_UP", "--servers 1 --agents 0 --simulated-nodes 4");
+    assert!(command.status().unwrap().success());
+}
