@@ -213,9 +213,9 @@ pub struct RequestOutcome {
 pub struct Revision {
     /// It includes every write that was acknowledged before the request.
     pub revision: u64,
-    /// The cluster's name, for people.
-    #[serde(default)]
-    pub cluster: String,
+    /// The cluster's name, for people, if it was asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
 }
 
 /// A resource that is or was served.

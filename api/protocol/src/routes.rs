@@ -88,7 +88,7 @@ pub const ROUTES: &[Route] = &[
         required("resource", Text, "A plural, kind or short name."),
         NAMESPACE,
     ]),
-    route("GET", "revision", "Get the cluster's revision", &[Json(of::<Revision>)]),
+    route("GET", "revision", "Get the cluster's revision", &[Json(of::<Revision>)]).query(&[optional("cluster", Flag, "Adds the cluster's name.")]),
     route("GET", "openapi.json", "Get this document", &[Json(of::<Value>)]),
     route("POST", "apply", "Apply manifests as one event", &[Json(of::<ApplyResult>)]).body(of::<ApplyRequest>).query(&[
         NAMESPACE,

@@ -45,7 +45,7 @@ pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError
     Ok(Reply::json(
         200,
         &Revision {
-            cluster: cluster_name(&view),
+            cluster: call.query.flag("cluster").then(|| cluster_name(&view)),
             revision: view.revision,
         },
     ))

@@ -16,7 +16,7 @@ const REFRESH_MS = 10 * SECOND;
 const SKEW_MIN_MS = 2 * SECOND;
 
 interface Live {
-  cluster?: string;
+  cluster?: string | null;
   revision: number;
   /** The server's clock at the last poll. */
   now: number;
@@ -35,7 +35,7 @@ export const serverNow = () => Date.now() + skew;
 async function poll() {
   const wasDisconnected = live.problem !== undefined;
   try {
-    const response = await request("/reckon/v1/revision", { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
+    const response = await request("/reckon/v1/revision?cluster=true", { signal: AbortSignal.timeout(POLL_TIMEOUT_MS) });
     const off = Date.parse(response.headers.get("Date") ?? "") - Date.now();
     if (!(Math.abs(off - skew) < SKEW_MIN_MS)) skew = Math.abs(off) >= SKEW_MIN_MS ? off : 0;
     const { revision, cluster }: Revision = await response.json();
