@@ -151,8 +151,7 @@ impl Observed<'_> {
             started: self.started,
             omit_stages: Vec::new(),
             omit_managed_fields: false,
-            // The manifests of `reckon apply` may be Secrets.
-            is_sensitive: bodies::is_sensitive(access) || access.resource == "applies",
+            is_sensitive: bodies::is_sensitive(access),
             annotations: self.annotations.clone(),
         })
     }

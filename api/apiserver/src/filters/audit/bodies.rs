@@ -29,10 +29,13 @@ const PUBLIC_FIELDS: [&str; 16] = [
 ];
 
 /// Whether a request's bodies, and the errors that quote them, may hold a Secret's value or a token.
+/// The manifests of `reckon apply` and `reckon plan` may be Secrets.
 pub(super) fn is_sensitive(access: &Access) -> bool {
     matches!(
         (&*access.group, &*access.resource, &*access.subresource),
-        ("", "secrets", _) | ("", "serviceaccounts", "token") | (_, "tokenreviews", _)
+        ("", "secrets", _)
+            | ("", "serviceaccounts", "token")
+            | (_, "tokenreviews" | "applies" | "plans", _)
     )
 }
 
@@ -150,6 +153,18 @@ mod tests {
             redact(&mut body, true, false);
             let text = body.to_string();
             assert!(!text.contains("hush") && text.contains(kept), "{text}");
+        }
+    }
+
+    #[test]
+    fn requests_with_manifests_are_sensitive() {
+        for (resource, expected) in [("applies", true), ("plans", true), ("holds", false)] {
+            let access = Access {
+                group: "reckon.dev".into(),
+                resource: resource.into(),
+                ..Access::default()
+            };
+            assert_eq!(is_sensitive(&access), expected, "{resource}");
         }
     }
 
