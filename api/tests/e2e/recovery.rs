@@ -245,7 +245,8 @@ fn a_disk_that_lags_says_what_is_missing() {
     );
     let shown = offline(&copy, &["--inspect"]);
     let head = format!(
-        "server {number} ({lags}) of cluster {}\nlast term {}, last log entry {}.{}\n",
+        "server {number} ({lags}) of cluster {} (Raft group {})\nlast term {}, last log entry {}.{}\n",
+        seen["clusterId"].as_str().unwrap(),
         seen["cluster"].as_str().unwrap(),
         seen["term"],
         seen["lastTerm"],

@@ -170,12 +170,14 @@ fn check_times(cluster: &Cluster) {
 
 fn check_kubectl_errors(cluster: &Cluster) {
     for (moment, cause) in [
-        ("10m", "is not a revision or a time"),
+        ("soon", "is not a revision or a time"),
+        ("10d", "is before this cluster's first event"),
         (
             "2020-01-01T00:00:00Z",
             "is before this cluster's first event",
         ),
-        ("1798283540", "is in the future"),
+        ("1598283540", "is before this cluster's first event"),
+        ("99000000", "is in the future"),
     ] {
         let server = format!("https://127.0.0.1:{}/at/{moment}", cluster.port);
         let text = said_by(&cluster.kubectl_with(&["--server", &server, "get", "cm"], ""));

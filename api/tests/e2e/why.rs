@@ -78,6 +78,8 @@ fn check_scores(cluster: &Cluster) -> u64 {
         Vec::from_iter(candidates.unwrap().iter().map(fit)),
         expected
     );
+    let diagnosis = answer.as_object_mut().unwrap().remove("diagnosis");
+    assert!(diagnosis.is_some_and(|found| found["causes"].is_array()));
     let released = cluster
         .api(1)
         .get("/reckon/v1/why?resource=pods&name=bound");

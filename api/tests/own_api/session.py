@@ -81,7 +81,7 @@ class Session(contextlib.ExitStack):
 
     def answers(self) -> dict[str, Any]:
         events = self.do(f"GET events?from={self.last_released + 1}&limit=1000")["items"]
-        writes = [event["first"] for event in events if event["actor"]["kind"] == "user"]
+        writes = [event["first"] for event in events if event["actor"]["kind"] == "user" and event["intentText"] != "record an access"]
 
         def stable(value: Any, path: str, by_type: list[str]) -> Any:
             if any(path.endswith(f".{name}") for name in by_type) and not isinstance(value, list):

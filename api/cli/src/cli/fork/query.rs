@@ -88,7 +88,7 @@ async fn read(
     ));
     let connection = query.connection();
     (connection.kubeconfig, connection.context) = (Some(directory.root().join(ADMIN_FILE)), None);
-    connection.overrides = Default::default();
+    *connection.overrides = Default::default();
     let (socket, kms) = (serve::bind(0)?, source.kms_endpoint.as_deref());
     let ask = async |_: serve::Ready| query.run().await.map_err(without_hint);
     let code = serve::with_server(socket, directory, &forked, kms, interrupts.next(), ask).await?;

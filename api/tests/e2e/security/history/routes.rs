@@ -81,6 +81,7 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
                 "field=metadata",
                 "user=admin",
                 "limit=1",
+                "access=true",
             ];
             [
                 with(&scopes, "unfold=true&objects=true&limit=1000"),
@@ -90,7 +91,7 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
         }
         "why" => {
             let from = revisions.map(|revision| format!("{}&revision={revision}", OWN[1]));
-            from.chain(with(&OWN, "state=true")).collect()
+            from.chain(with(&OWN, "state=true&diagnose=true")).collect()
         }
         "effects" => revisions
             .map(|at| format!("namespace=shop&revision={at}"))
@@ -107,6 +108,23 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
             &["verbose=true", "breakOn=zb/a", "breakOn=pod/victim"],
             &format!("namespace=shop&from={start}"),
         ),
+        "health" => with(&scopes[..2], &format!("from={start}")),
+        "rights" => with(
+            &["user=ann", "user=auditor", "user=admin"],
+            "namespace=shop",
+        ),
+        "plan" => {
+            let delete = |resource, namespace, name| json!({"delete": [{"resource": resource, "namespace": namespace, "name": name}]});
+            let bodies = [
+                files("shop", "prices2"),
+                delete("pods", "shop", "victim"),
+                delete("namespaces", "", "shop"),
+                json!({"lose": "!absent"}),
+            ];
+            return bodies
+                .map(|body| ("namespace=shop".to_owned(), body))
+                .into();
+        }
         "resource" => with(&["resource=zb", "resource=deploy"], "namespace=shop"),
         "revision" | "openapi.json" => vec![String::new()],
         "restore" => {
@@ -147,7 +165,8 @@ fn check_naming_the_other(teams: &Teams, path: &str, send: &dyn Fn(&str, &Value)
         let restore = json!({"at": past.to_string(), "dryRun": true, "namespace": namespace, "resource": "configmaps", "name": name});
         let answer = match path.trim_start_matches(PREFIX) {
             "restore" => send("namespace=shop", &restore),
-            "apply" => send("namespace=shop&fieldManager=m", &files(namespace, name)),
+            "apply" | "plan" => send("namespace=shop&fieldManager=m", &files(namespace, name)),
+"rights" => send(&format!("user=ann&namespace={namespace}"), &Value::Null),
             "changes" => send(&object, &Value::Null),
             _ => send(&format!("{object}&from={past}"), &Value::Null),
         };
