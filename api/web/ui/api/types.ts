@@ -2823,9 +2823,9 @@ export interface Revision {
    */
   revision: number;
   /**
-   * The cluster's name, for people.
+   * The cluster's name, for people, if it was asked for.
    */
-  cluster: string;
+  cluster?: string | null;
 }
 
 /**
