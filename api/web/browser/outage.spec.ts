@@ -10,6 +10,9 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   cluster.apply([namespace("mill"), deployment("mill", "web", 4), deployment("mill", "cart", 1)], "alice");
   cluster.kubectl("-n mill label deployment web cart app.kubernetes.io/part-of=store");
   cluster.kubectl("-n mill rollout status deployment/web");
+  // The new pods would not fit on this node either, so its cordon is no cause.
+  const node = cluster.kubectl("-n mill get pods -l app=web -o jsonpath={.items[0].spec.nodeName}");
+  cluster.kubectl(`${as("bob")} cordon ${node}`);
   cluster.kubectl(`-n mill ${as("carol")} patch deployment web -p ${badRollout("web")}`);
   cluster.kubectl(`-n mill ${as("bob")} scale deployment cart --replicas 2`);
   await page.goto((await cluster.console()).url("health?ns=mill"));
@@ -23,7 +26,9 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   await outage.click();
   const diagnosis = page.getByRole("complementary", { name: "Diagnosis" });
   await expect(diagnosis).toContainText(/2 of 4 pods are available.*Insufficient cpu.*carol.*500m → 500/);
-  await diagnosis.getByRole("link", { name: /^Undo/ }).click();
+  await expect(diagnosis.getByRole("region", { name: "Cause" })).toHaveCount(0);
+  await diagnosis.getByRole("link", { name: /^Undo/ }).first().click();
+  cluster.kubectl(`uncordon ${node}`);
   await confirm(page, "Undo");
   await expect(page.getByText("Undone:", { exact: true })).toBeVisible();
   cluster.kubectl("-n mill rollout status deployment/web");
@@ -33,7 +38,7 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   await outage.click();
   await diagnosis.getByRole("heading").getByRole("link").click();
   await openTab(page, "Why");
-  await expect(page.getByRole("region", { name: "Suspect" })).toContainText("carol");
+  await expect(page.getByRole("region", { name: "Suspect" }).first()).toContainText("carol");
   await page.goto(page.url().replace(/\bat=[^&]*/, ""));
   await expect(page.getByRole("region", { name: "Diagnosis" })).toContainText("No symptom");
 });

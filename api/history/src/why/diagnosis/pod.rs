@@ -145,8 +145,9 @@ fn unscheduled(case: &mut Case, pod: &Decoded, template: &Template) -> Checked<(
             .iter()
             .map(|pod| Key::node_object(text(&pod.value["spec"]["nodeName"]))),
     );
-    // The scheduler's message counts nodes without naming them. Only of one that ran these pods is it known that it would fit.
-    let rank = if nodes.is_empty() {
+    // The scheduler's message counts nodes without naming them. Only of one that ran a pod with the same needs is it known that it would fit.
+    let differs = |other: &Decoded| needs(&other.value["spec"]) != needs(spec);
+    let rank = if case.working.iter().all(differs) {
         Rank::Related
     } else {
         Rank::Named
@@ -183,25 +184,7 @@ fn unscheduled(case: &mut Case, pod: &Decoded, template: &Template) -> Checked<(
             )?),
         }
     }
-    let placement = |spec: &Value| {
-        let fields = [
-            "nodeSelector",
-            "affinity",
-            "tolerations",
-            "topologySpreadConstraints",
-            "schedulerName",
-            "schedulingGates",
-            "volumes",
-        ];
-        json!([
-            fields.map(|field| &spec[field]),
-            Vec::from_iter(
-                items(&spec["containers"])
-                    .iter()
-                    .map(|container| &container["resources"])
-            )
-        ])
-    };
+    let placement = |spec: &Value| json!([needs(spec), spec["volumes"]]);
     template.follow(
         case,
         &placement,
@@ -215,6 +198,21 @@ fn unscheduled(case: &mut Case, pod: &Decoded, template: &Template) -> Checked<(
         "it set the number of pods",
     )
     .map(drop)
+}
+
+/// What a pod needs of a node, apart from its volumes, which differ between the pods of one template.
+fn needs(spec: &Value) -> Value {
+    let fields = [
+        "nodeSelector",
+        "affinity",
+        "tolerations",
+        "topologySpreadConstraints",
+        "schedulerName",
+        "schedulingGates",
+    ];
+    let containers = items(&spec["containers"]).iter();
+    let resources = Vec::from_iter(containers.map(|container| &container["resources"]));
+    json!([fields.map(|field| &spec[field]), resources])
 }
 
 fn selects(spec: &Value, node: &Value) -> bool {
