@@ -150,16 +150,25 @@ async fn deliver(
 pub async fn splice(client: impl AsyncRead + AsyncWrite, backend: impl AsyncRead + AsyncWrite) {
     let (mut from_client, mut to_client) = split(client);
     let (mut from_backend, mut to_backend) = split(backend);
-    let mut input = pin!(async {
+    let input = async {
         if copy(&mut from_client, &mut to_backend).await.is_err() {
             let _ = copy(&mut from_client, &mut sink()).await;
         }
         let _ = timeout(BACKEND_LINGER, to_backend.shutdown()).await;
-    });
-    let mut output = pin!(async {
+    };
+    let output = async {
         let _ = copy(&mut from_backend, &mut to_client).await;
         to_client.shutdown().await
-    });
+    };
+    both_directions(input, output).await;
+}
+
+/// Runs the two directions of a connection until one ends, and then gives the other time to finish.
+pub async fn both_directions(
+    input: impl Future<Output = ()>,
+    output: impl Future<Output = std::io::Result<()>>,
+) {
+    let (mut input, mut output) = (pin!(input), pin!(output));
     tokio::select! {
         () = &mut input => {
             let _ = timeout(BACKEND_LINGER, output).await;

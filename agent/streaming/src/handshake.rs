@@ -15,6 +15,7 @@ use tokio::time::timeout;
 use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::relay::{Framing, relay};
 use crate::{Channels, Service, remote_command, websocket};
 
 const CHANNEL_V5: &str = "v5.channel.k8s.io";
@@ -29,6 +30,7 @@ type Error = Box<dyn std::error::Error + Send + Sync>;
 #[derive(Clone, Copy)]
 enum Mode {
     PassThrough,
+    Relay(Framing),
     ChannelV5(Channels),
     TunnelledSpdy,
 }
@@ -45,14 +47,18 @@ impl Mode {
             Service::PortForward if offered.contains(&TUNNELLED_PORT_FORWARD) => {
                 Self::TunnelledSpdy
             }
-            _ => Self::PassThrough,
+            Service::RemoteCommand(_) if headers.contains_key(header::SEC_WEBSOCKET_KEY) => {
+                Self::Relay(Framing::WebSocket)
+            }
+            Service::RemoteCommand(_) => Self::Relay(Framing::Spdy),
+            Service::PortForward => Self::PassThrough,
         }
     }
 
     /// The WebSocket protocol with the client, and the SPDY protocol with the runtime.
     fn translation(self) -> Option<(&'static str, &'static str)> {
         match self {
-            Self::PassThrough => None,
+            Self::PassThrough | Self::Relay(_) => None,
             Self::ChannelV5(_) => Some((CHANNEL_V5, "v4.channel.k8s.io")),
             Self::TunnelledSpdy => Some((TUNNELLED_PORT_FORWARD, "portforward.k8s.io")),
         }
@@ -97,6 +103,7 @@ pub async fn serve(
     let (client, runtime) = (TokioIo::new(client), TokioIo::new(runtime));
     match mode {
         Mode::PassThrough => splice(client, runtime).await,
+        Mode::Relay(framing) => relay(framing, client, runtime).await,
         Mode::TunnelledSpdy => {
             splice(websocket::bytes(websocket::accept(client).await), runtime).await
         }

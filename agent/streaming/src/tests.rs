@@ -177,3 +177,58 @@ async fn handshake_without_a_key_is_refused() {
     client.write_all(request.as_bytes()).await.unwrap();
     assert!(read_head(&mut client).await.starts_with("HTTP/1.1 400"));
 }
+
+#[tokio::test(start_paused = true)]
+async fn pings_are_answered_and_never_reach_the_runtime() {
+    let spdy_ping = |id| vec![0x80, 3, 0, 6, 0, 0, 0, 4, 0, 0, 0, id];
+    let websocket_frames = [
+        &b"\x82\x81maskx"[..],
+        b"\x82\xfe\x01\x00mask",
+        &[0x89; 256],
+        b"\x82\x7f\0\0\0\0\0\0\x02\0",
+        &[0x89; 512],
+    ];
+    for (header, ping, pong, frames) in [
+        (
+            "Upgrade: SPDY/3.1",
+            spdy_ping(1),
+            spdy_ping(1),
+            [spdy::data(1, &spdy_ping(3)), spdy::fin(1), spdy_ping(2)].concat(),
+        ),
+        (
+            "Upgrade: websocket\r\nSec-WebSocket-Key: a",
+            b"\x89\x85    HELLO".to_vec(),
+            b"\x8a\x05hello".to_vec(),
+            websocket_frames.concat(),
+        ),
+    ] {
+        let (mut client, mut runtime) = start(TERMINAL);
+        let request =
+            format!("GET / HTTP/1.1\r\nHost: a\r\nConnection: Upgrade\r\n{header}\r\n\r\n");
+        client.write_all(request.as_bytes()).await.unwrap();
+        read_head(&mut runtime).await;
+        runtime.write_all(SWITCHING.as_bytes()).await.unwrap();
+        read_head(&mut client).await;
+
+        // The ping arrives in the middle of a frame of output, and its answer must not split that frame.
+        let pause = || tokio::time::sleep(std::time::Duration::from_secs(1));
+        let (most, last) = frames.split_at(frames.len() - 1);
+        runtime.write_all(most).await.unwrap();
+        pause().await;
+        client
+            .write_all(&[&frames[..], &ping, &frames].concat())
+            .await
+            .unwrap();
+        pause().await;
+        runtime.write_all(last).await.unwrap();
+        pause().await;
+        runtime.shutdown().await.unwrap();
+
+        let (mut output, mut input) = (Vec::new(), Vec::new());
+        client.read_to_end(&mut output).await.unwrap();
+        drop(client);
+        runtime.read_to_end(&mut input).await.unwrap();
+        assert_eq!(output, [&frames[..], &pong].concat(), "{header}");
+        assert_eq!(input, frames.repeat(2), "{header}");
+    }
+}

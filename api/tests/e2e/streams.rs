@@ -118,6 +118,33 @@ fn exec_attach_cp_and_port_forward() {
     }
 }
 
+/// A ping must not cost the output that is unread when the command ends. Which size leaves its end in the runtime's
+/// socket depends on the buffers on the way.
+#[test]
+fn full_a_slow_reader_gets_all_output() {
+    let cluster = start();
+    let kubectl = Kubectl {
+        cluster: &cluster,
+        server: SERVERS[0],
+        websockets: false,
+    };
+    let sizes = [2u64, 4, 5, 6, 7, 8, 9, 10, 12, 14, 16].map(|mib| mib << 20);
+    let mut readers = sizes.map(|size| {
+        let size = size.to_string();
+        let mut command =
+            kubectl.command(&["exec", "host", "--", "head", "-c", &size, "/dev/zero"]);
+        command.stdout(Stdio::piped()).spawn().unwrap()
+    });
+    // All buffers fill before the first ping, which comes after 5 s.
+    std::thread::sleep(Duration::from_secs(15));
+    let received = readers.each_mut().map(|child| {
+        let bytes = std::io::copy(child.stdout.as_mut().unwrap(), &mut std::io::sink()).unwrap();
+        assert!(child.wait().unwrap().success());
+        bytes
+    });
+    assert_eq!(received, sizes);
+}
+
 #[test]
 fn full_websocket_clients_proxy_and_limits() {
     let cluster = start();
