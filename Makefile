@@ -48,7 +48,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
-	compatibility conformance release release-pgo package bench-kubernetes bench-log bench-network bench-node bench-recovery bench-isolation bench-growth bench-console clean target sudo \
+	compatibility conformance release release-pgo package bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
 help:
@@ -70,7 +70,9 @@ help:
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
-	@echo "make bench-kubernetes  measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
+	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
+	@echo "make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
+	@echo "make bench-soak        check that memory levels off under an hour of churn"
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
 	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
@@ -169,10 +171,16 @@ test-release test-release-pgo: test-%: % tools
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) $(END_TO_END)
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
-bench-kubernetes: release packages-run packages-test sudo
-	@$(FETCH) kubectl kube-apiserver etcd go
-	@CGO_ENABLED=0 GOCACHE=$(CACHE)/go go build -C simulations/benchmarks/kubebench -buildvcs=false -o $(CACHE)/bin/kubebench .
+bench bench-kubernetes: release kubebench packages-run packages-test sudo
+	@$(FETCH) kubectl kube-apiserver etcd
 	@.ci/isolated simulations/benchmarks/peers/compare.py $(RELEASE) $(ARGS)
+
+bench-scale bench-soak: bench-%: release kubebench packages-run sudo
+	@.ci/isolated simulations/benchmarks/long/$*.py $(RELEASE) $(ARGS)
+
+kubebench:
+	@$(FETCH) go
+	@export CGO_ENABLED=0 GOCACHE=$(CACHE)/go && cd simulations/benchmarks/kubebench && go build -buildvcs=false -o $(CACHE)/bin/kubebench .
 
 BENCH := all
 bench-log: release-pgo

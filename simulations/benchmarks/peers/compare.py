@@ -1,10 +1,10 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule] [--json OUT].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
 """
-import argparse, contextlib, json, os, pathlib, subprocess, sys, tempfile, time
+import argparse, contextlib, json, os, pathlib, statistics, subprocess, sys, tempfile, time
 
 HERE = pathlib.Path(__file__).resolve().parent
 # (row, kubebench arguments, field, whether more is better)
@@ -25,6 +25,7 @@ LOADS = {
         ("pod table, pages of 500, ms", "list -kind pod -repeat 10 -c 1 -table -limit 500", "p50_ms", False),
         ("pod list by label, ms", "list -kind pod -repeat 50 -c 1 -labels app=other", "p50_ms", False),
         ("pod list by node, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
+        ("pod list of a busy node, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=kb-node-1", "p50_ms", False),
         ("pod creates/s", "create -ns patched -kind pod -n 1000 -c 16", "ops_per_sec", True),
         ("pod patches/s", "patch -ns patched -kind pod -n 2000 -objs 1000 -c 16", "ops_per_sec", True),
         ("Secret creates/s", "create -kind secret -size 16384 -n 1000 -c 16", "ops_per_sec", True),
@@ -37,6 +38,8 @@ LOADS = {
         ("pods bound/s, 1,000 nodes", "schedule -nodes 1000 -pods 5000 -c 64", "bound_per_sec", True),
         ("list of 5,000 pods, p50 ms", "list -kind pod -repeat 10 -c 1", "p50_ms", False),
         ("1,000 replicas bound, s", "rollout -ns rolled -replicas 1000", "seconds_all_bound", False),
+        ("rollout to 1,000 node watches, s", "nodewatch -nodes 1000 -replicas 1000", "seconds", False),
+        ("pod list by node, 7,000 pods, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
     ],
 }
 
@@ -82,22 +85,34 @@ def measure(start, part):
         return figures
 
 
+def summary(values: list[float]) -> str:
+    """The median and the range."""
+    median = statistics.median(values)
+    digits = 0 if median >= 100 else 1 if median >= 1 else 2
+    return f"{median:,.{digits}f} ({min(values):,.{digits}f} to {max(values):,.{digits}f})"
+
+
 def main():
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
     parser.add_argument("--only", choices=LOADS)
     parser.add_argument("--json", type=pathlib.Path)
+    parser.add_argument("--chart", type=pathlib.Path)
+    parser.add_argument("--runs", type=int, default=3)
     args = parser.parse_args()
     more_is_better = {row for loads in LOADS.values() for row, _, _, more in loads if more}
     ratios = {}
-    print(f"{'':32}{'Kubernetes':>12}{'Reckon':>12}{'ratio':>8}")
+    print("| | Kubernetes | Reckon | Times better |\n|---|---|---|---|")
     for part in [args.only] if args.only else LOADS:
-        theirs, ours = measure(kubernetes, part), measure(lambda folder: reckon(folder, args.program), part)
-        for row in theirs:
-            ratios[row] = ours[row] / theirs[row] if row in more_is_better else theirs[row] / ours[row]
-            print(f"{row:32}{theirs[row]:12.1f}{ours[row]:12.1f}{ratios[row]:8.2f}", flush=True)
+        runs = [(measure(kubernetes, part), measure(lambda folder: reckon(folder, args.program), part)) for _ in range(args.runs)]
+        for row in [row for row in runs[0][0] if row not in ratios]:
+            theirs, ours = ([run[system][row] for run in runs] for system in (0, 1))
+            ratios[row] = [our / their if row in more_is_better else their / our for their, our in zip(theirs, ours)]
+            print(f"| {row} | {summary(theirs)} | {summary(ours)} | {summary(ratios[row])} |", flush=True)
     if args.json:
-        args.json.write_text(json.dumps(ratios, indent=1))
+        args.json.write_text(json.dumps({row: statistics.median(values) for row, values in ratios.items()}, indent=1))
+    if args.chart:
+        args.chart.write_bytes(subprocess.check_output([HERE.parent / "chart.py"], input=json.dumps(ratios).encode()))
 
 
 if __name__ == "__main__":

@@ -1,0 +1,89 @@
+"""Three servers and simulated nodes on this machine, and a client for them."""
+
+import base64
+import contextlib
+import http.client
+import json
+import pathlib
+import re
+import ssl
+import subprocess
+import tempfile
+import threading
+import time
+from collections.abc import Callable, Iterator
+from typing import Any
+
+SERVERS = range(3)
+FIRST_PORT = 26543
+Json = dict[str, Any]
+
+
+class Cluster:
+    def __init__(self, folder: pathlib.Path) -> None:
+        self.folder = folder
+        self.kubeconfig = folder / "admin.kubeconfig"
+        pem = {name: base64.b64decode(data).decode() for name, data in re.findall(r"([a-z-]+)-data: (\S+)", self.kubeconfig.read_text())}
+        (folder / "client.pem").write_text(pem["client-certificate"] + pem["client-key"])
+        self.tls = ssl.create_default_context(cadata=pem["certificate-authority"])
+        self.tls.load_cert_chain(folder / "client.pem")
+        self.connections: dict[tuple[int, int], tuple[http.client.HTTPSConnection, float]] = {}
+
+    def connect(self, server: int) -> http.client.HTTPSConnection:
+        return http.client.HTTPSConnection("127.0.0.1", FIRST_PORT + server, context=self.tls, timeout=90)
+
+    def send(self, method: str, path: str, body: Json | None = None, server: int = 0) -> bytes:
+        """Each thread keeps a connection to each server, unless that may have been closed as idle."""
+        key = (threading.get_ident(), server)
+        connection, used = self.connections.pop(key, (None, 0.0))
+        if connection is None or time.monotonic() - used > 5:
+            connection = self.connect(server)
+        content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
+        connection.request(method, path, json.dumps(body) if body else None, {"Content-Type": content_type})
+        response = connection.getresponse()
+        answer = response.read()
+        self.connections[key] = (connection, time.monotonic())
+        if response.status >= 300:
+            raise RuntimeError(f"{method} {path}: {response.status} {answer[:400]!r}")
+        return answer
+
+    def get(self, path: str, server: int = 0) -> Json:
+        return dict(json.loads(self.send("GET", path, server=server)))
+
+    def pid(self, server: int) -> int:
+        return int((self.folder / f"server-{server + 1}.pid").read_text())
+
+    def resident_mb(self) -> list[int]:
+        statuses = [pathlib.Path(f"/proc/{self.pid(server)}/status").read_text() for server in SERVERS]
+        return [int(status.split("VmRSS:")[1].split()[0]) * 1024 // 10**6 for status in statuses]
+
+
+@contextlib.contextmanager
+def start(program: str, nodes: int) -> Iterator[Cluster]:
+    with tempfile.TemporaryDirectory() as folder:
+        flags = ["--agents=0", f"--simulated-nodes={nodes}", f"--api-port={FIRST_PORT}", "--no-restart"]
+        with subprocess.Popen([program, "up", "--data-dir", folder, *flags], stdout=subprocess.PIPE, text=True) as up:
+            try:
+                if not any(line.startswith("ready: ") for line in up.stdout or ()):
+                    raise RuntimeError("reckon up did not get ready")
+                yield Cluster(pathlib.Path(folder))
+            finally:
+                up.terminate()
+
+
+def wait_until(what: str, holds: Callable[[], bool], seconds: float = 600) -> None:
+    deadline = time.monotonic() + seconds
+    while not holds():
+        if time.monotonic() > deadline:
+            raise TimeoutError(f"{what}: not within {seconds} s")
+        time.sleep(0.5)
+
+
+def pod_template(app: str) -> Json:
+    container = {"name": "main", "image": "example.test/app:1", "resources": {"requests": {"cpu": "100m", "memory": "128Mi"}}}
+    return {"metadata": {"labels": {"app": app}}, "spec": {"containers": [container]}}
+
+
+def deployment(name: str, replicas: int) -> Json:
+    spec = {"replicas": replicas, "selector": {"matchLabels": {"app": name}}, "template": pod_template(name)}
+    return {"metadata": {"name": name}, "spec": spec}

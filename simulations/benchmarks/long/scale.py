@@ -1,0 +1,123 @@
+#!/usr/bin/env python3
+"""Fills three servers with simulated nodes and running pods, and measures memory, latency, lists of the past and a failover."""
+
+import argparse
+import concurrent.futures
+import functools
+import itertools
+import json
+import os
+import random
+import signal
+import subprocess
+import time
+
+from local_cluster import (
+    FIRST_PORT,
+    SERVERS,
+    Cluster,
+    Json,
+    deployment,
+    start,
+    wait_until,
+)
+
+DEPLOYMENTS, REPLICAS = 100, 100
+PODS_PER_NAMESPACE = DEPLOYMENTS * REPLICAS
+ROLLED = "/api/v1/namespaces/team-0"
+
+
+def deployments(team: int) -> str:
+    return f"/apis/apps/v1/namespaces/team-{team}/deployments"
+
+
+def is_rolled_out(cluster: Cluster, team: int) -> bool:
+    return all(
+        one["status"].get("observedGeneration") == one["metadata"]["generation"]
+        and all(one["status"].get(count) == REPLICAS for count in ("replicas", "updatedReplicas", "readyReplicas"))
+        for one in cluster.get(deployments(team))["items"]
+    )
+
+
+def timed(cluster: Cluster, method: str, path: str, body: Json | None = None, server: int = 0) -> float:
+    began = time.monotonic()
+    cluster.send(method, path, body, server)
+    return 1000 * (time.monotonic() - began)
+
+
+def report(what: str, times: list[float]) -> None:
+    p50, p99 = (sorted(times)[(len(times) - 1) * percent // 100] for percent in (50, 99))
+    print(f"{what}: p50 {p50:.0f} ms, p99 {p99:.0f} ms, longest {max(times):.0f} ms, of {len(times)}", flush=True)
+
+
+def fill(cluster: Cluster, teams: int) -> None:
+    before, began = cluster.resident_mb(), time.monotonic()
+    print(f"no pods: {before} MB", flush=True)
+    for team in range(teams):
+        cluster.send("POST", "/api/v1/namespaces", {"metadata": {"name": f"team-{team}"}})
+        for number in range(DEPLOYMENTS):
+            cluster.send("POST", deployments(team), deployment(f"app-{number}", REPLICAS))
+        wait_until("pods ready", functools.partial(is_rolled_out, cluster, team))
+        pods, after = (team + 1) * PODS_PER_NAMESPACE, cluster.resident_mb()
+        each = [round(1000 * (now - then) / pods, 1) for then, now in zip(before, after)]
+        print(f"{pods} pods ready after {time.monotonic() - began:.0f} s: {after} MB, {each} KB a pod", flush=True)
+
+
+def roll_out(cluster: Cluster) -> None:
+    for number in range(DEPLOYMENTS):
+        cluster.send("PATCH", f"{deployments(0)}/app-{number}", {"spec": {"template": {"metadata": {"labels": {"version": "2"}}}}})
+    wait_until("the rollout", lambda: is_rolled_out(cluster, 0))
+
+
+def probe_during_rollout(cluster: Cluster, nodes: int) -> None:
+    times: dict[str, list[float]] = {}
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor() as threads:
+        rollout = threads.submit(roll_out, cluster)
+        for number in itertools.takewhile(lambda _: not rollout.done(), itertools.count()):
+            for what, method, path, body in [
+                ("create", "POST", f"{ROLLED}/configmaps", {"metadata": {"name": f"probe-{number}"}}),
+                ("get", "GET", f"{ROLLED}/configmaps/probe-{number}", None),
+                ("pods of a node", "GET", f"/api/v1/pods?fieldSelector=spec.nodeName=simulated-{number % nodes + 1}", None),
+                ("page of 500 pods", "GET", f"{ROLLED}/pods?limit=500", None),
+            ]:
+                times.setdefault(what, []).append(timed(cluster, method, path, body, number % len(SERVERS)))
+            time.sleep(0.05)
+        rollout.result()
+    print(f"{PODS_PER_NAMESPACE} pods replaced in {time.monotonic() - began:.0f} s")
+    for what, measured in times.items():
+        report(what, measured)
+
+
+def fail_over(cluster: Cluster) -> None:
+    leader = next(server for server in SERVERS if cluster.get("/reckon/v1/status", server)["role"] == "leader")
+    follower = f"https://127.0.0.1:{FIRST_PORT + (leader + 1) % len(SERVERS)}"
+    command = ["kubebench", "failover", f"-kubeconfig={cluster.kubeconfig}", f"-server={follower}", "-seconds=40", "-req-timeout=30s"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as load:
+        time.sleep(5)
+        os.kill(cluster.pid(leader), signal.SIGKILL)
+        result = json.loads(load.communicate()[0])
+    for what in ("write", "bind"):
+        ended = ", and none followed" if result.get(f"{what}_unrecovered") or not result[f"{what}_events"] else ""
+        print(f"kill -9 of the leader: no {what} for {result[f'{what}_longest_gap_ms']:.0f} ms{ended}")
+
+
+def main() -> None:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("--nodes", type=int, default=10_000)
+    parser.add_argument("--pods", type=int, default=300_000, help=f"rounded up to a multiple of {PODS_PER_NAMESPACE}")
+    args = parser.parse_args()
+    with start(args.program, args.nodes) as cluster:
+        fill(cluster, -(-args.pods // PODS_PER_NAMESPACE))
+        first = cluster.get("/reckon/v1/status")["revision"]
+        probe_during_rollout(cluster, args.nodes)
+        revisions = random.Random(1).choices(range(first, cluster.get("/reckon/v1/status")["revision"]), k=100)
+        for team, state in [(0, "replaced since"), (1, "unchanged since")][: -(-args.pods // PODS_PER_NAMESPACE)]:
+            paths = [f"/at/{revision}/api/v1/namespaces/team-{team}/pods" for revision in revisions]
+            report(f"past list of {PODS_PER_NAMESPACE} pods, {state}", [timed(cluster, "GET", path) for path in paths])
+        fail_over(cluster)
+
+
+if __name__ == "__main__":
+    main()
