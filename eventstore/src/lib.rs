@@ -2,7 +2,7 @@
 //!
 //! A `proposal` requests a change, and an `entry` carries proposals through Raft. `apply` checks their expectations, stamps the
 //! objects and updates the `state`. Each accepted proposal becomes an `event`, chained by its `digest`. To this crate an object
-//! is a key, stamps and bytes; only `renewal` looks into a Kubernetes kind.
+//! is a key, stamps and bytes; only `renewal` and `node_index` look into a Kubernetes kind.
 
 mod apply;
 mod body;
@@ -15,6 +15,7 @@ mod entry;
 mod event;
 pub mod json;
 mod key;
+mod node_index;
 mod object;
 mod outcome;
 mod policy;
@@ -37,6 +38,7 @@ pub use digest::{Digest, Salt};
 pub use entry::{Entry, Position};
 pub use event::{ChangeRecord, Envelope, Event, EventKind, Fold, Folded};
 pub use key::{Key, Text};
+pub use node_index::{PODS, node_of};
 pub use object::{Deletion, Object, Stamps};
 pub use outcome::{Outcome, OutcomePosition, OutcomeRecord, Outcomes, Rejection};
 pub use policy::{Retain, RetentionPolicy};

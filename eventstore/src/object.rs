@@ -1,7 +1,8 @@
 //! An object as it is served: one copy of its bytes, shared by reads, lists, watches, agents and the reconcilers' world.
 
-use crate::{Body, Digest, Key, Salt, Time, json};
+use crate::{Body, Digest, Key, Salt, Text, Time, json, node_of};
 use bytes::Bytes;
+use encoding::scan::{Part, Scanner};
 use serde::{Deserialize, Serialize};
 use std::fmt::{self, Write};
 use uuid::Uuid;
@@ -22,6 +23,8 @@ pub struct Object {
     pub salt: Salt,
     /// SHA-256(salt ‖ head ‖ tail), through which the digest chain covers the body.
     pub hash: Digest,
+    /// See [`node_of`].
+    pub node: Text,
 }
 
 /// The metadata that apply sets on an object.
@@ -50,6 +53,11 @@ impl Deletion {
 impl Object {
     /// Puts the stamps into a body.
     pub fn stamp(key: Key, body: &Body, stamps: Stamps, salt: Salt) -> Self {
+        Self::with_hash(key, body, stamps, salt, Digest::of_body(salt, body))
+    }
+
+    /// The same if the body's hash is known, or if the object is never stored.
+    pub fn with_hash(key: Key, body: &Body, stamps: Stamps, salt: Salt, hash: Digest) -> Self {
         let stamped = stamps.to_json();
         let mut bytes = Vec::with_capacity(body.len() + stamped.len());
         bytes.extend_from_slice(&body.head);
@@ -57,12 +65,13 @@ impl Object {
         bytes.extend_from_slice(&body.tail);
         let begin = body.head.len() as u32;
         Self {
+            node: node_of(&key, &bytes),
             key,
             stamps,
             bytes: bytes.into(),
             cut: (begin, begin + stamped.len() as u32),
             salt,
-            hash: Digest::of_body(salt, body),
+            hash,
         }
     }
 
@@ -90,7 +99,7 @@ impl Object {
     /// A copy with another revision. A watch shows a deleted object at the revision of its deletion.
     #[must_use]
     pub fn at_revision(&self, revision: u64) -> Self {
-        Self::stamp(
+        Self::with_hash(
             self.key.clone(),
             &self.body(),
             Stamps {
@@ -98,6 +107,7 @@ impl Object {
                 ..self.stamps
             },
             self.salt,
+            self.hash,
         )
     }
 
@@ -112,7 +122,14 @@ impl Object {
         if self.cut.0 == 0 {
             return serde_json::Value::Null;
         }
-        self.parse(json::MAX_DEPTH)
+        self.parse(&self.bytes, json::MAX_DEPTH)
+    }
+
+    /// Decodes only a part, which is several times faster than [`Self::to_value`].
+    pub fn part(&self, part: &Part) -> serde_json::Value {
+        let mut text = Vec::with_capacity(self.bytes.len());
+        Scanner::new(&self.bytes).copy(part, &mut text);
+        self.parse(&text, json::MAX_DEPTH)
     }
 
     /// The bytes for a reader with serde_json's default depth limit, such as an agent: as stored, except that
@@ -121,11 +138,13 @@ impl Object {
         if self.cut.0 == 0 || !json::text_is_deeper_than(&self.bytes, json::SHALLOW_DEPTH) {
             return self.bytes.clone();
         }
-        self.parse(json::SHALLOW_DEPTH).to_string().into()
+        self.parse(&self.bytes, json::SHALLOW_DEPTH)
+            .to_string()
+            .into()
     }
 
-    fn parse(&self, max_depth: usize) -> serde_json::Value {
-        json::parse(&self.bytes, max_depth).unwrap_or_else(|error| {
+    fn parse(&self, text: &[u8], max_depth: usize) -> serde_json::Value {
+        json::parse(text, max_depth).unwrap_or_else(|error| {
             let (key, revision) = (&self.key, self.revision());
             panic!("stored object {key} at revision {revision} is not JSON: {error}")
         })

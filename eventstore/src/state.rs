@@ -3,6 +3,7 @@
 //! `View` is a persistent value: cloning copies pointers, so a reader holds a whole consistent state at one revision without a lock.
 //! `State` is owned by apply, and adds the retained outcomes to the view.
 
+use crate::node_index::NodeIndex;
 use crate::outcome::Outcomes;
 use crate::table::Table;
 use crate::{Digest, Event, Key, Object, Position, Retain, Retention, Settings, Text, Time};
@@ -50,6 +51,7 @@ pub struct View {
     pub retention: Arc<Retention>,
     pub settings: Arc<Settings>,
     resources: OrdMap<Text, Table>,
+    by_node: NodeIndex,
     sessions: OrdMap<Text, Session>,
 }
 
@@ -102,9 +104,16 @@ impl View {
         &'a self,
         resource: &str,
         from: Bound<(Text, Text)>,
-    ) -> impl Iterator<Item = &'a Arc<Object>> + 'a {
+    ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
         let table = self.resources.get(resource);
         table.map(|table| table.range(from)).into_iter().flatten()
+    }
+
+    /// The pods that are bound to a node, in order, after a (namespace, name).
+    pub fn pods_on(&self, node: Text, after: (Text, Text)) -> impl Iterator<Item = &Arc<Object>> {
+        self.by_node
+            .after(node, after)
+            .filter_map(|key| self.get(&key))
     }
 
     /// How many objects a resource has: exact, without walking them.
@@ -154,11 +163,15 @@ impl View {
             Some(table) => table,
             None => self.resources.entry(key.resource.clone()).or_default(),
         };
-        table.change(key, make)
+        let (before, after) = table.change(key, make);
+        self.by_node.update(key, before.as_deref(), Some(&after));
+        (before, after)
     }
 
     pub(crate) fn remove(&mut self, key: &Key, revision: u64) -> Option<Arc<Object>> {
-        self.resources.get_mut(&key.resource)?.remove(key, revision)
+        let removed = self.resources.get_mut(&key.resource)?.remove(key, revision);
+        self.by_node.update(key, removed.as_deref(), None);
+        removed
     }
 
     /// Makes this view equal to `newer` by replaying the events between the two.
@@ -171,9 +184,9 @@ impl View {
                 }
             }
         }
-        let resources = std::mem::take(&mut self.resources);
         *self = Self {
-            resources,
+            resources: std::mem::take(&mut self.resources),
+            by_node: std::mem::take(&mut self.by_node),
             ..newer.clone()
         };
     }

@@ -2,7 +2,9 @@
 //!
 //! The writes of one round, or of one restore, are admitted over one overlay, so that each sees those before it.
 
-use eventstore::{Change, Expectation, Expected, Key, Mutation, Object, Salt, Stamps, View};
+use eventstore::{
+    Change, Digest, Expectation, Expected, Key, Mutation, Object, Salt, Stamps, View,
+};
 use imbl::OrdMap;
 use std::sync::Arc;
 
@@ -106,11 +108,12 @@ impl Overlay {
                     deletion: None,
                 };
                 let stamps = self.base.get(key).map_or(new, |object| object.stamps);
-                Some(Arc::new(Object::stamp(
+                Some(Arc::new(Object::with_hash(
                     key.clone(),
                     body,
                     stamps,
                     Salt::default(),
+                    Digest::default(),
                 )))
             }
         };

@@ -4,9 +4,12 @@
 //! Depth, weight and errors are bounded. Use this parser for all JSON that a client wrote,
 //! also inside strings: serde_json's depth limit can be bypassed through its raw-value key.
 
+use crate::scan::quote_or_escape;
 use crate::weight::{self, Budget};
+use serde_json::map::Entry;
 use serde_json::{Map, Number, Value};
 use std::collections::BTreeMap;
+use std::fmt::Write;
 
 /// A document and the paths of keys that came more than once (`data.a`); the last one counts.
 #[derive(Debug, PartialEq)]
@@ -171,7 +174,8 @@ impl<'a> Reader<'a> {
             if let Some(offsets) = self.watched.get_mut(&self.path) {
                 offsets.push(self.at);
             }
-            if map.contains_key(&key) && self.repeats < MAX_STRICT_ERRORS {
+            let entry = map.entry(key);
+            if matches!(entry, Entry::Occupied(_)) && self.repeats < MAX_STRICT_ERRORS {
                 self.repeats += 1;
                 let path = reported_path(&self.path).to_owned();
                 if !self.duplicates.contains(&path) {
@@ -181,7 +185,7 @@ impl<'a> Reader<'a> {
             self.space();
             let value = self.value()?;
             self.path.truncate(length);
-            map.insert(key, value);
+            *entry.or_insert(Value::Null) = value;
             self.space();
             match self.peek() {
                 Some(b',') => self.at += 1,
@@ -203,7 +207,7 @@ impl<'a> Reader<'a> {
         }
         loop {
             let length = self.path.len();
-            self.path.push_str(&format!("[{}]", items.len()));
+            let _ = write!(self.path, "[{}]", items.len());
             self.space();
             items.push(self.value()?);
             self.path.truncate(length);
@@ -281,14 +285,14 @@ impl<'a> Reader<'a> {
         self.at += 1;
         let mut bytes = Vec::new();
         loop {
-            let start = self.at;
-            while self
-                .peek()
-                .is_some_and(|c| c != b'"' && c != b'\\' && c >= 0x20)
-            {
-                self.at += 1;
+            let rest = &self.text[self.at..];
+            let mut plain = &rest[..quote_or_escape(rest).unwrap_or(rest.len())];
+            // Unlike a search, a minimum is vectorized.
+            if plain.iter().copied().fold(u8::MAX, u8::min) < b' ' {
+                plain = plain.split(|c| *c < b' ').next().unwrap_or_default();
             }
-            bytes.extend_from_slice(&self.text[start..self.at]);
+            self.at += plain.len();
+            bytes.extend_from_slice(plain);
             match self.peek() {
                 Some(b'"') => {
                     self.at += 1;

@@ -2,10 +2,12 @@
 //!
 //! Clients depend on the exact values and error texts, so every package that reads one of these formats does it here.
 
+pub mod base64;
 pub mod duration;
 pub mod go;
 pub mod json;
 pub mod pattern;
+pub mod scan;
 pub mod uri;
 pub mod weight;
 pub mod yaml;

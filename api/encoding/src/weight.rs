@@ -2,6 +2,7 @@
 //!
 //! Limits on memory are stated in weight. Reconcilers decide by it, so a change here needs a new `LOGIC`.
 
+use crate::scan::quote_or_escape;
 use serde_json::Value;
 use std::cell::Cell;
 
@@ -32,13 +33,15 @@ pub fn of_json(text: &[u8]) -> usize {
     while let Some(byte) = text.get(at) {
         at += 1;
         match byte {
-            b'"' => {
-                while let Some(byte) = text.get(at).filter(|byte| **byte != b'"') {
-                    at += if *byte == b'\\' { 2 } else { 1 };
-                    weight += 1;
+            b'"' => loop {
+                let rest = text.get(at..).unwrap_or_default();
+                let plain = quote_or_escape(rest).unwrap_or(rest.len());
+                (weight, at) = (weight + plain, at + plain + 1);
+                if rest.get(plain) != Some(&b'\\') {
+                    break;
                 }
-                at += 1;
-            }
+                (weight, at) = (weight + 1, at + 1);
+            },
             b',' => weight += ITEM,
             b'[' | b'{' if !matches!(text.get(at), Some(b']' | b'}')) => {
                 weight += COLLECTION + ITEM

@@ -13,6 +13,7 @@ use super::{Schema, SchemaSet, protobuf, unstructured};
 use encoding::go::{go_json, go_quote};
 use encoding::{json, yaml};
 use serde_json::{Value, json};
+use std::cell::LazyCell;
 use types::error::{FieldError, StatusError};
 
 /// The `fieldValidation` of a request; the server's default is Warn.
@@ -122,7 +123,7 @@ pub fn decode(
         ))
     };
     if schema.definition().is_some() {
-        unstructured::check_type(schema, &value, text, &unrecognized)?;
+        unstructured::check_type(schema, &value, || text, &unrecognized)?;
     }
     let target = match &schema.gvk {
         None => schema,
@@ -209,14 +210,16 @@ fn sort_as_written(text: &[u8], complaints: &mut [String]) {
     });
 }
 
-/// Decodes what a JSON patch or a merge patch has made of an object. Errors are the 422 that the patch handler gives.
+/// Decodes what a JSON patch or a merge patch has made of an object. Errors are the 422 that the patch handler gives. They
+/// show the patched object, for which `patch` is called again.
 pub fn decode_patched(
     schema: &Schema,
-    patched: Value,
+    patch: &dyn Fn() -> Result<Value, StatusError>,
     repeated: Vec<String>,
     validation: FieldValidation,
 ) -> Result<(Value, Vec<String>), StatusError> {
-    let shown = go_json(&patched);
+    let patched = patch()?;
+    let shown = LazyCell::new(|| go_json(&patch().unwrap_or_default()));
     let refuse = |error: String| {
         StatusError::invalid(
             "",
@@ -227,7 +230,7 @@ pub fn decode_patched(
     };
     if schema.definition().is_some() {
         let missing = |error: &str| refuse(error.to_owned());
-        unstructured::check_type(schema, &patched, shown.as_bytes(), &missing)?;
+        unstructured::check_type(schema, &patched, || shown.as_bytes(), &missing)?;
     } else if let Some(wanted) = &schema.gvk {
         let (group, version, kind) = kind_of(&patched, schema).map_err(refuse)?;
         if (&group, &version, &kind) != (&wanted.0, &wanted.1, &wanted.2) {

@@ -20,7 +20,7 @@ pub use custom::SchemaError;
 pub use definition::{Definition, ScalePaths};
 pub use set::{Reference, SchemaSet};
 
-use encoding::json;
+use encoding::{json, scan};
 use serde_json::Value;
 use std::collections::HashMap;
 use std::sync::OnceLock;
@@ -37,8 +37,9 @@ pub struct Schema {
     pub required: Vec<String>,
     /// Fields that the schema does not name are kept (`x-kubernetes-preserve-unknown-fields`).
     pub preserves_unknown: bool,
-    /// The row as compiled, for OpenAPI.
-    pub row: Value,
+    /// The row as compiled, for OpenAPI. It is JSON text, which takes a tenth of the memory. Empty for an anonymous schema.
+    pub row: Box<str>,
+    is_custom: bool,
     /// Set for the kind of a CustomResourceDefinition.
     defined: OnceLock<Box<definition::Defined>>,
 }
@@ -60,7 +61,7 @@ pub enum Shape {
 #[derive(Debug, Default)]
 pub struct Fields {
     list: Vec<Field>,
-    index: HashMap<String, usize>,
+    index: HashMap<String, usize, foldhash::fast::RandomState>,
 }
 
 #[derive(Debug)]
@@ -111,19 +112,20 @@ pub enum Type {
 }
 
 impl Schema {
-    /// The OpenAPI schema that a custom kind was built from. It is kept as text, which takes a tenth of the memory.
+    /// The OpenAPI schema that a custom kind was built from.
     pub fn source(&self) -> Option<Value> {
-        let text = self.row.get("source")?.as_str()?;
+        let text = scan::find(self.row.as_bytes(), &["source"])?;
+        let text: String = serde_json::from_slice(text).ok()?;
         Some(json::parse(text.as_bytes()).ok()?.value)
     }
 
     fn is_custom(&self) -> bool {
-        self.row.get("source").is_some()
+        self.is_custom
     }
 
     /// True for a nested object of a custom kind, which has no name of its own in OpenAPI.
     pub fn is_anonymous(&self) -> bool {
-        self.row.get("anonymous").is_some()
+        self.row.is_empty()
     }
 
     pub fn field(&self, name: &str) -> Option<&Field> {

@@ -5,7 +5,6 @@
 
 mod messages;
 mod read;
-mod scan;
 #[cfg(test)]
 mod tests;
 mod wire;

@@ -1,18 +1,10 @@
 //! Numbers, bytes and times: what of their texts Kubernetes takes, in which form it writes them, and how it refuses the rest.
 
 use base64::Engine;
-use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
 use chrono::{DateTime, SecondsFormat, Utc};
+use encoding::base64::LENIENT;
 use encoding::go::go_quote;
 use serde_json::Number;
-
-/// Kubernetes reads base64 loosely: stray bits in the last symbol do no harm.
-const BASE64: GeneralPurpose = GeneralPurpose::new(
-    &base64::alphabet::STANDARD,
-    GeneralPurposeConfig::new()
-        .with_decode_allow_trailing_bits(true)
-        .with_decode_padding_mode(DecodePaddingMode::RequireCanonical),
-);
 
 /// A number as Go writes it back: `2.0` and `2e3` are integers, and an integer beyond int64 is a float.
 pub(super) fn number(number: Number) -> Number {
@@ -29,18 +21,18 @@ pub(super) fn number(number: Number) -> Number {
 
 /// Base64 in its one form.
 pub(super) fn bytes(text: &str) -> Result<String, String> {
-    let joined: String = text.chars().filter(|c| !matches!(c, '\r' | '\n')).collect();
-    let raw = BASE64.decode(&joined).map_err(|error| {
+    let joined: String = text.split('\n').flat_map(|line| line.split('\r')).collect();
+    let raw = LENIENT.decode(&joined).map_err(|error| {
         let at = match error {
             base64::DecodeError::InvalidByte(at, _)
-            | base64::DecodeError::InvalidLastSymbol(at, _) => at,
+            | base64::DecodeError::InvalidLastSymbol { offset: at, .. } => at,
             base64::DecodeError::InvalidLength(_) | base64::DecodeError::InvalidPadding => {
                 joined.len() / 4 * 4
             }
         };
         format!("illegal base64 data at input byte {at}")
     })?;
-    Ok(BASE64.encode(raw))
+    Ok(LENIENT.encode(raw))
 }
 
 /// A time in its one form; None for Go's zero time, which is written as null.

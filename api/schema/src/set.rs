@@ -1,6 +1,7 @@
 //! A set of named schemas that refer to each other, read from rows in the format of `data/schemas.json`.
 
 use super::{Field, Fields, ListType, Schema, Shape, Type};
+use serde_json::value::RawValue;
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use std::fmt;
@@ -22,23 +23,35 @@ impl SchemaSet {
     /// The schemas of all of Kubernetes' own types, whether or not the catalog serves them.
     pub fn builtin() -> &'static Self {
         static BUILTIN: LazyLock<SchemaSet> = LazyLock::new(|| {
-            let rows = serde_json::from_str(include_str!("data/schemas.json"))
-                .expect("the compiled table is JSON: a test decodes it whole");
-            SchemaSet::read(rows, None)
+            const VALID: &str = "the compiled table is JSON: a test decodes it whole";
+            let rows: BTreeMap<String, &RawValue> =
+                serde_json::from_str(include_str!("data/schemas.json")).expect(VALID);
+            let row = |name: &str| serde_json::from_str(rows[name].get()).expect(VALID);
+            SchemaSet::read_each(rows.keys().cloned().collect(), row, None)
         });
         &BUILTIN
     }
 
     /// Resolves each `ref` among `rows` first, then in `base`.
-    pub(super) fn read(rows: Map<String, Value>, base: Option<&Self>) -> Self {
-        let own: BTreeMap<String, Reference> = rows
-            .keys()
-            .map(|name| (name.clone(), Reference::default()))
-            .collect();
+    pub(super) fn read(mut rows: Map<String, Value>, base: Option<&Self>) -> Self {
+        Self::read_each(
+            rows.keys().cloned().collect(),
+            |name| rows[name].take(),
+            base,
+        )
+    }
+
+    /// Holds one decoded row at a time.
+    fn read_each(
+        names: Vec<String>,
+        mut row: impl FnMut(&str) -> Value,
+        base: Option<&Self>,
+    ) -> Self {
+        let own = BTreeMap::from_iter(names.into_iter().map(|name| (name, Reference::default())));
         let resolve = |name: &str| own.get(name).or_else(|| base?.0.get(name)).cloned();
-        for (name, row) in rows {
-            let slot = &own[&name].0;
-            slot.get_or_init(|| read_schema(name, row, &resolve));
+        for (name, slot) in &own {
+            slot.0
+                .get_or_init(|| read_schema(name.clone(), row(name), &resolve));
         }
         Self(Arc::new(own))
     }
@@ -123,9 +136,10 @@ fn read_schema(name: String, row: Value, resolve: Resolve) -> Schema {
         name,
         // An anonymous schema is never rendered, and a large custom kind has thousands.
         row: match row.get("anonymous") {
-            Some(_) => serde_json::json!({"anonymous": true}),
-            None => row,
+            Some(_) => Box::default(),
+            None => row.to_string().into(),
         },
+        is_custom: row.get("source").is_some(),
         defined: OnceLock::new(),
     }
 }

@@ -18,15 +18,16 @@ const OBJECT_META: &str = "io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta";
 const SHOWN_BYTES_MAX: usize = 1024;
 
 /// A custom resource must name its own type, because no Go type stands in for a missing one. `unrecognized` makes the error for that.
-pub(super) fn check_type(
+pub(super) fn check_type<'a>(
     schema: &Schema,
     value: &Value,
-    body: &[u8],
+    body: impl Fn() -> &'a [u8],
     unrecognized: &dyn Fn(&str) -> StatusError,
 ) -> Result<(), StatusError> {
     let (group, version, kind) = schema.gvk.clone().unwrap_or_default();
     let (expected, found) = (format!("{group}/{version}"), text(&value["apiVersion"]));
     let missing = |field: &str| {
+        let body = body();
         let shown = String::from_utf8_lossy(&body[..body.len().min(SHOWN_BYTES_MAX)]);
         unrecognized(&format!("Object '{field}' is missing in '{shown}'"))
     };

@@ -214,18 +214,19 @@ impl<'a> Walk<'a> {
         &mut self,
         element: &'a Type,
         go: Option<&str>,
-        map: Map<String, Value>,
+        mut map: Map<String, Value>,
     ) -> Result<Value, String> {
         let go = go.map(go_element);
-        let mut sorted = Map::with_capacity(map.len());
-        for (key, value) in map {
-            let length = self.enter_key(&key);
-            let value = self.value(element, go, value)?;
+        for (key, slot) in &mut map {
+            let length = self.enter_key(key);
+            let value = self.value(element, go, slot.take())?;
             self.path.truncate(length);
-            sorted.insert(key, self.or_zero(value, element)?);
+            *slot = self.or_zero(value, element)?;
         }
-        sorted.sort_keys();
-        Ok(Value::Object(sorted))
+        if !map.keys().is_sorted() {
+            map.sort_keys();
+        }
+        Ok(Value::Object(map))
     }
 
     fn named(

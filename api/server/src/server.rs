@@ -442,7 +442,6 @@ impl Parts {
             tasks::spawn("damage-handover", handover::run(replica.clone())),
             tasks::spawn("rebuild", rebuild::run(replica.clone())),
             tasks::spawn("disk-check", disk_check::run(replica.clone())),
-            tasks::spawn("watch-dispatch", dispatch_watches(replica.clone())),
             tasks::spawn("catalog", registry.catalogs().clone().follow()),
         ]);
         if let Some(url) = config.archive.clone() {
@@ -496,11 +495,6 @@ async fn warn_of_certificate_expiry(replica: Replica) {
         }
         tokio::time::sleep(CERTIFICATE_WARNING_EVERY).await;
     }
-}
-
-async fn dispatch_watches(replica: Replica) {
-    let logged_after = |index| replica.node().has_entries_after(index);
-    replica.store().dispatch_watches(logged_after).await;
 }
 
 /// The authority with its key, if this server is to have it.

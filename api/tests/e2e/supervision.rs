@@ -17,7 +17,7 @@ fn a_failed_background_task_ends_its_process() {
     cluster.up();
     cluster.kubectl(&["create", "configmap", "kept"]);
     for (member, task, fault, verb) in [
-        ("server-1", "watch-dispatch", "panic", "panicked"),
+        ("server-1", "catalog", "panic", "panicked"),
         ("server-1", "proposal-batcher", "panic", "panicked"),
         ("server-1", "pruning", "end", "ended unexpectedly"),
         ("agent-1", "session", "panic", "panicked"),

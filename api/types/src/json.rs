@@ -127,6 +127,34 @@ pub fn below(path: &str, key: &str) -> String {
     }
 }
 
+/// Like `==`, but hashes no key while two maps have the same order, as two versions of an object mostly do.
+pub fn equal(left: &Value, right: &Value) -> bool {
+    match (left, right) {
+        (Value::Object(left), Value::Object(right)) => {
+            left.len() == right.len()
+                && left
+                    .iter()
+                    .zip(right)
+                    .all(|((key, value), (other_key, other))| {
+                        let other = if key == other_key {
+                            Some(other)
+                        } else {
+                            right.get(key)
+                        };
+                        other.is_some_and(|other| equal(value, other))
+                    })
+        }
+        (Value::Array(left), Value::Array(right)) => {
+            left.len() == right.len()
+                && left
+                    .iter()
+                    .zip(right)
+                    .all(|(left, right)| equal(left, right))
+        }
+        _ => left == right,
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -207,6 +235,18 @@ mod tests {
             }
             edit(&mut found);
             assert_eq!(found, expected, "row {row}");
+        }
+    }
+
+    #[test]
+    fn equality_ignores_the_order_of_keys_only() {
+        let values = serde_json::json!([
+            {"a": 1, "b": [2, 3]}, {"b": [2, 3], "a": 1}, {"a": 1, "b": [3, 2]}, {"a": 1, "b": [2]}, {"a": 1, "c": [2, 3]}, {"a": 1}, {}, [], null
+        ]);
+        for left in items(&values) {
+            for right in items(&values) {
+                assert_eq!(equal(left, right), left == right, "{left} {right}");
+            }
         }
     }
 }

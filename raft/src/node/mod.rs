@@ -136,11 +136,6 @@ impl Node {
         }
     }
 
-    /// Whether the local log has entries after `index`.
-    pub fn has_entries_after(&self, index: u64) -> bool {
-        self.inner.log.bytes_after(Some(index)) > 0
-    }
-
     /// Watches the status.
     pub fn watch(&self) -> watch::Receiver<Status> {
         self.inner.status.clone()

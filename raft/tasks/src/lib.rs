@@ -1,6 +1,6 @@
 //! Named background tasks whose failure ends the process.
 //!
-//! A server that has lost its watch dispatcher or its archiver still answers health checks, so it must exit and be restarted. Wrap a task
+//! A server that has lost its controllers or its archiver still answers health checks, so it must exit and be restarted. Wrap a task
 //! in [`endless`] or [`finite`] before spawning it; the binary runs its work in [`supervise`]. Aborting a task is no failure.
 //! Tasks that serve one request or connection are not wrapped, so that no client can end the process.
 

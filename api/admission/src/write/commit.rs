@@ -92,7 +92,7 @@ impl Pending {
         if is_removed {
             return Ok(Effect::Removed { marked: false });
         }
-        if self.object == *old {
+        if types::json::equal(&self.object, old) {
             return Ok(Effect::Unchanged);
         }
         if env.origin != Origin::Restore {

@@ -93,6 +93,7 @@ impl Cursor {
                 resource: self.resource.into(),
                 namespace: None,
                 name: None,
+                node: None,
                 from: view.revision,
             };
             watch = store.watch(request).ok();

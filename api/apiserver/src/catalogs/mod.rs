@@ -98,6 +98,7 @@ impl Catalogs {
                 resource: DEFINITIONS.into(),
                 namespace: None,
                 name: None,
+                node: None,
                 from: self.0.store.view().revision,
             };
             let watch = self.0.store.watch(request);

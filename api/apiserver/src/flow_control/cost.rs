@@ -71,7 +71,7 @@ fn may_copy(call: &RequestContext) -> bool {
             .windows(4)
             .any(|word| word == b"copy" || word.starts_with(b"\\u00"));
     }
-    call.info.path == "/reckon/v1/apply"
+    matches!(&*call.info.path, "/reckon/v1/apply" | "/reckon/v1/plan")
         || (content_type.contains("yaml") && body.contains(&b'&') && body.contains(&b'*'))
 }
 
@@ -94,19 +94,21 @@ fn target(call: &RequestContext) -> Option<Target> {
 /// The objects that a list goes through and their bytes, counted as far as it matters. The present stands in for the past.
 fn listed(call: &RequestContext, view: &View) -> Option<(usize, usize)> {
     let target = target(call)?;
-    let selection = Selection::read(&call.query, &target).ok()?;
-    let namespace = Some(target.namespace.as_str()).filter(|namespace| !namespace.is_empty());
-    if let Some(name) = selection.name()
-        && (namespace.is_some() || !target.kind.namespaced)
-    {
-        return Some((1, view.get(&target.key_of(name))?.bytes.len()));
+    let mut selection = Selection::read(&call.query, &target).ok()?;
+    let is_unfiltered = selection.is_empty();
+    // The past has no index by node.
+    let exact = ["continue", "resourceVersionMatch"].map(|name| call.query.text(name));
+    if call.info.at.is_some() || !matches!(exact, ["", "" | "NotOlderThan"]) {
+        selection = selection.by_key();
     }
+    let namespace = Some(target.namespace.as_str()).filter(|namespace| !namespace.is_empty());
     let mut most = MAX_SEATS * OBJECTS_PER_SEAT;
-    if let (true, Ok(limit @ 1..)) = (selection.is_empty(), call.query.text("limit").parse()) {
+    if let (true, Ok(limit @ 1..)) = (is_unfiltered, call.query.text("limit").parse()) {
         most = most.min(limit);
     }
     Some(
-        view.list(&target.kind.resource(), namespace)
+        selection
+            .candidates(view, namespace, None)
             .take(most)
             .fold((0, 0), |(objects, bytes), object| {
                 (objects + 1, bytes + object.bytes.len())

@@ -74,7 +74,7 @@ pub(crate) async fn find(
     let stored = moment
         .get(&target.key())?
         .ok_or_else(|| target.not_found())?;
-    let stored = call.registry().secrets().open(&stored)?;
+    let stored = call.registry().secrets().open_to_serve(&stored)?;
     conversion::one_to_served(&target.kind, stored).await
 }
 
@@ -113,6 +113,7 @@ pub(crate) async fn list(
         &selection,
         after,
         usize::try_from(limit).unwrap_or(usize::MAX),
+        token.as_ref().is_none_or(|token| token.remaining.is_none()),
     )
     .await?;
     if moment.is_past() {
@@ -157,7 +158,9 @@ pub(crate) async fn select(
     target: &Target,
     selection: &Selection,
 ) -> Result<Vec<Arc<Object>>, StatusError> {
-    Ok(page(moment, target, selection, None, 0).await?.objects)
+    Ok(page(moment, target, selection, None, 0, false)
+        .await?
+        .objects)
 }
 
 /// The moment that a list reads, and the token of the page before.

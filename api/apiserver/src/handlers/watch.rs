@@ -12,13 +12,11 @@ use crate::request::query::options_invalid;
 use crate::request::selection::Selection;
 use crate::request::{RequestContext, Target};
 use crate::response::{Reply, encoder, errors, full};
-use eventstore::{Object, View};
 use eventstore_disk::{ReadError, WatchRequest};
 use feed::{BOOKMARK_EVERY, Feed, ends, expired};
 use futures::stream;
 use http_body_util::{BodyExt, StreamBody};
 use printer::Printer;
-use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use types::error::{FieldError, StatusError};
@@ -56,6 +54,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         resource: target.kind.resource().into(),
         namespace: namespace.filter(|_| target.kind.namespaced).map(Into::into),
         name: selection.name().map(Into::into),
+        node: selection.node().map(Into::into),
         from,
     };
     let printer = Printer {
@@ -72,7 +71,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
             let until = Instant::now() + Duration::from_secs(timeout_s);
             let initial = plan
                 .initial
-                .then(|| existing_objects(&view, target, namespace));
+                .then(|| Vec::from_iter(selection.candidates(&view, namespace, None).cloned()));
             let mut initial = initial.unwrap_or_default();
             let secrets = SecretReads::of(call, target)
                 .map(|reads| (call.registry().secrets().clone(), reads));
@@ -113,13 +112,6 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         Err(error) => return Err(errors::past(error)),
     };
     Ok(Reply::stream(content_type, body))
-}
-
-/// The objects of the initial ADDED events.
-fn existing_objects(view: &View, target: &Target, namespace: Option<&str>) -> Vec<Arc<Object>> {
-    view.list(&target.kind.resource(), namespace)
-        .cloned()
-        .collect()
 }
 
 /// Where a watch begins.

@@ -136,14 +136,6 @@ impl Moment {
         }
     }
 
-    /// No more objects than this has a resource. Those of the past are not counted: each costs a read of the disk.
-    pub fn count_at_most(&self, resource: &str) -> usize {
-        match self {
-            Self::Now(view) => view.count(resource),
-            Self::Past { .. } => usize::MAX,
-        }
-    }
-
     /// Reading costs the disk.
     pub fn is_past(&self) -> bool {
         matches!(self, Self::Past { .. })

@@ -1,15 +1,20 @@
 //! Which objects a list or a watch is about: label and field selectors over stored bytes.
 //!
-//! Only what a selector asks for is parsed: names come from the key, labels from metadata alone, other fields from the whole.
+//! Only what a selector asks for is parsed: names come from the key, labels from metadata alone, other fields from the object's summary.
 
 use super::{Query, Target};
-use eventstore::Object;
+use encoding::scan;
+use eventstore::{Key, Object, PODS, Text, View, json};
 use kinds::kind::Kind;
 use kinds::selector::{FieldSelector, FieldTerm};
-use serde::Deserialize;
 use serde_json::Value;
+use std::cell::LazyCell;
+use std::ops::Bound;
+use std::sync::Arc;
 use types::error::StatusError;
 use types::selector::LabelSelector;
+
+const NODE_NAME: &str = "spec.nodeName";
 
 #[derive(Clone)]
 pub(crate) struct Selection {
@@ -75,16 +80,40 @@ impl Selection {
         self.fields.exact("metadata.namespace")
     }
 
-    pub fn matches(&self, object: &Object) -> bool {
-        let value = if self.whole {
-            object.to_value()
-        } else {
-            Value::Null
+    /// The one node whose pods it is about, if it says so.
+    pub fn node(&self) -> Option<&str> {
+        let node = self.fields.exact(NODE_NAME);
+        node.filter(|node| !node.is_empty() && self.kind.resource() == PODS)
+    }
+
+    /// The objects that may match, in order, after a (namespace, name). It uses an index where there is one.
+    pub fn candidates<'a>(
+        &self,
+        view: &'a View,
+        namespace: Option<&'a str>,
+        after: Option<(Text, Text)>,
+    ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
+        let (resource, first) = (self.kind.resource(), namespace.unwrap_or_default());
+        let is_get = after.is_none() && (namespace.is_some() || !self.kind.namespaced);
+        let after = after.unwrap_or_else(|| (first.into(), Text::default()));
+        let objects: Box<dyn Iterator<Item = _>> = match (self.name(), self.node()) {
+            (Some(name), _) if is_get => {
+                Box::new(view.get(&Key::new(resource, first, name)).into_iter())
+            }
+            (_, Some(node)) => Box::new(view.pods_on(node.into(), after)),
+            _ => Box::new(view.range(&resource, Bound::Excluded(after))),
         };
+        objects.take_while(move |object| namespace.is_none_or(|own| object.key.namespace == own))
+    }
+
+    pub fn matches(&self, object: &Object) -> bool {
+        let strategy = &self.kind.strategy;
+        let summary = LazyCell::new(|| object.part(strategy.summary()));
         let field = |name: &str| match name {
             "metadata.name" => Some(object.key.name.to_string()),
             "metadata.namespace" => Some(object.key.namespace.to_string()),
-            name => self.kind.strategy.field(&value, name),
+            NODE_NAME if object.key.resource == PODS => Some(object.node.to_string()),
+            name => strategy.field(&summary, name),
         };
         if !self.fields.is_empty() && !self.fields.matches(field) {
             return false;
@@ -97,18 +126,7 @@ fn in_key(field: &str) -> bool {
     matches!(field, "metadata.name" | "metadata.namespace")
 }
 
-/// An object's labels, read past everything else.
 fn labels(object: &Object) -> Option<Value> {
-    #[derive(Deserialize)]
-    struct Labelled {
-        metadata: Metadata,
-    }
-    #[derive(Deserialize)]
-    struct Metadata {
-        labels: Option<Value>,
-    }
-    serde_json::from_slice::<Labelled>(&object.bytes)
-        .ok()?
-        .metadata
-        .labels
+    let labels = scan::find(&object.bytes, &["metadata", "labels"])?;
+    json::parse(labels, json::MAX_DEPTH).ok()
 }

@@ -1,5 +1,6 @@
 //! A list in a form that needs its objects decoded. They are encoded one by one, because a decoded object is many times its text.
 
+use super::metadata_list::{with_items, write};
 use super::{Reply, encoder, list_value};
 use crate::request::negotiate::{Accept, Encoding, Form};
 use encoding::yaml;
@@ -49,16 +50,8 @@ impl Reply {
     }
 }
 
-/// The items go into the last field of `empty`.
 fn in_json(empty: &Value, items: impl Iterator<Item = Value>) -> Vec<u8> {
-    let mut text = protocol::to_json(empty).into_bytes();
-    let end = text.split_off(text.trim_ascii_end().len() - "]}".len());
-    for (index, item) in items.enumerate() {
-        text.extend((index > 0).then_some(b','));
-        serde_json::to_writer(&mut text, &item).expect("a JSON value can be written to memory");
-    }
-    text.extend(end);
-    text
+    with_items(empty, items, |item, json| write(&item, json))
 }
 
 fn in_yaml(empty: &Value, field: &str, items: impl Iterator<Item = Value>) -> String {

@@ -1,13 +1,14 @@
 //! From what a handler answers to bytes: encoding, form, headers.
 //!
-//! An object as it is stored is served as its own bytes, without a look inside; protobuf is transcoded from them, and only tables,
-//! partial metadata in JSON and YAML parse them.
+//! An object as it is stored is served as its own bytes, without a look inside; protobuf is transcoded from them, and only YAML
+//! and a table's cells parse them.
 //! A long list is made piece by piece while it is sent.
 
 pub(crate) use crate::errors;
 mod buffered;
 mod decoded_list;
 mod json_list;
+pub(crate) mod metadata_list;
 pub(crate) mod pretty;
 mod protobuf_list;
 
@@ -44,7 +45,7 @@ pub type Body = UnsyncBoxBody<Bytes, std::io::Error>;
 /// Answers beyond this are compressed for those who take gzip (Kubernetes: 128 KiB).
 const GZIP_FROM_BYTES: usize = 128 << 10;
 /// Objects that are gone through where a call runs; more of them, as a page of kubectl's has, out of other calls' way.
-const FEW: usize = 100;
+pub(crate) const FEW: usize = 100;
 /// A smaller response is not counted against its user's share of memory.
 const COUNTED_FROM_BYTES: usize = 16 << 10;
 /// The text of all `Warning` headers. Further ones are dropped.
@@ -222,6 +223,12 @@ impl Reply {
             );
         }
         through(objects.len(), || {
+            if accept.encoding != Encoding::Yaml
+                && let Some(json) =
+                    metadata_list::list(accept.form, kind, &metadata, &objects, include, now_ms)
+            {
+                return Self::new(200, Encoding::Json.content_type(), json);
+            }
             let values = objects.iter().map(|object| object.to_value());
             Self::decoded_list(accept, kind, metadata, values, include, now_ms)
         })

@@ -30,7 +30,10 @@ impl ProtobufList {
             rest: objects.into_iter(),
             bytes: 0,
         };
-        while list.bytes < KEPT_BYTES
+        // The encoding of an object that only this list holds, such as a decrypted Secret, takes that object's place.
+        let is_unshared = |object: &Arc<Object>| Arc::strong_count(object) == 1;
+        let holds_all = list.rest.as_slice().iter().all(is_unshared);
+        while (holds_all || list.bytes < KEPT_BYTES)
             && let Some(piece) = list.encode_piece()
         {
             list.bytes += piece.len();
@@ -53,7 +56,8 @@ impl ProtobufList {
     }
 
     fn encode_piece(&mut self) -> Option<Bytes> {
-        let mut piece = Vec::new();
+        let next = self.rest.as_slice().first()?.bytes.len();
+        let mut piece = Vec::with_capacity((next * self.rest.len()).min(PIECE_BYTES + next));
         while piece.len() < PIECE_BYTES
             && let Some(object) = self.rest.next()
         {

@@ -31,11 +31,23 @@ pub(super) fn decrypt(
     bound_to: &[u8],
     encrypted: &[u8],
 ) -> Option<Zeroizing<Vec<u8>>> {
-    let (nonce, ciphertext) = encrypted.split_first_chunk::<NONCE_LEN>()?;
+    let mut bytes = Zeroizing::new(encrypted.to_vec());
+    Some(Zeroizing::new(
+        decrypt_in_place(key, bound_to, &mut bytes)?.to_vec(),
+    ))
+}
+
+/// The same without a copy. The plaintext is not erased afterwards.
+pub(super) fn decrypt_in_place<'a>(
+    key: &SecretKey,
+    bound_to: &[u8],
+    encrypted: &'a mut [u8],
+) -> Option<&'a [u8]> {
+    let (nonce, ciphertext) = encrypted.split_first_chunk_mut::<NONCE_LEN>()?;
     let nonce = Nonce::assume_unique_for_key(*nonce);
-    let mut bytes = Zeroizing::new(ciphertext.to_vec());
-    let opened = aead(key).open_in_place(nonce, Aad::from(bound_to), &mut bytes);
-    let length = opened.ok()?.len();
-    bytes.truncate(length);
-    Some(bytes)
+    Some(
+        aead(key)
+            .open_in_place(nonce, Aad::from(bound_to), ciphertext)
+            .ok()?,
+    )
 }

@@ -23,7 +23,7 @@ pub use sealed::{generation_of, is_sealed};
 pub use wrapping::{KeyWrapper, Provider, WrappedKey, Wrappers};
 
 use admission::write::Sealer;
-use eventstore::{Body, Expectation, Key, Object, View};
+use eventstore::{Body, Digest, Expectation, Key, Object, View};
 use records::{Shred, State};
 use replica::membership::stored::unchanged;
 use seams::{Entropy, SystemEntropy};
@@ -130,16 +130,29 @@ impl Secrets {
 
     /// A stored object in plaintext, with the same key and stamps. Anything but a sealed Secret is returned as the same `Arc`.
     pub fn open(&self, object: &Arc<Object>) -> Result<Arc<Object>, OpenError> {
-        let Some(mut secret) = sealed::stored_form(object) else {
+        self.open_with(object, |body| Digest::of_body(object.salt, body))
+    }
+
+    /// The same for a response. It keeps the hash of the sealed form.
+    pub fn open_to_serve(&self, object: &Arc<Object>) -> Result<Arc<Object>, OpenError> {
+        self.open_with(object, |_| object.hash)
+    }
+
+    fn open_with(
+        &self,
+        object: &Arc<Object>,
+        hash: impl FnOnce(&Body) -> Digest,
+    ) -> Result<Arc<Object>, OpenError> {
+        let Some(sealed) = sealed::stored_form(object) else {
             return Ok(object.clone());
         };
-        self.open_value(&object.key, &mut secret)?;
-        let body = Body::cut(&secret).map_err(|_| OpenError {
-            key: object.key.clone(),
-            failure: OpenFailure::Damaged,
-        })?;
-        let opened = Object::stamp(object.key.clone(), &body, object.stamps, object.salt);
-        Ok(Arc::new(opened))
+        let key = object.key.clone();
+        match sealed::open_body(self.keyring().as_deref(), object, sealed) {
+            Ok(body) => {
+                Ok(Object::with_hash(key, &body, object.stamps, object.salt, hash(&body)).into())
+            }
+            Err(failure) => Err(OpenError { key, failure }),
+        }
     }
 
     /// The same for a page of one resource's objects, in place.
@@ -150,7 +163,7 @@ impl Secrets {
         let is_long = objects.len() > MAX_OPENED_INLINE;
         let mut open = || -> Result<(), OpenError> {
             for object in objects.iter_mut() {
-                *object = self.open(object)?;
+                *object = self.open_to_serve(object)?;
             }
             Ok(())
         };

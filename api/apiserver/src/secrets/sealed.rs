@@ -6,8 +6,9 @@
 use super::keyring::Keyring;
 use super::{OpenFailure, SEALED, SECRETS, cipher};
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
-use eventstore::{Key, Object};
+use encoding::base64::STANDARD;
+use encoding::scan::{self, Scanner};
+use eventstore::{Body, Key, Object};
 use seams::Entropy;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -18,6 +19,10 @@ const CLEAR_ANNOTATIONS: [&str; 2] = [
     "kubernetes.io/service-account.name",
     "kubernetes.io/service-account.uid",
 ];
+
+/// In Kubernetes' order of fields, these follow the annotations and the data.
+const AFTER_ANNOTATIONS: [&str; 3] = ["ownerReferences", "finalizers", "managedFields"];
+const AFTER_DATA: [&str; 1] = ["type"];
 
 #[derive(Serialize, Deserialize)]
 struct Contents {
@@ -31,8 +36,8 @@ struct Parts<'a> {
     ciphertext: &'a str,
 }
 
-fn parse(sealed: &Value) -> Option<Parts<'_>> {
-    let mut parts = sealed.as_str()?.splitn(4, ':');
+fn parse(sealed: &str) -> Option<Parts<'_>> {
+    let mut parts = sealed.splitn(4, ':');
     parts.next().filter(|format| *format == FORMAT)?;
     Some(Parts {
         generation: u64::from_str_radix(parts.next()?, 16).ok()?,
@@ -41,13 +46,11 @@ fn parse(sealed: &Value) -> Option<Parts<'_>> {
     })
 }
 
-/// The object as JSON, if it is a sealed Secret. Most other Secrets are not parsed.
-pub(super) fn stored_form(object: &Object) -> Option<Value> {
-    let has_field = |json: &str| json.contains(r#","sealed":""#);
-    if object.key.resource != SECRETS || !str::from_utf8(&object.bytes).is_ok_and(has_field) {
-        return None;
-    }
-    Some(object.to_value()).filter(|secret| secret.get(SEALED).is_some())
+/// The field `sealed`, if the object is a sealed Secret.
+pub(super) fn stored_form(object: &Object) -> Option<&str> {
+    let find = || scan::find(&object.bytes, &[SEALED]);
+    let sealed = (object.key.resource == SECRETS).then(find)??;
+    Some(str::from_utf8(sealed).ok()?.trim_matches('"'))
 }
 
 pub fn is_sealed(object: &Object) -> bool {
@@ -56,7 +59,7 @@ pub fn is_sealed(object: &Object) -> bool {
 
 /// The generation under which a Secret is sealed.
 pub fn generation_of(object: &Object) -> Option<u64> {
-    Some(parse(&stored_form(object)?[SEALED])?.generation)
+    Some(parse(stored_form(object)?)?.generation)
 }
 
 pub(super) fn seal(
@@ -94,31 +97,113 @@ pub(super) fn open(
     let Some(sealed) = secret.get(SEALED) else {
         return Ok(());
     };
-    let parts = parse(sealed).ok_or(OpenFailure::Damaged)?;
-    let keyring = keyring.ok_or(OpenFailure::Unavailable)?;
-    let data_key = keyring.data_key(parts.generation, key, parts.epoch)?;
-    let contents = STANDARD.decode(parts.ciphertext).ok();
-    let contents = contents.and_then(|bytes| cipher::decrypt(&data_key, &key.to_bytes(), &bytes));
-    let contents = contents.and_then(|json| serde_json::from_slice(&json).ok());
+    let sealed = sealed.as_str().unwrap_or_default();
     let Contents {
         data,
         mut annotations,
-    } = contents.ok_or(OpenFailure::Damaged)?;
+    } = decrypt(keyring, key, sealed, |json| {
+        serde_json::from_slice(json).ok()
+    })?;
     let fields = secret.as_object_mut().ok_or(OpenFailure::Damaged)?;
     fields.shift_remove(SEALED);
     if let Some(data) = data {
-        insert_before(fields, &["type"], "data", data);
+        insert_before(fields, &AFTER_DATA, "data", data);
     }
     if let Some(Value::Object(metadata)) = fields.get_mut("metadata") {
         if let Some(Value::Object(clear)) = metadata.shift_remove("annotations") {
             annotations.extend(clear);
         }
         if !annotations.is_empty() {
-            let later = ["ownerReferences", "finalizers", "managedFields"];
-            insert_before(metadata, &later, "annotations", annotations.into());
+            insert_before(
+                metadata,
+                &AFTER_ANNOTATIONS,
+                "annotations",
+                annotations.into(),
+            );
         }
     }
     Ok(())
+}
+
+/// The same on stored bytes, which spares a read from decoding and encoding the data. `sealed` is the [`stored_form`].
+pub(super) fn open_body(
+    keyring: Option<&Keyring>,
+    object: &Object,
+    sealed: &str,
+) -> Result<Body, OpenFailure> {
+    decrypt(keyring, &object.key, sealed, |contents| {
+        let data = scan::find(contents, &["data"]).filter(|data| *data != b"null");
+        let mut annotations = Map::new();
+        let clear = scan::find(&object.bytes, &["metadata", "annotations"]);
+        for text in scan::find(contents, &["annotations"])
+            .into_iter()
+            .chain(clear)
+        {
+            annotations.extend(serde_json::from_slice::<Map<_, _>>(text).ok()?);
+        }
+        let annotations = serde_json::to_vec(&annotations)
+            .ok()
+            .filter(|text| text != b"{}");
+
+        let Body { head, tail } = object.body();
+        let (mut stored, mut tail) = (Scanner::new(&tail), Vec::with_capacity(tail.len()));
+        copy_fields(
+            &mut stored,
+            &AFTER_ANNOTATIONS,
+            "annotations",
+            annotations.as_deref(),
+            &mut tail,
+        );
+        copy_fields(&mut stored, &AFTER_DATA, "data", data, &mut tail);
+        Some(Body {
+            head,
+            tail: tail.into(),
+        })
+    })
+}
+
+/// Copies the rest of an object without `sealed`, and with `value` as the field `name`. The keys are the schema's, and need no escapes.
+fn copy_fields(
+    stored: &mut Scanner,
+    later: &[&str],
+    name: &str,
+    mut value: Option<&[u8]>,
+    json: &mut Vec<u8>,
+) {
+    let mut write = |key: &[u8], value: Option<&[u8]>| {
+        if let Some(value) = value {
+            [b",\"", key, b"\":", value]
+                .iter()
+                .for_each(|part| json.extend_from_slice(part));
+        }
+    };
+    for (key, own) in stored.entries() {
+        let is_key = |name: &&str| *name.as_bytes() == *key;
+        if later.iter().any(is_key) {
+            write(name.as_bytes(), value.take());
+        }
+        write(
+            &key,
+            Some(own).filter(|_| ![SEALED, name].iter().any(is_key)),
+        );
+    }
+    write(name.as_bytes(), value);
+    json.push(b'}');
+}
+
+/// Passes the JSON of the [`Contents`] to `read`.
+fn decrypt<T>(
+    keyring: Option<&Keyring>,
+    key: &Key,
+    sealed: &str,
+    read: impl FnOnce(&[u8]) -> Option<T>,
+) -> Result<T, OpenFailure> {
+    let parts = parse(sealed).ok_or(OpenFailure::Damaged)?;
+    let keyring = keyring.ok_or(OpenFailure::Unavailable)?;
+    let data_key = keyring.data_key(parts.generation, key, parts.epoch)?;
+    let mut bytes = STANDARD.decode(parts.ciphertext).unwrap_or_default();
+    let contents = cipher::decrypt_in_place(&data_key, &key.to_bytes(), &mut bytes);
+    contents.and_then(read).ok_or(OpenFailure::Damaged)
 }
 
 /// Keeps Kubernetes' order of fields.

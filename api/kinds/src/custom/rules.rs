@@ -1,6 +1,6 @@
 //! The validation rules of one version of a custom resource, which are compiled on first use.
 
-use cel::rules::Rules;
+use cel::rules::{Rules, Violations};
 use schema::Schema;
 use serde_json::Value;
 use std::sync::OnceLock;
@@ -16,8 +16,8 @@ impl LazyRules {
         schema: &Schema,
         old: Option<&Value>,
         new: &Value,
-        errors: &mut Vec<FieldError>,
-    ) {
+        mut errors: Vec<FieldError>,
+    ) -> Violations {
         use FieldErrorKind::{NotSupported, Required, TooLong, TooMany, TypeInvalid};
         let blocks = |error: &FieldError| {
             matches!(
@@ -25,6 +25,7 @@ impl LazyRules {
                 NotSupported | Required | TooLong | TooMany | TypeInvalid
             )
         };
+        let mut warnings = Vec::new();
         match self.get(schema) {
             Ok(rules) if rules.is_empty() => {}
             Ok(_) if errors.iter().any(blocks) => {
@@ -32,7 +33,11 @@ impl LazyRules {
                     correct the existing errors to complete validation";
                 errors.push(FieldError::invalid("<nil>", Value::Null, detail));
             }
-            Ok(rules) => errors.extend(rules.validate(old, new)),
+            Ok(rules) => {
+                let found = rules.check(old, new);
+                errors.extend(found.errors);
+                warnings = found.warnings;
+            }
             Err(causes) => errors.extend(causes.iter().map(|cause| {
                 FieldError::invalid(
                     "<nil>",
@@ -41,12 +46,7 @@ impl LazyRules {
                 )
             })),
         }
-    }
-
-    /// The rules that fail on values which the update leaves unchanged.
-    pub(super) fn warnings(&self, schema: &Schema, old: &Value, new: &Value) -> Vec<String> {
-        let rules = self.get(schema).as_ref();
-        rules.map_or(Vec::new(), |rules| rules.check(Some(old), new).warnings)
+        Violations { errors, warnings }
     }
 
     fn get(&self, schema: &Schema) -> &Result<Rules, Vec<FieldError>> {

@@ -7,6 +7,7 @@ use crate::resources::apiextensions::embedded;
 use crate::resources::metadata::STANDARD_FINALIZERS;
 use crate::resources::scale;
 use crate::resources::strategy::{count_generation, keep_status};
+use cel::rules::Violations;
 use encoding::go::go_quote;
 use schema::structural::Node;
 use schema::{Definition, Reference};
@@ -70,11 +71,18 @@ impl Strategy for CustomStrategy {
     }
 
     fn validate_create(&self, object: &Value) -> Vec<FieldError> {
-        self.version(object).validate(None, object)
+        self.version(object).validate(None, object).errors
     }
 
-    fn validate_update(&self, old: &Value, new: &Value) -> Vec<FieldError> {
-        self.version(new).validate(Some(old), new)
+    fn validate_update(
+        &self,
+        old: &Value,
+        new: &Value,
+        warnings: &mut Vec<String>,
+    ) -> Vec<FieldError> {
+        let found = self.version(new).validate(Some(old), new);
+        warnings.extend(found.warnings);
+        found.errors
     }
 
     fn validate_status(&self, old: &Value, new: &Value) -> Vec<FieldError> {
@@ -84,7 +92,9 @@ impl Strategy for CustomStrategy {
             _ => Vec::new(),
         };
         errors.extend(version.validate_scale(new, true));
-        version.validate_lists_and_rules(Some(old), new, errors)
+        version
+            .validate_lists_and_rules(Some(old), new, errors)
+            .errors
     }
 
     /// A finalizer without a domain is an error for built-in kinds, and only a warning here.
@@ -103,13 +113,10 @@ impl Strategy for CustomStrategy {
         };
         let is_unqualified =
             |name: &&&str| !name.contains('/') && !STANDARD_FINALIZERS.contains(*name);
-        let version = self.version(new);
-        let ratcheted = old.map(|old| version.rules.warnings(version.schema.schema(), old, new));
         finalizers(new)
             .difference(&known)
             .filter(is_unqualified)
             .map(warning)
-            .chain(ratcheted.unwrap_or_default())
             .collect()
     }
 
@@ -153,7 +160,7 @@ impl VersionStrategy {
             .expect("the schema is from a definition")
     }
 
-    fn validate(&self, old: Option<&Value>, new: &Value) -> Vec<FieldError> {
+    fn validate(&self, old: Option<&Value>, new: &Value) -> Violations {
         let mut errors = self.node().validate("", old, new);
         errors.extend(self.validate_scale(new, false));
         errors.extend(embedded::validate(self.node(), new, ""));
@@ -173,16 +180,14 @@ impl VersionStrategy {
         old: Option<&Value>,
         new: &Value,
         mut errors: Vec<FieldError>,
-    ) -> Vec<FieldError> {
+    ) -> Violations {
         let duplicates = self.node().validate_lists(new);
         if !duplicates.is_empty()
             && old.is_none_or(|old| self.node().validate_lists(old).is_empty())
         {
             errors.extend(duplicates);
         }
-        self.rules
-            .validate(self.schema.schema(), old, new, &mut errors);
-        errors
+        self.rules.validate(self.schema.schema(), old, new, errors)
     }
 }
 

@@ -4,6 +4,7 @@ use super::column::name_and_age;
 use super::strategy::{Context, Strategy, keep_all_but_status};
 use crate::claim::{Claim, Want};
 use crate::restore::{DefaultRestore, RestoreHooks};
+use encoding::scan::Part;
 use serde_json::Value;
 use types::error::FieldError;
 
@@ -25,6 +26,7 @@ pub struct Hooks {
     pub wants: fn(&mut Value, &[bool]) -> Vec<Want>,
     pub grant: fn(&mut Value, &[Claim]),
     pub warnings: fn(Option<&Value>, &Value) -> Vec<String>,
+    pub summary: &'static Part,
     pub cells: fn(&Value, now_ms: i64) -> Vec<Value>,
     pub begin_delete: fn(&mut Value),
     pub hold_for_contents: fn(&mut Value, now: &str) -> bool,
@@ -52,6 +54,10 @@ impl Hooks {
         wants: |_, _| Vec::new(),
         grant: |_, _| {},
         warnings: |_, _| Vec::new(),
+        summary: &Part::AllBut(&[(
+            "metadata",
+            Part::AllBut(&[("managedFields", Part::Nothing)]),
+        )]),
         cells: name_and_age,
         begin_delete: |_| {},
         hold_for_contents: |_, _| false,
@@ -99,7 +105,7 @@ impl Strategy for Hooks {
         (self.validate_create)(object)
     }
 
-    fn validate_update(&self, old: &Value, new: &Value) -> Vec<FieldError> {
+    fn validate_update(&self, old: &Value, new: &Value, _: &mut Vec<String>) -> Vec<FieldError> {
         (self.validate_update)(old, new)
     }
 
@@ -121,6 +127,10 @@ impl Strategy for Hooks {
 
     fn warnings(&self, old: Option<&Value>, new: &Value) -> Vec<String> {
         (self.warnings)(old, new)
+    }
+
+    fn summary(&self) -> &Part {
+        self.summary
     }
 
     fn cells(&self, object: &Value, now_ms: i64) -> Vec<Value> {

@@ -3,6 +3,7 @@
 use super::column::name_and_age;
 use crate::claim::{Claim, Want};
 use crate::restore::{DefaultRestore, RestoreHooks};
+use encoding::scan::Part;
 use serde_json::Value;
 use types::error::FieldError;
 
@@ -61,8 +62,13 @@ pub trait Strategy: Send + Sync {
         Vec::new()
     }
 
-    /// Validates the change itself, such as immutable fields. `validate` runs too.
-    fn validate_update(&self, _old: &Value, _new: &Value) -> Vec<FieldError> {
+    /// Validates the change itself, such as immutable fields. `validate` runs too. An error that is tolerated becomes a warning.
+    fn validate_update(
+        &self,
+        _old: &Value,
+        _new: &Value,
+        _warnings: &mut Vec<String>,
+    ) -> Vec<FieldError> {
         Vec::new()
     }
 
@@ -88,6 +94,11 @@ pub trait Strategy: Send + Sync {
     /// The texts of `Warning` headers.
     fn warnings(&self, _old: Option<&Value>, _new: &Value) -> Vec<String> {
         Vec::new()
+    }
+
+    /// The part of an object that `cells` and `field` read.
+    fn summary(&self) -> &Part {
+        &Part::All
     }
 
     /// One row of `kubectl get`: a cell for each column of the object's version.

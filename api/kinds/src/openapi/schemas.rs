@@ -44,7 +44,8 @@ fn render(schema: &Schema, format: Format) -> Value {
         add_kind(schema, &mut out);
         return out;
     }
-    let row = &schema.row;
+    let row = &eventstore::json::parse(schema.row.as_bytes(), eventstore::json::MAX_DEPTH)
+        .unwrap_or_default();
     let mut out = json!({});
     match (&schema.shape, format) {
         (Shape::Quantity, V3) => out["oneOf"] = json!([{"type": "string"}, {"type": "number"}]),

@@ -41,7 +41,7 @@ impl Section {
             let mut digest = Sha256::new_with_prefix(env!("CARGO_PKG_VERSION"));
             SchemaSet::builtin()
                 .schemas()
-                .for_each(|schema| digest.update(schema.row.to_string()));
+                .for_each(|schema| digest.update(schema.row.as_bytes()));
             digest
         });
         self.hash.get_or_init(|| {
@@ -54,7 +54,7 @@ impl Section {
                     "{:?}",
                     (names, &kind.verbs, kind.subresources(), kind.selectable())
                 ));
-                digest.update(kind.schema().row.to_string());
+                digest.update(kind.schema().row.as_bytes());
             }
             format!("{:X}", digest.finalize())
         })

@@ -68,23 +68,25 @@ pub fn apply(
         );
         return Err(StatusError::unknown(text));
     }
-    let mut object = live.map_or_else(|| empty(schema), Value::clone);
-    let entries = managed::take(&mut object);
-    let decoded = Managers::decode(entries.as_ref());
-    let mut managers = decoded.map_err(|error| {
-        StatusError::unknown(format!("failed to decode managed fields: {error}"))
-    })?;
-    if managers.entries.is_empty() && live.is_some() {
-        managers = before_first_apply(kind, &object, apply);
-    }
-    let mut outcome = merge(kind, &object, &config, managers.clone(), apply, apply.force)?;
+    let object = live.map_or_else(|| empty(schema), managed::without_entries);
+    let attempt = |force| {
+        let decoded = Managers::decode(live.map(|live| &live["metadata"]["managedFields"]));
+        let mut managers = decoded.map_err(|error| {
+            StatusError::unknown(format!("failed to decode managed fields: {error}"))
+        })?;
+        if managers.entries.is_empty() && live.is_some() {
+            managers = before_first_apply(kind, &object, apply);
+        }
+        merge(kind, &object, &config, managers, apply, force)
+    };
+    let mut outcome = attempt(apply.force)?;
     if let (Err(conflicts), "kubectl") = (&outcome, apply.manager)
         && let Some(own) = last_applied(kind, &object)
     {
         let foreign = conflicts.iter().filter(|conflict| !own.has(&conflict.path));
         let foreign: Vec<Conflict> = foreign.cloned().collect();
         outcome = if foreign.is_empty() {
-            merge(kind, &object, &config, managers, apply, true)?
+            attempt(true)?
         } else {
             Err(foreign)
         };
@@ -196,12 +198,15 @@ fn merge(
     managers.forget_unknown_versions(kind);
     let reset = managed::reset_fields(schema, apply.subresource);
     let set = paths::field_set(node, config).recursive_difference(&reset);
-    let last = managers.entries.get(&id).cloned();
+    let last = managers.entries.remove(&id);
     let own = Entry {
         set,
         api_version: kind.api_version(),
         time: last.as_ref().and_then(|entry| entry.time.clone()),
     };
+    // Most applies name all that they named before, and then there is nothing to prune.
+    let last =
+        last.filter(|last| last.api_version != own.api_version || !last.set.is_subset(&own.set));
     managers.entries.insert(id.clone(), own);
     let mut merged = merging::merge(node, live, config);
     quantities::keep_spelling(schema, live, &mut merged);
@@ -236,12 +241,14 @@ fn merge(
     }
     for (owner, entry) in &mut managers.entries {
         if *owner != id {
-            entry.set = changes.seen_in(&entry.api_version).taken_from(&entry.set);
+            changes
+                .seen_in(&entry.api_version)
+                .take_from(&mut entry.set);
         }
     }
     if let Some(own) = managers.entries.get_mut(&id) {
-        own.set = own.set.difference(&managed::stripped());
-        if *live != merged {
+        own.set = std::mem::take(&mut own.set).difference(&managed::STRIPPED);
+        if !types::json::equal(live, &merged) {
             own.time = Some(apply.now.to_owned());
         }
     }

@@ -105,10 +105,9 @@ impl Set {
         self.members.is_empty() && self.children.values().all(Set::is_empty)
     }
 
-    pub fn union(&self, other: &Set) -> Set {
-        let mut union = self.clone();
-        union.extend(other);
-        union
+    pub fn union(mut self, other: &Set) -> Set {
+        self.extend(other);
+        self
     }
 
     /// A union in place, whose cost follows the size of `other` alone.
@@ -123,61 +122,48 @@ impl Set {
     }
 
     pub fn intersection(&self, other: &Set) -> Set {
-        self.combine(
-            other,
-            |here, there| here && there,
-            |child, other| other.map(|other| child.intersection(other)),
-        )
+        let children = self.children.iter().filter_map(|(element, child)| {
+            let common = child.intersection(other.children.get(element)?);
+            (!common.is_empty()).then(|| (element.clone(), common))
+        });
+        Set {
+            members: &self.members & &other.members,
+            children: children.collect(),
+        }
+    }
+
+    pub fn is_subset(&self, other: &Set) -> bool {
+        self.members.is_subset(&other.members)
+            && self.children.iter().all(|(element, child)| {
+                child.is_empty()
+                    || other
+                        .children
+                        .get(element)
+                        .is_some_and(|other| child.is_subset(other))
+            })
     }
 
     /// The paths that are not in the other; their parents and children are not touched.
-    pub fn difference(&self, other: &Set) -> Set {
-        self.combine(
-            other,
-            |_, there| !there,
-            |child, other| {
-                Some(other.map_or_else(|| child.clone(), |other| child.difference(other)))
-            },
-        )
+    pub fn difference(mut self, other: &Set) -> Set {
+        self.subtract(other, false);
+        self
     }
 
     /// The paths that are neither in the other nor below a path of it.
-    pub fn recursive_difference(&self, other: &Set) -> Set {
-        let mut rest = self.clone();
-        rest.members
-            .retain(|element| !other.members.contains(element));
-        rest.children
-            .retain(|element, _| !other.members.contains(element));
-        for (element, child) in &mut rest.children {
-            if let Some(other) = other.children.get(element) {
-                *child = child.recursive_difference(other);
-            }
-        }
-        rest.children.retain(|_, child| !child.is_empty());
-        rest
+    pub fn recursive_difference(mut self, other: &Set) -> Set {
+        self.subtract(other, true);
+        self
     }
 
-    fn combine(
-        &self,
-        other: &Set,
-        keep: fn(bool, bool) -> bool,
-        below: fn(&Set, Option<&Set>) -> Option<Set>,
-    ) -> Set {
-        let members = self
-            .members
-            .iter()
-            .filter(|element| keep(true, other.members.contains(*element)))
-            .cloned()
-            .collect();
-        let children = self.children.iter().filter_map(|(element, child)| {
-            let child =
-                below(child, other.children.get(element)).filter(|child| !child.is_empty())?;
-            Some((element.clone(), child))
+    fn subtract(&mut self, other: &Set, with_children: bool) {
+        self.members
+            .retain(|element| !other.members.contains(element));
+        self.children.retain(|element, child| {
+            if let Some(other) = other.children.get(element) {
+                child.subtract(other, with_children);
+            }
+            !(child.is_empty() || (with_children && other.members.contains(element)))
         });
-        Set {
-            members,
-            children: children.collect(),
-        }
     }
 
     /// All paths: at each level the members first, then what lies below.
@@ -200,22 +186,25 @@ impl Set {
 
     /// As `fieldsV1` has it: `{"f:data":{".":{},"f:a":{}}}`.
     pub fn to_fields(&self) -> Value {
-        let mut map = Map::new();
-        let elements: BTreeSet<&Element> =
-            self.members.iter().chain(self.children.keys()).collect();
+        self.fields_with(false)
+    }
+
+    /// `own`: the path that leads here is a member too.
+    fn fields_with(&self, own: bool) -> Value {
+        let mut elements = Vec::from_iter(self.members.iter().chain(self.children.keys()));
+        elements.sort();
+        elements.dedup();
+        let mut map = Map::with_capacity(elements.len() + usize::from(own));
+        if own {
+            map.insert(".".into(), Map::new().into());
+        }
         for element in elements {
-            let mut inner = Map::new();
-            if let Some(child) = self.below(element) {
-                if self.members.contains(element) {
-                    inner.insert(".".into(), Value::Object(Map::new()));
-                }
-                if let Value::Object(fields) = child.to_fields() {
-                    inner.extend(fields);
-                }
-            } else if !self.members.contains(element) {
-                continue;
-            }
-            map.insert(element.to_key(), Value::Object(inner));
+            let inner = match (self.below(element), self.members.contains(element)) {
+                (Some(child), is_member) => child.fields_with(is_member),
+                (None, true) => Map::new().into(),
+                (None, false) => continue,
+            };
+            map.insert(element.to_key(), inner);
         }
         Value::Object(map)
     }
@@ -247,7 +236,7 @@ impl Element {
 
     fn to_key(&self) -> String {
         match self {
-            Self::Field(name) => format!("f:{name}"),
+            Self::Field(name) => ["f:", name].concat(),
             Self::Key(keys) => {
                 let map: Map<String, Value> = keys
                     .iter()

@@ -42,14 +42,16 @@ pub fn patch(
     let Value::Array(operations) = parsed.value else {
         return Err(StatusError::unprocessable());
     };
-    let patched = run(current, operations).map_err(|fault| {
-        let mut error = StatusError::unprocessable();
-        if let Fault::Limit(message) = fault {
-            error.message = message;
-        }
-        error
-    })?;
-    decode_patched(schema, patched, complaints, validation)
+    let patch = || {
+        run(current, operations.clone()).map_err(|fault| {
+            let mut error = StatusError::unprocessable();
+            if let Fault::Limit(message) = fault {
+                error.message = message;
+            }
+            error
+        })
+    };
+    decode_patched(schema, &patch, complaints, validation)
 }
 
 /// Why a patch does not apply.

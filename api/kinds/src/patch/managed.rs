@@ -18,6 +18,8 @@ use schema::decode::empty;
 use serde_json::{Map, Value, json};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
+use std::sync::LazyLock;
+use types::json::{equal, items};
 
 /// Entries of operation Update that an object may have; past it the oldest are merged into one.
 pub const MAX_UPDATE_MANAGERS: usize = 10;
@@ -56,13 +58,14 @@ pub fn update(
     now: &str,
 ) {
     let schema = kind.schema();
-    let stored = old.and_then(|old| old.pointer("/metadata/managedFields"));
-    let sent = take(new).filter(|sent| subresource.is_empty() && Some(sent) != stored);
+    let stored = old.and_then(|old| old["metadata"].get("managedFields"));
+    let sent = take(new)
+        .filter(|sent| subresource.is_empty() && stored.is_none_or(|stored| !equal(sent, stored)));
     let base = old.map_or_else(|| Cow::Owned(empty(schema)), Cow::Borrowed);
     let relevant = |comparison: Comparison| {
         comparison
             .without(&reset_fields(schema, subresource))
-            .except(&stripped())
+            .except(&STRIPPED)
     };
     let changes = relevant(compare::compare(Node::root(schema), &base, new));
     if let (Some(stored), None, true) = (stored, &sent, changes.is_empty()) {
@@ -84,7 +87,7 @@ pub fn update(
         let mut changes = Changes::new(changes);
         // As in Kubernetes, a failure to track ownership does not fail the write.
         let _ = changes.compare_in(managers.api_versions(), kind, (&base, new), relevant);
-        managers.update(&changes, &Id::update(kind, manager, subresource), now);
+        managers.update(changes, &Id::update(kind, manager, subresource), now);
         managers.cap();
     }
     managers.write(new);
@@ -93,32 +96,26 @@ pub fn update(
 /// Where nothing but times differs between the old object's entries and the new one's, the old ones stand: else a
 /// repeated apply would be a change. To be asked when the new object is as it would be stored.
 pub fn settle_times(old: &Value, new: &mut Value) {
-    let (Value::Object(before), Value::Object(after)) = (old, &*new) else {
-        return;
-    };
-    let same = |a: &Map<String, Value>, b: &Map<String, Value>, besides: &str| {
+    let same = |a: &Value, b: &Value, besides: &str| {
         let count = |map: &Map<String, Value>| map.keys().filter(|key| *key != besides).count();
-        count(a) == count(b)
-            && a.iter()
-                .all(|(key, value)| key == besides || b.get(key) == Some(value))
+        a.as_object().zip(b.as_object()).is_some_and(|(a, b)| {
+            count(a) == count(b)
+                && a.iter().all(|(key, value)| {
+                    key == besides || b.get(key).is_some_and(|other| equal(value, other))
+                })
+        })
     };
-    let metadata =
-        |map: &Map<String, Value>| map.get("metadata").and_then(Value::as_object).cloned();
-    let (Some(metadata_before), Some(metadata_after)) = (metadata(before), metadata(after)) else {
-        return;
-    };
-    let without_times = |metadata: &Map<String, Value>| {
-        let entries = metadata.get("managedFields").and_then(Value::as_array);
-        let mut entries = entries.cloned().unwrap_or_default();
+    let without_times = |object: &Value| {
+        let mut entries = items(&object["metadata"]["managedFields"]).to_vec();
         for entry in entries.iter_mut().filter_map(Value::as_object_mut) {
             entry.shift_remove("time");
         }
         entries.sort_by_cached_key(Value::to_string);
         entries
     };
-    if same(before, after, "metadata")
-        && same(&metadata_before, &metadata_after, "managedFields")
-        && without_times(&metadata_before) == without_times(&metadata_after)
+    if same(&old["metadata"], &new["metadata"], "managedFields")
+        && same(old, new, "metadata")
+        && without_times(old) == without_times(new)
     {
         *new = old.clone();
     }
@@ -242,7 +239,10 @@ impl Managers {
             key(id, entry).cmp(&key(other_id, other))
         });
         let encode = |(id, entry): (Id, Entry)| {
-            let mut encoded = json!({"apiVersion": entry.api_version, "fieldsType": "FieldsV1", "fieldsV1": entry.set.to_fields()});
+            let mut encoded = Value::Object(Map::with_capacity(7));
+            encoded["apiVersion"] = entry.api_version.into();
+            encoded["fieldsType"] = "FieldsV1".into();
+            encoded["fieldsV1"] = entry.set.to_fields();
             let operation = if id.applies { "Apply" } else { "Update" };
             for (field, value) in [
                 ("manager", id.manager.as_str()),
@@ -276,15 +276,20 @@ impl Managers {
     }
 
     /// Gives a manager what it changed, and takes it from the others.
-    fn update(&mut self, changes: &Changes, id: &Id, now: &str) {
-        let changed = &changes.own.changed;
+    fn update(&mut self, changes: Changes, id: &Id, now: &str) {
         for entry in self.entries.values_mut() {
-            entry.set = changes.seen_in(&entry.api_version).taken_from(&entry.set);
+            changes
+                .seen_in(&entry.api_version)
+                .take_from(&mut entry.set);
         }
         self.entries.retain(|_, entry| !entry.set.is_empty());
+        let changed = changes.own.changed;
         if !changed.is_empty() {
             let before = self.entries.remove(id).map(|entry| entry.set);
-            let set = changed.union(&before.unwrap_or_default());
+            let set = match before {
+                Some(before) => before.union(&changed),
+                None => changed,
+            };
             let entry = Entry {
                 set,
                 api_version: id.api_version.clone(),
@@ -354,6 +359,23 @@ pub(super) fn take(object: &mut Value) -> Option<Value> {
         .filter(|entries| !entries.is_null())
 }
 
+/// A copy of an object without its entries, which are often the larger part.
+pub(super) fn without_entries(object: &Value) -> Value {
+    let copy = |(key, value): (&String, &Value)| match (key.as_str(), value) {
+        ("metadata", Value::Object(metadata)) => {
+            let others = metadata.iter().filter(|(key, _)| *key != "managedFields");
+            (
+                key.clone(),
+                others
+                    .map(|(key, value)| (key.clone(), value.clone()))
+                    .collect(),
+            )
+        }
+        _ => (key.clone(), value.clone()),
+    };
+    types::json::entries(object).map(copy).collect()
+}
+
 /// `[]` or `[{}]`: a client's way to say that all ownership is to be forgotten.
 fn is_reset(entries: &[Value]) -> bool {
     let blank = |entry: &Value| {
@@ -382,7 +404,7 @@ pub(super) fn reset_fields(schema: &Schema, subresource: &str) -> Set {
 }
 
 /// Nobody owns an object's identity, nor what the server keeps in it.
-pub(super) fn stripped() -> Set {
+pub(super) static STRIPPED: LazyLock<Set> = LazyLock::new(|| {
     Set::of(&[
         &["apiVersion"],
         &["kind"],
@@ -397,4 +419,4 @@ pub(super) fn stripped() -> Set {
         &["metadata", "managedFields"],
         &["metadata", "resourceVersion"],
     ])
-}
+});

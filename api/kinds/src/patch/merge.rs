@@ -23,14 +23,17 @@ pub fn patch(
             "json: cannot unmarshal {found} into Go value of type map[string]interface {{}}"
         )));
     }
-    let mut patched = current.clone();
-    json_patch::merge(&mut patched, &parsed.value);
+    let patch = || {
+        let mut patched = current.clone();
+        json_patch::merge(&mut patched, &parsed.value);
+        Ok(patched)
+    };
     let repeated = parsed
         .duplicates
         .iter()
         .map(|path| format!("duplicate field {}", go_quote(path)))
         .collect();
-    decode_patched(schema, patched, repeated, validation)
+    decode_patched(schema, &patch, repeated, validation)
 }
 
 #[cfg(test)]

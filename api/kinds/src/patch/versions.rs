@@ -63,16 +63,18 @@ impl Changes {
 }
 
 impl Difference {
-    /// What is left of another manager's fields after the change.
-    pub fn taken_from(&self, owned: &Set) -> Set {
-        owned.difference(&self.changed).difference(&self.removed)
+    /// Removes what has changed from another manager's fields.
+    pub fn take_from(&self, owned: &mut Set) {
+        *owned = std::mem::take(owned)
+            .difference(&self.changed)
+            .difference(&self.removed);
     }
 }
 
 impl From<Comparison> for Difference {
     fn from(comparison: Comparison) -> Self {
         Self {
-            changed: comparison.modified.union(&comparison.added),
+            changed: comparison.added.union(&comparison.modified),
             removed: comparison.removed,
         }
     }

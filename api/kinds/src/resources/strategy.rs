@@ -38,10 +38,11 @@ pub fn update(
     kind.strategy.prepare_update(old, new, context);
     let mut errors = metadata::validate_update(old, new);
     // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
-    errors.extend(metadata::validate_update(old, new));
+    errors.extend_from_within(..);
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate(new));
-    errors.extend(kind.strategy.validate_update(old, new));
+    let mut tolerated = Vec::new();
+    errors.extend(kind.strategy.validate_update(old, new, &mut tolerated));
     if let Some(rules) = context.client_rules {
         let known = std::cell::LazyCell::new(|| rules(kind, old));
         errors.extend(
@@ -51,7 +52,7 @@ pub fn update(
         );
     }
     refuse(kind, new, errors)?;
-    Ok(kind.strategy.warnings(Some(old), new))
+    Ok([kind.strategy.warnings(Some(old), new), tolerated].concat())
 }
 
 /// The same through `…/status`.
@@ -65,7 +66,7 @@ pub fn update_status(
     kind.strategy.prepare_status(old, new, context);
     let mut errors = metadata::validate_update(old, new);
     // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
-    errors.extend(metadata::validate_update(old, new));
+    errors.extend_from_within(..);
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate_status(old, new));
     refuse(kind, new, errors)?;

@@ -117,18 +117,22 @@ pub fn row(kind: &Kind, object: &Value, include: IncludeObject, now_ms: i64) -> 
         }
     };
     let mut row = json!({"cells": kind.strategy.cells(object, now_ms)});
-    let phase = &object["status"]["phase"];
-    let ending = match (&*kind.group, &*kind.kind, phase.as_str()) {
-        ("", "Pod", Some("Succeeded")) => Some("The pod has completed successfully."),
-        ("", "Pod", Some("Failed")) => Some("The pod failed."),
-        _ => None,
-    };
-    if let Some(message) = ending {
-        row["conditions"] =
-            json!([{"type": "Completed", "status": "True", "reason": phase, "message": message}]);
+    if let Some(conditions) = row_conditions(kind, object) {
+        row["conditions"] = conditions;
     }
     row["object"] = shown;
     row
+}
+
+/// Marks the row of a pod that has ended.
+pub fn row_conditions(kind: &Kind, object: &Value) -> Option<Value> {
+    let phase = &object["status"]["phase"];
+    let message = match (&*kind.group, &*kind.kind, phase.as_str()?) {
+        ("", "Pod", "Succeeded") => "The pod has completed successfully.",
+        ("", "Pod", "Failed") => "The pod failed.",
+        _ => return None,
+    };
+    Some(json!([{"type": "Completed", "status": "True", "reason": phase, "message": message}]))
 }
 
 pub fn name(object: &Value) -> Value {

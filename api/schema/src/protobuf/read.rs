@@ -3,8 +3,8 @@
 use super::messages::{Count, Field, Message, SCHEMA_PROPS, Table, Ty};
 use super::wire::{Reader, Wire, varint};
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use chrono::{DateTime, SecondsFormat};
+use encoding::base64::STANDARD;
 use encoding::json;
 use encoding::weight::{self, Budget};
 use serde_json::{Map, Value, json};

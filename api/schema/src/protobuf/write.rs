@@ -1,12 +1,12 @@
 //! Transcodes JSON text to a protobuf message. Fields keep the order of the text, which protobuf allows.
 
 use super::messages::{Count, Field, Message, SCHEMA_PROPS, Table, Ty};
-use super::scan::Scanner;
 use super::wire::Writer;
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
 use chrono::DateTime;
+use encoding::base64::STANDARD;
 use encoding::json::MAX_DEPTH;
+use encoding::scan::Scanner;
 use std::str::FromStr;
 
 /// Appends the object in `json` as the field `number`.

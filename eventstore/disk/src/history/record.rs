@@ -239,6 +239,7 @@ pub(crate) fn unseal_version(
     let bytes = rest.slice(OBJECT_HEAD_BYTES..);
     check_cut(cut, &bytes)?;
     Ok(Versioned::Object(Arc::new(Object {
+        node: eventstore::node_of(key, &bytes),
         key: key.clone(),
         stamps,
         bytes,
@@ -305,6 +306,7 @@ pub(crate) fn object_from(key: &Key, content: &Bytes, salt: Salt) -> Result<Obje
         tail: bytes.slice(cut.1 as usize..),
     };
     Ok(Object {
+        node: eventstore::node_of(key, &bytes),
         key: key.clone(),
         stamps,
         bytes,

@@ -1,4 +1,4 @@
-//! Opening watches, and running their dispatcher.
+//! Opening watches.
 
 use crate::watch::cursor::{Watch, WatchRequest};
 use crate::watch::events::Events;
@@ -17,13 +17,6 @@ impl Store {
     pub fn all_events(&self, from: u64) -> Result<Events, ReadError> {
         self.check_watchable(None, from)?;
         Ok(Events::new(&self.0.watches, from)?)
-    }
-
-    /// Runs the dispatcher, which wakes watches in small batches between writes. Without it all watches are woken at once.
-    /// `logged_after` tells whether this server's log has entries after an index.
-    pub async fn dispatch_watches(&self, logged_after: impl Fn(u64) -> bool) {
-        let writing = || self.0.outcomes.waiting() > 0 || logged_after(self.position().index);
-        self.0.watches.cache.dispatcher.run(writing).await;
     }
 
     /// Whether history can be read from a revision on: a resource's, or everything.

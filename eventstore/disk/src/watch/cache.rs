@@ -6,7 +6,7 @@
 
 use super::block::Block;
 use super::catch_up::CatchUp;
-use super::dispatch::{Dispatcher, Waiters};
+use super::waiters::{Topic, Waiters};
 use eventstore::{Text, View};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -20,6 +20,8 @@ pub(crate) enum Next {
     Block(Arc<Block>),
     /// There is no matching change up to this revision, which is an event's last.
     Nothing(u64),
+    /// The same, but there may be changes after that revision.
+    Skip(u64),
     /// The next changes were evicted, and must be read from disk.
     Behind,
 }
@@ -28,7 +30,6 @@ pub(crate) struct WatchCache {
     max_events: usize,
     max_bytes: usize,
     inner: Mutex<Inner>,
-    pub dispatcher: Dispatcher,
     pub catch_up: CatchUp,
 }
 
@@ -73,24 +74,6 @@ impl Lane {
 }
 
 impl Inner {
-    fn next(&self, resource: Option<&Text>, after: u64) -> Next {
-        let lane = match resource {
-            None => Some(&self.all),
-            Some(resource) => self.by_resource.get(resource),
-        };
-        let Some(lane) = lane else {
-            return Next::Nothing(self.last);
-        };
-        if lane.evicted_up_to > after {
-            return Next::Behind;
-        }
-        // A lane's block may end after the lane's own last change in it: then it is skipped by the watch, at no cost.
-        match lane.first_after(after) {
-            Some(block) => Next::Block(block.clone()),
-            None => Next::Nothing(self.last),
-        }
-    }
-
     fn lane(&mut self, resource: Option<&Text>) -> &mut Lane {
         match resource {
             None => &mut self.all,
@@ -105,7 +88,6 @@ impl WatchCache {
             max_events,
             max_bytes,
             inner: Mutex::default(),
-            dispatcher: Dispatcher::default(),
             catch_up: CatchUp::default(),
         };
         cache.restart(view);
@@ -132,21 +114,14 @@ impl WatchCache {
                 .or_default()
                 .evicted_up_to = view.last_change(resource);
         }
-        (inner.last, inner.events, inner.bytes) = (view.revision, 0, 0);
-        let projections = std::mem::take(&mut inner.all.waiters);
-        let mut watches = Waiters::new();
-        for lane in inner.by_resource.values_mut() {
-            watches.append(&mut lane.waiters);
+        let mut due = Vec::new();
+        for lane in std::iter::once(&mut inner.all).chain(inner.by_resource.values_mut()) {
+            lane.waiters.wake_all(inner.last, &mut due);
         }
+        (inner.last, inner.events, inner.bytes) = (view.revision, 0, 0);
         drop(guard);
         self.catch_up.evict_all();
-        self.wake(projections, watches);
-    }
-
-    /// Projections, such as the controllers' world, are woken at once. Clients' watches go through the dispatcher.
-    fn wake(&self, projections: Waiters, watches: Waiters) {
-        projections.into_values().for_each(Waker::wake);
-        self.dispatcher.wake(watches);
+        due.into_iter().for_each(Waker::wake);
     }
 
     /// Adds a group's events and wakes their watches.
@@ -155,19 +130,25 @@ impl WatchCache {
         let mut evicted = Vec::new();
         let mut guard = self.lock();
         let inner = &mut *guard;
-        inner.last = block.last;
+        let before = std::mem::replace(&mut inner.last, block.last);
         inner.events += block.events.len();
         inner.bytes += block.bytes;
         inner.all.blocks.push_back(block.clone());
-        let projections = std::mem::take(&mut inner.all.waiters);
-        let mut watches = Waiters::new();
+        let mut due = Vec::new();
+        inner.all.waiters.wake_all(before, &mut due);
         for resource in block.resources.keys() {
             let lane = match inner.by_resource.get_mut(resource) {
                 Some(lane) => lane,
                 None => inner.by_resource.entry(resource.clone()).or_default(),
             };
             lane.blocks.push_back(block.clone());
-            watches.append(&mut lane.waiters);
+        }
+        for change in block.events.iter().flat_map(|event| &event.objects) {
+            if let Some(lane) = inner.by_resource.get_mut(&change.key.resource)
+                && !lane.waiters.is_empty()
+            {
+                Topic::of(change).for_each(|topic| lane.waiters.wake(&topic, before, &mut due));
+            }
         }
         while inner.events > self.max_events || inner.bytes > self.max_bytes {
             let Some(oldest) = inner.all.blocks.pop_front() else {
@@ -185,32 +166,38 @@ impl WatchCache {
             evicted.push(oldest);
         }
         drop(guard);
-        self.wake(projections, watches);
+        due.into_iter().for_each(Waker::wake);
         // Free the evicted blocks outside the lock.
         drop(evicted);
         self.catch_up.evict_unused();
     }
 
-    /// The first block with something after `after`, of one resource or of all.
-    pub fn next(&self, resource: Option<&Text>, after: u64) -> Next {
-        self.lock().next(resource, after)
-    }
-
-    /// Like [`Self::next`], but if there is nothing yet, registers `waker` for the lane's next change.
-    pub fn next_or_wait(
+    /// The first block with something after `after`, of one resource or of all. If there is none, the cursor waits for its topic.
+    pub fn next(
         &self,
         resource: Option<&Text>,
-        after: u64,
+        topic: &Topic,
         cursor: u64,
-        waker: &Waker,
+        after: u64,
+        waker: Option<&Waker>,
     ) -> Next {
         let mut inner = self.lock();
-        let next = inner.next(resource, after);
-        if matches!(next, Next::Nothing(_)) {
-            let waiters = &mut inner.lane(resource).waiters;
-            waiters.insert(cursor, waker.clone());
+        let last = inner.last;
+        let lane = inner.lane(resource);
+        let quiet = lane.waiters.quiet_until(cursor, last);
+        if quiet < last {
+            if quiet > after {
+                return Next::Skip(quiet);
+            }
+            if lane.evicted_up_to > after {
+                return Next::Behind;
+            }
+            if let Some(block) = lane.first_after(after) {
+                return Next::Block(block.clone());
+            }
         }
-        next
+        lane.waiters.wait(cursor, topic, waker);
+        Next::Nothing(last)
     }
 
     /// Registers a cursor on one resource, or on all, and returns its id.
@@ -223,11 +210,11 @@ impl WatchCache {
 
     /// Unregisters a cursor. An unused lane is removed, because clients can watch arbitrary resource names. A resource's last
     /// cursor also frees its catch-up blocks.
-    pub fn unregister(&self, resource: Option<&Text>, cursor: u64) {
+    pub fn unregister(&self, resource: Option<&Text>, topic: &Topic, cursor: u64) {
         let mut inner = self.lock();
         let lane = inner.lane(resource);
         lane.cursors -= 1;
-        lane.waiters.remove(&cursor);
+        lane.waiters.remove(cursor, topic);
         let unwatched = lane.cursors == 0;
         let idle = unwatched && lane.blocks.is_empty() && lane.evicted_up_to == 0;
         if let Some(resource) = resource.filter(|_| idle) {

@@ -4,7 +4,6 @@
 //! catch up under load.
 
 use super::block::Block;
-use super::dispatch::Waiters;
 use eventstore::Text;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -17,6 +16,9 @@ use tokio::time::Instant;
 const MAX_BLOCKS: usize = 64;
 const MAX_BYTES: usize = 8 << 20;
 const MAX_IDLE: Duration = Duration::from_secs(10);
+
+/// By cursor id.
+type Waiters = BTreeMap<u64, Waker>;
 
 /// History read for watches that are behind the watch cache. The first watch to need a block reads it for all others. Committed
 /// events never change, so a block stays valid when a snapshot replaces the database.

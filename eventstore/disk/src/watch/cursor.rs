@@ -9,6 +9,7 @@ use super::cache::Next;
 use super::catch_up::Read;
 use super::change::Change;
 use super::source::{Registration, Source};
+use super::waiters::Topic;
 use crate::{ReadError, StoreError};
 use eventstore::Text;
 use seams::blocking;
@@ -21,8 +22,30 @@ pub struct WatchRequest {
     pub resource: Text,
     pub namespace: Option<Text>,
     pub name: Option<Text>,
+    /// Only pods that are on this node before or after the change.
+    pub node: Option<Text>,
     /// Changes after this revision are delivered. If it is inside an event, the watch starts with the rest of that event.
     pub from: u64,
+}
+
+impl WatchRequest {
+    fn topic(&self) -> Topic {
+        match (self.name.clone(), self.node.clone(), self.namespace.clone()) {
+            (Some(name), _, Some(namespace)) => Topic::Object(namespace, name),
+            (Some(name), _, None) => Topic::Name(name),
+            (None, Some(node), _) => Topic::Node(node),
+            (None, None, Some(namespace)) => Topic::Namespace(namespace),
+            (None, None, None) => Topic::All,
+        }
+    }
+
+    fn matches(&self, change: &Change) -> bool {
+        let allows = |wanted: &Option<Text>, own: &Text| wanted.as_ref().is_none_or(|it| it == own);
+        let mut versions = change.after.iter().chain(&change.before);
+        allows(&self.namespace, &change.key.namespace)
+            && allows(&self.name, &change.key.name)
+            && (self.node.is_none() || versions.any(|pod| allows(&self.node, &pod.node)))
+    }
 }
 
 /// Changes in order. Every matching change up to `revision` has been delivered. `at_event_end` is set if that revision is an
@@ -63,7 +86,8 @@ enum Step {
 
 impl Watch {
     pub(crate) fn new(source: &Arc<Source>, request: WatchRequest) -> Result<Self, StoreError> {
-        let registration = Registration::new(source, Some(request.resource.clone()))?;
+        let registration =
+            Registration::new(source, Some(request.resource.clone()), request.topic())?;
         let cursor = request.from;
         Ok(Self {
             request,
@@ -119,7 +143,7 @@ impl Watch {
                 self.advance_to(up_to);
                 self.at_event_end.then_some(self.cursor)
             }
-            Next::Block(_) | Next::Nothing(_) | Next::Behind => None,
+            Next::Block(_) | Next::Skip(_) | Next::Nothing(_) | Next::Behind => None,
         }
     }
 
@@ -147,6 +171,10 @@ impl Watch {
                     .next(self.cursor, waker.filter(|_| changes.is_empty()))
                 {
                     Next::Block(block) => block,
+                    Next::Skip(up_to) => {
+                        self.advance_to(up_to);
+                        continue;
+                    }
                     Next::Nothing(up_to) => {
                         self.advance_to(up_to);
                         break;
@@ -206,17 +234,7 @@ impl Watch {
         let mut matching = block
             .changes(&self.request.resource, self.cursor)
             .iter()
-            .filter(|change| {
-                self.request
-                    .namespace
-                    .as_ref()
-                    .is_none_or(|namespace| change.key.namespace == *namespace)
-                    && self
-                        .request
-                        .name
-                        .as_ref()
-                        .is_none_or(|name| change.key.name == *name)
-            });
+            .filter(|change| self.request.matches(change));
         while changes.len() < max.max(1) {
             let Some(change) = matching.next() else {
                 (self.cursor, self.at_event_end) = (block.last, true);

@@ -3,6 +3,7 @@
 use super::block::Block;
 use super::cache::Next;
 use super::source::{Registration, Source};
+use super::waiters::Topic;
 use crate::{ReadError, StoreError};
 use eventstore::Event;
 use seams::blocking;
@@ -22,7 +23,7 @@ impl Events {
         Ok(Self {
             cursor: from,
             loaded: None,
-            registration: Registration::new(source, None)?,
+            registration: Registration::new(source, None, Topic::All)?,
         })
     }
 
@@ -51,6 +52,10 @@ impl Events {
                     .next(self.cursor, waker.filter(|_| events.is_empty()))
                 {
                     Next::Block(block) => block,
+                    Next::Skip(up_to) => {
+                        self.cursor = up_to;
+                        continue;
+                    }
                     Next::Behind if !read_history => {
                         read_history = true;
                         blocking(|| self.registration.source.read_block(self.cursor, None))?

@@ -5,6 +5,6 @@ pub(crate) mod cache;
 mod catch_up;
 pub(crate) mod change;
 pub(crate) mod cursor;
-mod dispatch;
 pub(crate) mod events;
 pub(crate) mod source;
+mod waiters;

@@ -2,6 +2,7 @@
 
 use super::block::Block;
 use super::cache::{Next, WatchCache};
+use super::waiters::Topic;
 use crate::history::published::Latest;
 use crate::{ReadError, StoreConfig, StoreError};
 use eventstore::{EventKind, Text};
@@ -102,16 +103,22 @@ fn touches(happened: &EventKind, resource: &str) -> bool {
 pub(super) struct Registration {
     pub source: Arc<Source>,
     resource: Option<Text>,
+    topic: Topic,
     pub number: u64,
 }
 
 impl Registration {
-    pub fn new(source: &Arc<Source>, resource: Option<Text>) -> Result<Self, StoreError> {
+    pub fn new(
+        source: &Arc<Source>,
+        resource: Option<Text>,
+        topic: Topic,
+    ) -> Result<Self, StoreError> {
         let limit = source.max_cursors;
         let registration = Self {
             source: source.clone(),
             number: source.cache.register(resource.as_ref()),
             resource,
+            topic,
         };
         // On an error, dropping `open` undoes the increment.
         if source.cursors.fetch_add(1, Relaxed) >= limit as u64 {
@@ -126,10 +133,7 @@ impl Registration {
     /// Looks up the cache after a revision. If it has nothing yet, `waker` is registered for the next change.
     pub fn next(&self, after: u64, waker: Option<&Waker>) -> Next {
         let (cache, resource) = (&self.source.cache, self.resource.as_ref());
-        match waker {
-            Some(waker) => cache.next_or_wait(resource, after, self.number, waker),
-            None => cache.next(resource, after),
-        }
+        cache.next(resource, &self.topic, self.number, after, waker)
     }
 }
 
@@ -138,6 +142,6 @@ impl Drop for Registration {
         self.source.cursors.fetch_sub(1, Relaxed);
         self.source
             .cache
-            .unregister(self.resource.as_ref(), self.number);
+            .unregister(self.resource.as_ref(), &self.topic, self.number);
     }
 }

@@ -256,6 +256,7 @@ fn restore_changes_the_cluster_id_and_skips_revisions() {
                 resource: "configmaps".into(),
                 namespace: None,
                 name: None,
+                node: None,
                 from,
             };
             match store.watch(request).map(|_| ()) {

@@ -128,6 +128,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
             resource: "configmaps".into(),
             namespace: None,
             name: None,
+            node: None,
             from: 1,
         };
         let mut watch = store.watch(request).unwrap();
@@ -384,6 +385,7 @@ async fn watch_fails_on_a_missing_event() {
         resource: "configmaps".into(),
         namespace: None,
         name: None,
+        node: None,
         from: 1,
     };
     let mut watch = store.watch(request).unwrap();

@@ -137,6 +137,7 @@ fn failed_write_is_invisible_and_makes_the_store_read_only() {
             resource: "configmaps".into(),
             namespace: None,
             name: None,
+            node: None,
             from: 2,
         })
         .unwrap();

@@ -240,6 +240,7 @@ fn run(script: &Script) {
                     resource: resource(*of).into(),
                     namespace: namespace.map(|namespace| key((*of, namespace, 0)).namespace),
                     name: name.map(|name| key((*of, 0, name)).name),
+                    node: None,
                     from: fixture.store.view().revision.saturating_sub(*back),
                 };
                 watches.push((
@@ -388,6 +389,7 @@ fn check_past_reads(store: &Store, model: &Model, (part, limit, start): (u8, usi
                 resource: resource.into(),
                 namespace: None,
                 name: None,
+                node: None,
                 from: revision,
             };
             assert!(refused(store.watch(request)));

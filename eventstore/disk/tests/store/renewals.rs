@@ -192,6 +192,7 @@ fn renewals_leave_nothing_and_digests_stay() {
             resource: resource.into(),
             namespace: None,
             name: None,
+            node: None,
             from: 15,
         })
     };
@@ -208,6 +209,7 @@ fn renewals_leave_nothing_and_digests_stay() {
         resource: "configmaps".into(),
         namespace: None,
         name: None,
+        node: None,
         from: 15,
     };
     let changes = store

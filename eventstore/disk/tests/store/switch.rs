@@ -34,6 +34,7 @@ async fn readers_waiters_and_watches_survive_a_switch() {
         resource: "configmaps".into(),
         namespace: None,
         name: None,
+        node: None,
         from: 3,
     };
     let mut watch = store.watch(request).unwrap();

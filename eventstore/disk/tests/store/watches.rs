@@ -2,11 +2,14 @@
 
 use crate::builders::*;
 use crate::folder::{TestStore, directory, faulty};
-use eventstore::{Command, Horizons, Key};
+use eventstore::{Body, Change, Command, Horizons, Key, Mutation};
 use eventstore_disk::{ChangeKind, ReadError, StoreConfig, StoreError, Watch, WatchRequest};
 use seams::Directory;
+use serde_json::json;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -17,6 +20,7 @@ fn maps(from: u64) -> WatchRequest {
         resource: "configmaps".into(),
         namespace: None,
         name: None,
+        node: None,
         from,
     }
 }
@@ -442,54 +446,76 @@ async fn waiting_for_a_revision_or_an_index() {
     assert_eq!(progress.changed().await, (4, 3));
 }
 
-/// The cumulative number of watches served each time this task runs, until all are served or the iteration limit is reached.
-async fn served_by_turns(paced: bool) -> Vec<usize> {
-    const WATCHES: usize = 500;
-    let folder = tempfile::tempdir().unwrap();
-    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
-    let pacing = paced.then(|| {
-        let store = fixture.store.clone();
-        tokio::spawn(async move { store.dispatch_watches(|_| false).await })
-    });
-    let served = Arc::new(AtomicUsize::new(0));
-    for _ in 0..WATCHES {
-        let mut watch = fixture.store.watch(maps(1)).unwrap();
-        let served = served.clone();
-        tokio::spawn(async move {
-            while watch.next_batch(1).await.is_ok() {
-                served.fetch_add(1, Relaxed);
-            }
-        });
+#[derive(Default)]
+struct Wakes(AtomicUsize);
+
+impl Wake for Wakes {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Relaxed);
     }
-    tokio::time::sleep(SOON).await;
-    fixture.commit(objects(2, vec![put(&map("a"), "1")]));
-    let mut turns = Vec::new();
-    while served.load(Relaxed) < WATCHES && turns.len() < 10_000 {
-        // Let the other tasks run, and advance the clock through the dispatcher's delay for write replies.
-        tokio::time::advance(Duration::from_micros(10)).await;
-        turns.push(served.load(Relaxed));
-    }
-    assert_eq!(served.load(Relaxed), WATCHES);
-    if let Some(pacing) = pacing {
-        // When the dispatcher stops, the queued watches are still woken.
-        fixture.commit(objects(3, vec![put(&map("a"), "2")]));
-        tokio::task::yield_now().await;
-        pacing.abort();
-        tokio::time::sleep(SOON).await;
-        assert_eq!(served.load(Relaxed), 2 * WATCHES);
-    }
-    turns
 }
 
-#[tokio::test(start_paused = true)]
-async fn dispatcher_interleaves_watches_with_other_tasks() {
-    let most_at_once = |turns: Vec<usize>| {
-        let before = std::iter::once(0).chain(turns.iter().copied());
-        let max = turns.iter().zip(before).map(|(now, before)| now - before);
-        max.max().unwrap()
-    };
-    let alone = most_at_once(served_by_turns(false).await);
-    assert!(alone > 32, "{alone}: too few for a meaningful comparison");
-    let paced = most_at_once(served_by_turns(true).await);
-    assert!(paced <= 32, "{paced}");
+/// The label must not be taken for the node.
+fn put_pod(namespace: &str, name: &str, node: &str) -> Change {
+    let pod = json!({"metadata": {"name": name, "labels": {"nodeName": "n1"}}, "spec": {"nodeName": node}});
+    Change {
+        key: Key::new("pods", namespace, name),
+        what: Mutation::Put {
+            body: Body::cut(&pod).unwrap(),
+            delete_grace_s: None,
+        },
+    }
+}
+
+#[tokio::test]
+async fn other_topics_neither_wake_a_watch_nor_make_it_read_history() {
+    for (namespace, name, node) in [
+        (Some("own"), None, None),
+        (None, Some("web"), None),
+        (Some("own"), Some("web"), None),
+        (None, None, Some("n1")),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let config = StoreConfig {
+            watch_cache_events: 4,
+            ..StoreConfig::default()
+        };
+        let mut fixture = TestStore::open(&directory(folder.path()), config);
+        let [namespace, name, node] = [namespace, name, node].map(|text| text.map(Into::into));
+        let request = WatchRequest {
+            resource: "pods".into(),
+            namespace,
+            name,
+            node,
+            from: 1,
+        };
+        let mut watch = fixture.store.watch(request).unwrap();
+        let wakes = Arc::new(Wakes::default());
+        let waker = Waker::from(wakes.clone());
+        assert!(
+            pin!(watch.next())
+                .poll(&mut Context::from_waker(&waker))
+                .is_pending()
+        );
+
+        for id in 2..20 {
+            fixture.commit(objects(id, vec![put_pod("other", "db", "n2")]));
+        }
+        assert_eq!(wakes.0.load(Relaxed), 0);
+        fixture.commit(objects(20, vec![put_pod("own", "web", "n1")]));
+        assert_eq!(wakes.0.load(Relaxed), 1);
+        assert_eq!(watch.next().await.unwrap().revision, 20);
+
+        fixture.commit(objects(21, vec![put_pod("other", "db", "n2")]));
+        assert!(watch.ready(1).unwrap().is_none());
+        fixture.commit(objects(22, vec![put_pod("other", "db", "n2")]));
+        assert_eq!(watch.bookmark(), Some(22));
+        fixture.commit(objects(23, vec![put_pod("own", "web", "n2")]));
+        assert_eq!(watch.ready(9).unwrap().unwrap().changes[0].revision, 23);
+        assert_eq!(fixture.store.status().history_reads, 0);
+
+        let view = fixture.store.view();
+        let count = |node: &str| view.pods_on(node.into(), Default::default()).count();
+        assert_eq!((count("n1"), count("n2")), (0, 2));
+    }
 }

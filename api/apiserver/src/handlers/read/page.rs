@@ -4,7 +4,7 @@ use crate::conversion;
 use crate::registry::read_at::{Moment, Place};
 use crate::request::Target;
 use crate::request::selection::Selection;
-use crate::response::through;
+use crate::response::{FEW, through};
 use eventstore::Object;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -24,13 +24,14 @@ pub(super) struct Page {
     pub remaining: Option<usize>,
 }
 
-/// One page in the target's version. `limit` 0 means all.
+/// One page in the target's version. `limit` 0 means all. With `counts`, the remaining objects are counted too.
 pub(super) async fn page(
     moment: &Moment,
     target: &Target,
     selection: &Selection,
     mut after: Option<Place>,
     limit: usize,
+    counts: bool,
 ) -> Result<Page, StatusError> {
     // A forged continue token would otherwise tell which names exist in another namespace.
     if let Some((namespace, _)) = &after
@@ -41,13 +42,13 @@ pub(super) async fn page(
         ));
     }
     if !selection.depends_on_version() {
-        let mut page = stored_page(moment, target, selection, after, limit)?;
+        let mut page = stored_page(moment, target, selection, after, limit, counts)?;
         page.objects = conversion::to_served(&target.kind, page.objects).await?;
         return Ok(page);
     }
     let (by_key, mut objects) = (selection.by_key(), Vec::new());
     loop {
-        let candidates = stored_page(moment, target, &by_key, after, CHUNK)?;
+        let candidates = stored_page(moment, target, &by_key, after, CHUNK, false)?;
         let served = conversion::to_served(&target.kind, candidates.objects).await?;
         through(served.len(), || {
             objects.extend(
@@ -82,25 +83,43 @@ fn stored_page(
     selection: &Selection,
     after: Option<Place>,
     limit: usize,
-) -> Result<Page, StatusError> {
-    let resource = target.kind.resource();
-    let work = || page_of(moment, target, &resource, selection, after, limit);
-    through(moment.count_at_most(&resource), work)
-}
-
-fn page_of(
-    moment: &Moment,
-    target: &Target,
-    resource: &str,
-    selection: &Selection,
-    after: Option<Place>,
-    limit: usize,
+    counts: bool,
 ) -> Result<Page, StatusError> {
     let namespace = match target.namespace.as_str() {
         "" if target.kind.namespaced => selection.namespace(),
         "" => None,
         namespace => Some(namespace),
     };
+    let Moment::Now(view) = moment else {
+        return seams::blocking(|| past_page(moment, target, namespace, selection, after, limit));
+    };
+    let candidates = || selection.candidates(view, namespace, after.clone());
+    Ok(through(candidates().take(FEW + 1).count(), || {
+        let mut matching = candidates().filter(|object| selection.matches(object));
+        let most = if limit == 0 { usize::MAX } else { limit };
+        let objects = Vec::from_iter(matching.by_ref().take(most).cloned());
+        let last = objects
+            .last()
+            .filter(|_| objects.len() == most && matching.next().is_some());
+        let counts = counts && last.is_some() && selection.is_empty();
+        Page {
+            more_after: last
+                .map(|last| (last.key.namespace.to_string(), last.key.name.to_string())),
+            remaining: counts.then(|| 1 + matching.count()),
+            objects,
+        }
+    }))
+}
+
+fn past_page(
+    moment: &Moment,
+    target: &Target,
+    namespace: Option<&str>,
+    selection: &Selection,
+    after: Option<Place>,
+    limit: usize,
+) -> Result<Page, StatusError> {
+    let resource: &str = &target.kind.resource();
     // A list of one name in one namespace is a get.
     if let (Some(name), Some(namespace), None) = (
         selection.name(),
@@ -124,9 +143,8 @@ fn page_of(
         remaining: None,
     };
     let at_once = match limit {
-        1.. if moment.is_past() => limit.saturating_add(COUNT_PAST_MAX + 1).min(CHUNK),
-        0 if moment.is_past() => PAST_CHUNK,
-        _ => CHUNK,
+        1.. => limit.saturating_add(COUNT_PAST_MAX + 1).min(CHUNK),
+        0 => PAST_CHUNK,
     };
     let (mut after, mut more) = (after, 0);
     loop {
@@ -147,8 +165,7 @@ fn page_of(
             }
         }
         // Under a selector it is enough to know that there are more.
-        let enough =
-            more > 0 && (!selection.is_empty() || (moment.is_past() && more > COUNT_PAST_MAX));
+        let enough = more > 0 && (!selection.is_empty() || more > COUNT_PAST_MAX);
         if !chunk.more || enough {
             if more > 0 {
                 page.more_after = page.objects.last().map(|object| {

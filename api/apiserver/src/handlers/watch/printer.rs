@@ -2,6 +2,7 @@
 
 use crate::request::Target;
 use crate::request::negotiate::{Accept, Encoding, Form, PROTOBUF_WATCH};
+use crate::response::metadata_list;
 use crate::watch_cache::WatchCache;
 use bytes::{Bytes, BytesMut};
 use eventstore::Object;
@@ -47,9 +48,9 @@ impl Printer {
         match self.accept.form {
             Form::Whole => frame(into, what, &object.bytes),
             Form::Partial => {
-                let value = object.to_value();
-                let partial = table::partial(&value);
-                frame(into, what, partial.to_string().as_bytes());
+                let mut partial = Vec::new();
+                metadata_list::partial(object, &mut partial);
+                frame(into, what, &partial);
             }
             Form::Table => {
                 let value = object.to_value();

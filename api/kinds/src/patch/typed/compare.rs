@@ -4,6 +4,7 @@ use super::{Node, by_element, entries, items, keys};
 use crate::patch::fields::{Element, Set};
 use schema::{ListType, Type};
 use serde_json::{Map, Value};
+use types::json::equal;
 
 pub fn compare(node: Node, left: &Value, right: &Value) -> Comparison {
     differ(node, Some(left), Some(right)).below
@@ -65,7 +66,10 @@ impl Difference {
 }
 
 fn differ(node: Node, left: Option<&Value>, right: Option<&Value>) -> Difference {
-    if left == right {
+    if left
+        .zip(right)
+        .map_or_else(|| left == right, |(left, right)| equal(left, right))
+    {
         return Difference::default();
     }
     let mut below = Comparison::default();

@@ -5,10 +5,15 @@
 use super::{by_element, item_element};
 use schema::{ListType, Schema, Shape, Type};
 use serde_json::Value;
+use types::json::equal;
 use types::quantity::Quantity;
 
 /// Gives each quantity in `new` the spelling that it has in `old`, if the values are equal.
 pub fn keep_spelling(schema: &Schema, old: &Value, new: &mut Value) {
+    // A custom resource has no quantities.
+    if schema.definition().is_some() {
+        return;
+    }
     match (&schema.shape, new) {
         (Shape::Quantity, new)
             if Quantity::from_json(old)
@@ -28,7 +33,7 @@ pub fn keep_spelling(schema: &Schema, old: &Value, new: &mut Value) {
 }
 
 fn inside(ty: &Type, list: &ListType, old: &Value, new: &mut Value) {
-    if old.is_null() || old == new {
+    if old.is_null() || equal(old, new) {
         return;
     }
     let inner = |ty: &Type, old: &Value, new: &mut Value| inside(ty, &ListType::Atomic, old, new);

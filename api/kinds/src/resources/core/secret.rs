@@ -5,7 +5,7 @@ use crate::kind::{Column, Hooks, KindRow};
 use crate::resources::checks::Findings;
 use crate::table::{AGE, NAME, age, column, name};
 use base64::Engine;
-use base64::engine::general_purpose::STANDARD;
+use encoding::base64::STANDARD;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -77,7 +77,7 @@ fn default(object: &mut Value) {
         && let Some(data) = map_at(map, "data")
     {
         for (key, value) in texts {
-            data.insert(key, json!(STANDARD.encode(text(&value))));
+            data.insert(key, STANDARD.encode(text(&value)).into());
         }
     }
     set_default_zero(map, "type", "Opaque");

@@ -9,6 +9,7 @@ mod depth;
 mod encodings;
 mod flow_control;
 mod objects;
+mod pods_by_node;
 mod quantities;
 mod serving;
 mod slow_watchers;

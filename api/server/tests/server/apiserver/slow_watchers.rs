@@ -43,7 +43,7 @@ async fn write(server: &Server, rounds: std::ops::Range<u32>) -> Duration {
 }
 
 /// Reads on until there is this much.
-async fn events(body: &mut Body, count: usize) -> Vec<Value> {
+pub(super) async fn events(body: &mut Body, count: usize) -> Vec<Value> {
     let mut events = Vec::new();
     let mut rest = Vec::new();
     while events.len() < count {

@@ -2,9 +2,63 @@
 
 use crate::age::{human, millis};
 use crate::table::{age, name, or_none};
+use encoding::scan::Part::{self, All, Each, Only};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::json::{items, text};
+
+/// All that the cells and the selectable fields are made from.
+pub const SUMMARY: Part = Only(&[
+    (
+        "metadata",
+        Only(&[
+            ("name", All),
+            ("creationTimestamp", All),
+            ("deletionTimestamp", All),
+        ]),
+    ),
+    (
+        "spec",
+        Only(&[
+            ("containers", Each(&Only(&[]))),
+            (
+                "initContainers",
+                Each(&Only(&[("name", All), ("restartPolicy", All)])),
+            ),
+            ("hostNetwork", All),
+            ("nodeName", All),
+            ("readinessGates", All),
+            ("restartPolicy", All),
+            ("schedulerName", All),
+            ("serviceAccountName", All),
+        ]),
+    ),
+    (
+        "status",
+        Only(&[
+            (
+                "conditions",
+                Each(&Only(&[("type", All), ("status", All), ("reason", All)])),
+            ),
+            ("containerStatuses", Each(&CONTAINER_STATUS)),
+            ("initContainerStatuses", Each(&CONTAINER_STATUS)),
+            ("nominatedNodeName", All),
+            ("phase", All),
+            ("podIP", All),
+            ("podIPs", All),
+            ("reason", All),
+        ]),
+    ),
+]);
+
+const CONTAINER_STATUS: Part = Only(&[
+    ("name", All),
+    ("ready", All),
+    ("started", All),
+    ("restartCount", All),
+    ("state", All),
+    ("lastState", All),
+]);
 
 pub fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
     let (spec, status) = (&object["spec"], &object["status"]);
@@ -341,6 +395,13 @@ mod tests {
                 pod["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z");
             }
             assert_eq!(json!(cells(&pod, 50_000)[1..4]), json!(expected), "{what}");
+            let mut summary = Vec::new();
+            encoding::scan::Scanner::new(pod.to_string().as_bytes()).copy(&SUMMARY, &mut summary);
+            assert_eq!(
+                cells(&serde_json::from_slice(&summary).unwrap(), 0),
+                cells(&pod, 0),
+                "{what}"
+            );
         }
     }
 }

@@ -65,6 +65,7 @@ pub static KIND: KindRow = KindRow {
         validate_update: update::validate,
         validate_status: update::validate_status,
         warnings: warnings::of_pod,
+        summary: &cells::SUMMARY,
         cells: cells::cells,
         delete_grace,
         field,
