@@ -1,13 +1,12 @@
-//! What the hub needs to route a pod: its node, and the ConfigMaps, Secrets and claims that it refers to.
+//! What the hub needs to route a pod: the ConfigMaps, Secrets and claims that it refers to.
 
 use super::volumes::{CLAIMS, VOLUMES};
 use eventstore::{Key, Object};
 use std::collections::BTreeSet;
-use types::json::text;
 use types::pod::Fields;
 use types::pod::references::{self, CONFIG_MAPS, RUNTIME_CLASSES, SECRETS};
 
-pub(super) const PODS: &str = "pods";
+pub(super) use eventstore::PODS;
 
 /// The resources whose objects pods refer to.
 pub(super) fn referable(resource: &str) -> bool {
@@ -17,29 +16,16 @@ pub(super) fn referable(resource: &str) -> bool {
     )
 }
 
-/// A pod as the hub knows it.
-pub(super) struct Placed {
-    /// Empty: not bound.
-    pub node: String,
-    /// ConfigMaps, Secrets and claims of its volumes and environment, and its RuntimeClass.
-    pub refers: BTreeSet<Key>,
-}
-
-impl Placed {
-    /// A pod that does not parse is on no node: the API never stores one.
-    pub fn of(object: &Object) -> Self {
-        let decode = |json: &[u8]| Fields::REFERENCES.select(json);
-        // `managedFields` may be nested deeper than serde_json reads.
-        let pod = decode(&object.bytes).or_else(|_| decode(&object.shallow_bytes()));
-        let (pod, key) = (pod.unwrap_or_default(), &object.key);
-        let refers = references::sent_to_agent(&pod, &key.name).into_iter();
-        let refers =
-            refers.map(|one| Key::new(one.resource, one.namespace(&key.namespace), one.name));
-        Self {
-            refers: refers.collect(),
-            node: text(&pod["spec"]["nodeName"]).to_owned(),
-        }
-    }
+/// The ConfigMaps, Secrets and claims of a pod's volumes and environment, and its RuntimeClass.
+pub(super) fn references(object: &Object) -> BTreeSet<Key> {
+    let decode = |json: &[u8]| Fields::REFERENCES.select(json);
+    // `managedFields` may be nested deeper than serde_json reads.
+    let pod = decode(&object.bytes).or_else(|_| decode(&object.shallow_bytes()));
+    let (pod, key) = (pod.unwrap_or_default(), &object.key);
+    let refers = references::sent_to_agent(&pod, &key.name).into_iter();
+    refers
+        .map(|one| Key::new(one.resource, one.namespace(&key.namespace), one.name))
+        .collect()
 }
 
 #[cfg(test)]
@@ -79,9 +65,11 @@ mod tests {
             stamps,
             Salt::default(),
         );
-        let placed = Placed::of(&object);
-        let refers: Vec<_> = placed.refers.iter().map(ToString::to_string).collect();
-        assert_eq!(placed.node, "n1");
+        let refers: Vec<_> = references(&object)
+            .iter()
+            .map(ToString::to_string)
+            .collect();
+        assert_eq!(object.node, "n1");
         assert_eq!(
             refers,
             [

@@ -4,7 +4,7 @@
 
 use super::outbound::message;
 use super::own_node::{self, NODES};
-use super::pods::{PODS, Placed, referable};
+use super::pods::{PODS, referable, references};
 use super::report::Reports;
 use super::unreadable_secrets::{RETRY, Unreadable};
 use super::volumes::{self, CLAIMS, VOLUMES};
@@ -50,7 +50,7 @@ struct Session {
     /// It knows everything up to here.
     since: u64,
     /// Its pods and what each refers to.
-    pods: BTreeMap<Key, BTreeSet<Key>>,
+    pods: BTreeMap<Key, Box<[Key]>>,
     /// How many of its pods refer to an object.
     refers: BTreeMap<Key, usize>,
     /// The Secrets among those that have not been sent.
@@ -143,11 +143,8 @@ impl Router {
         for order in volumes::orders_of(view, &node) {
             self.send(&node, Kind::VolumeOrder(order));
         }
-        for pod in view.list(PODS, None) {
-            let placed = Placed::of(pod);
-            if placed.node == node {
-                self.assign(view, &node, pod, placed);
-            }
+        for pod in view.pods_on(node.as_str().into(), Default::default()) {
+            self.assign(view, &node, pod);
         }
         self.send(
             &node,
@@ -165,24 +162,15 @@ impl Router {
             self.fold_node(folded);
         }
         if &*folded.key.resource == PODS {
-            let before = folded.before.as_deref().map(Placed::of);
-            let after = folded.after.as_deref().map(Placed::of);
-            if let (Some(pod), Some(placed)) = (&folded.after, after) {
-                let node = placed.node.clone();
-                if self.knows_before(&node, folded.revision) {
-                    self.assign(&replica.view(), &node, pod, placed);
-                }
-                return;
-            }
-            let Some((pod, placed)) = folded.before.as_deref().zip(before) else {
+            let pod = folded.after.as_ref().or(folded.before.as_ref());
+            let Some(pod) = pod.filter(|pod| self.knows_before(&pod.node, folded.revision)) else {
                 return;
             };
-            if self.knows_before(&placed.node, folded.revision) {
-                self.unassign(&placed.node, &folded.key);
-                self.send(
-                    &placed.node,
-                    Kind::PodRemoved(removed(pod, folded.revision)),
-                );
+            if folded.after.is_some() {
+                self.assign(&replica.view(), &pod.node, pod);
+            } else {
+                self.unassign(&pod.node, &folded.key);
+                self.send(&pod.node, Kind::PodRemoved(removed(pod, folded.revision)));
             }
         } else if referable(&folded.key.resource) {
             for node in self.referrers.get(&folded.key).cloned().unwrap_or_default() {
@@ -219,7 +207,7 @@ impl Router {
         let pods = session.into_iter().flat_map(|session| &session.pods);
         let users = pods.filter(|(_, refers)| refers.contains(claim));
         let users: Vec<_> = users
-            .map(|(pod, refers)| (pod.clone(), refers.clone()))
+            .map(|(pod, refers)| (pod.clone(), BTreeSet::from_iter(refers.iter().cloned())))
             .collect();
         for (pod, mut refers) in users {
             refers.retain(|key| &*key.resource != VOLUMES);
@@ -234,8 +222,8 @@ impl Router {
             .is_some_and(|session| session.since < revision)
     }
 
-    fn assign(&mut self, view: &View, node: &str, pod: &Object, placed: Placed) {
-        self.refer(view, node, pod.key.clone(), placed.refers);
+    fn assign(&mut self, view: &View, node: &str, pod: &Object) {
+        self.refer(view, node, pod.key.clone(), references(pod));
         self.send(
             node,
             Kind::PodAssigned(PodAssigned {
@@ -264,7 +252,10 @@ impl Router {
                 fresh.push(key.clone());
             }
         }
-        let before = session.pods.insert(pod, refers).unwrap_or_default();
+        let before = session
+            .pods
+            .insert(pod, refers.into_iter().collect())
+            .unwrap_or_default();
         self.let_go(node, before);
         for key in fresh {
             self.referrers
@@ -283,7 +274,7 @@ impl Router {
         self.let_go(node, before.unwrap_or_default());
     }
 
-    fn let_go(&mut self, node: &str, keys: BTreeSet<Key>) {
+    fn let_go(&mut self, node: &str, keys: Box<[Key]>) {
         let Some(session) = self.sessions.get_mut(node) else {
             return;
         };

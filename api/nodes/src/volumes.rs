@@ -2,6 +2,7 @@
 
 use agent_protocol::proto::{VolumeAction, VolumeOrder};
 use eventstore::{Folded, Key, Object, Time, View};
+use std::sync::Arc;
 use types::json::text;
 use types::local_volume::{LocalVolume, NAME_PREFIX, State};
 
@@ -57,7 +58,12 @@ pub(super) fn new_order(change: &Folded) -> Option<(String, VolumeOrder)> {
 }
 
 pub(super) fn orders_of(view: &View, node: &str) -> Vec<VolumeOrder> {
-    let all = view.list(VOLUMES, None).filter_map(|volume| order(volume));
+    let mentions_node =
+        |volume: &&Arc<Object>| str::from_utf8(&volume.bytes).is_ok_and(|json| json.contains(node));
+    let all = view
+        .list(VOLUMES, None)
+        .filter(mentions_node)
+        .filter_map(|volume| order(volume));
     let own = all.filter(|(of, _)| of == node);
     let mut orders: Vec<VolumeOrder> = own.map(|(_, order)| order).collect();
     orders.sort_by_key(|order| (order.action() == VolumeAction::Check, order.kept_since_ms));

@@ -49,7 +49,7 @@ impl PolicyScope {
             peers: Peers::default(),
             sent: BTreeMap::new(),
         };
-        let pods = view.list(PODS, None).filter(|pod| scope.may_be_local(pod));
+        let pods = view.pods_on(node.into(), Default::default());
         let pods = pods.map(|pod| pod.key.clone()).collect();
         let objects = scope.update(view, pods);
         (scope, objects)
@@ -61,10 +61,7 @@ impl PolicyScope {
             PODS => {
                 self.sent.contains_key(&change.key)
                     || self.peers.may_include(&change.key.namespace)
-                    || change
-                        .after
-                        .as_ref()
-                        .is_some_and(|pod| self.may_be_local(pod))
+                    || change.after.as_ref().is_some_and(|pod| self.is_local(pod))
             }
             network_policy::RESOURCE | NAMESPACES => true,
             _ => false,
@@ -77,9 +74,8 @@ impl PolicyScope {
             changed.into_iter().partition(|key| &*key.resource == PODS);
         let mut reselect = !others.is_empty();
         for key in &pods {
-            let pod = view.get(key).filter(|pod| self.may_be_local(pod));
+            let pod = view.get(key).filter(|pod| self.is_local(pod));
             let pod = pod.and_then(|pod| read(pod));
-            let pod = pod.filter(|pod| pod.node == self.node);
             reselect |= self.local.get(key) != pod.as_ref();
             match pod {
                 Some(pod) => self.local.insert(key.clone(), pod),
@@ -106,8 +102,8 @@ impl PolicyScope {
         self.differences(objects, view.revision)
     }
 
-    fn may_be_local(&self, pod: &Object) -> bool {
-        std::str::from_utf8(&pod.bytes).is_ok_and(|json| json.contains(&self.node))
+    fn is_local(&self, pod: &Object) -> bool {
+        pod.node == self.node
     }
 
     /// The policies that select a pod of this node, the namespaces that they select, and their peers.

@@ -1,7 +1,7 @@
 //! Creates and deletes the mirror pods of an agent's static pods, within the limits of Kubernetes' NodeRestriction.
 
 use super::{ReportError, Writer, validate};
-use crate::pods::{PODS, Placed};
+use crate::pods::PODS;
 use crate::{AgentIdentity, Hub, validate_static_pod};
 use agent_protocol::proto::MirrorPodRequest;
 use agent_protocol::proto::mirror_pod_request::Action;
@@ -41,7 +41,7 @@ impl Hub {
 impl Writer {
     /// The uid of the static pod, if `pod` is a mirror pod of this node.
     pub(super) fn mirrored_uid(&self, pod: &Object) -> Option<String> {
-        let object = (Placed::of(pod).node == self.node).then(|| pod.to_value())?;
+        let object = (pod.node == self.node).then(|| pod.to_value())?;
         let uid = object["metadata"]["annotations"][MIRROR_ANNOTATION].as_str();
         uid.map(str::to_owned)
     }

@@ -4,7 +4,6 @@ mod cloud;
 mod extended;
 
 use super::{ReportError, Writer, labels, validate};
-use crate::pods::{PODS, Placed};
 use agent_protocol::proto::{Hello, NodeStatus};
 use cloud::{Cloud, merge_status};
 use eventstore::{Expectation, Expected, Intent, Key, View};
@@ -34,8 +33,9 @@ pub(crate) fn check_simulated(view: &View, name: &str) -> Result<Expectation, St
         // A deleted Node no longer says what it was, and its pods would bring their Secrets along.
         None if view.session(name).is_some()
             && view
-                .list(PODS, None)
-                .any(|pod| Placed::of(pod).node == name) =>
+                .pods_on(name.into(), Default::default())
+                .next()
+                .is_some() =>
         {
             return Err(format!(
                 "pods are still bound to the deleted node {name:?}; wait until they are gone"

@@ -2,7 +2,7 @@
 
 use super::{ReportError, Writer, validate};
 use crate::outbound::message;
-use crate::pods::{PODS, Placed};
+use crate::pods::PODS;
 use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
 use eventstore::{Intent, Key, Object};
 use serde_json::{Map, Value};
@@ -14,7 +14,7 @@ impl Writer {
     /// A mirror pod also answers to the uid of its static pod.
     fn is_own(&self, pod: &Object, uid: &str) -> bool {
         match pod.uid().to_string() == uid {
-            true => Placed::of(pod).node == self.node,
+            true => pod.node == self.node,
             false => self.mirrored_uid(pod).as_deref() == Some(uid),
         }
     }
