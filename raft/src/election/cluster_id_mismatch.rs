@@ -37,7 +37,11 @@ impl ClusterIdMismatch {
 
     /// Whether votes granted to this server must be ignored.
     pub(crate) fn blocks_election(&self) -> bool {
-        self.first_refusal.get().is_some() && !self.leader_seen.load(Ordering::Relaxed)
+        self.first_refusal.get().is_some() && !self.has_seen_leader()
+    }
+
+    pub(crate) fn has_seen_leader(&self) -> bool {
+        self.leader_seen.load(Ordering::Relaxed)
     }
 }
 

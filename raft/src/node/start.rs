@@ -182,7 +182,9 @@ impl Inner {
             purge_request: None,
         };
         let transport = self.transport.clone();
-        let may_campaign = move || !transport.step_down.is_active();
+        // After the first election, such a campaign could win against the target of a leadership transfer.
+        let may_campaign =
+            move || !transport.step_down.is_active() && !transport.id_mismatch.has_seen_leader();
         let until = Duration::from_millis(config.timings.election_min_ms);
         let mut tasks = vec![
             tokio::spawn(tasks::finite("raft-status", publisher.run())),

@@ -24,8 +24,8 @@ use crate::types::{LogId, NodeId, Types, Vote};
 const MAY_LEAD_DEADLINE: Duration = Duration::from_secs(1);
 /// How long the target may take to request this server's vote, which a slow disk delays. Writes are blocked meanwhile.
 const CAMPAIGN_DEADLINE: Duration = Duration::from_secs(2);
-/// How long the election may take after that.
-const ELECTION_DEADLINE: Duration = Duration::from_secs(1);
+/// How long the election may take after that. It needs several syncs in a row.
+const ELECTION_DEADLINE: Duration = Duration::from_secs(2);
 /// The caller's overall deadline, because a hung disk blocks every step.
 const DEADLINE: Duration = Duration::from_secs(4);
 

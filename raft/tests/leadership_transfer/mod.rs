@@ -1,5 +1,6 @@
-//! After a failed leadership transfer the old leader soon leads again.
+//! A leadership transfer is not disturbed, and after a failed one the old leader soon leads again.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
@@ -9,7 +10,7 @@ use seams::{NetworkError, Peer};
 use tokio::time::timeout;
 
 use crate::cluster::intercepted::{Interceptor, intercepted};
-use crate::cluster::{Cluster, peer};
+use crate::cluster::{Cluster, peer, slow_elections};
 use crate::payload;
 
 /// A generous bound. A transfer is abandoned after two seconds, and an election takes less than one, or several rounds on a slow disk.
@@ -91,4 +92,43 @@ async fn leader_is_reelected_after_a_failed_transfer() {
         let status = cluster.node(leader).status();
         assert!(status.leads() && status.term > term, "{status:?}");
     }
+}
+
+/// Once it is on, the others learn of a new leader only after each has had a turn of the first election.
+struct SlowAppends(Arc<AtomicBool>);
+
+#[async_trait]
+impl Interceptor for SlowAppends {
+    async fn intercept(
+        &self,
+        _: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
+        if method == "raft.append" && self.0.load(Ordering::SeqCst) {
+            tokio::time::sleep(Duration::from_millis(300)).await;
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_just_after_the_start_reaches_its_target() {
+    let is_slow = Arc::<AtomicBool>::default();
+    let switch = is_slow.clone();
+    let wrap_network = move |inner| intercepted(inner, SlowAppends(switch.clone()));
+    let cluster = Cluster::start_with_network(3, slow_elections, wrap_network).await;
+    cluster
+        .applied(cluster.append(payload(0)).await.index)
+        .await;
+    let leader = cluster.leader().await;
+    let (node, target) = (cluster.node(leader), leader % 3 + 1);
+    let term = node.status().term;
+    is_slow.store(true, Ordering::SeqCst);
+    let restore = async {
+        tokio::time::sleep(Duration::from_millis(300)).await;
+        is_slow.store(false, Ordering::SeqCst);
+    };
+    let (moved, ()) = tokio::join!(node.transfer_leadership(Some(target)), restore);
+    assert_eq!((moved, node.status().term), (Ok(target), term + 1));
 }
