@@ -41,8 +41,13 @@ pub async fn run(replica: Replica) {
             let database = replica.store().disk_usage();
             database.is_ok_and(|bytes| bytes > max / NEAR_BOUND_DIVISOR)
         };
-        if is_pass || state.size().is_none() || max_bytes.is_some_and(is_near) {
-            match meter::measure(&replica).await {
+        let needs_precision = state.size().is_none() || max_bytes.is_some_and(is_near);
+        if is_pass || needs_precision {
+            let measured = match needs_precision {
+                true => meter::measure(&replica).await,
+                false => meter::measure_roughly(&replica).await,
+            };
+            match measured {
                 Ok(_) | Err(ReadError::Compacted { .. }) => {}
                 Err(error) => tracing::warn!(%error, "failed to measure history; retrying"),
             }

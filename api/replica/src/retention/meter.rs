@@ -16,6 +16,7 @@ const SETTLE: Duration = Duration::from_secs(15 * 60);
 /// The most events, and about the most bytes, that one measurement reads for new revisions.
 const READ_EVENTS: u64 = 2_048;
 const READ_BYTES: u64 = 64 << 20;
+const ROUGH_EVENTS: u64 = 256;
 
 const DAY_S: u64 = 86_400;
 /// A new cluster's growth is averaged over at least this long, so that its first objects do not count as a rate.
@@ -23,8 +24,17 @@ const GROWTH_PERIOD_MIN_S: u64 = 600;
 
 /// Measures now. It reads from the disk, at a bounded cost.
 pub async fn measure(replica: &Replica) -> Result<Size, ReadError> {
+    sample_events(replica, READ_EVENTS).await
+}
+
+/// The same from a small sample, while nothing is pruned by size. The ledger measures every range again later.
+pub(crate) async fn measure_roughly(replica: &Replica) -> Result<Size, ReadError> {
+    sample_events(replica, ROUGH_EVENTS).await
+}
+
+async fn sample_events(replica: &Replica, events: u64) -> Result<Size, ReadError> {
     let mut meter = replica.retention().meter.lock().await;
-    let size = seams::blocking(|| update(&mut meter, replica))?;
+    let size = seams::blocking(|| update(&mut meter, replica, events))?;
     replica.retention().set_size(size);
     Ok(size)
 }
@@ -35,7 +45,7 @@ pub async fn horizon_for(replica: &Replica, max_bytes: Option<u64>) -> Option<u6
     meter.horizon_for(max_bytes?)
 }
 
-fn update(meter: &mut Meter, replica: &Replica) -> Result<Size, ReadError> {
+fn update(meter: &mut Meter, replica: &Replica, events: u64) -> Result<Size, ReadError> {
     let (store, view) = (replica.store(), replica.view());
     let horizons = (view.retention.horizon(), view.retention.complete_from());
     let unchanged = meter.horizons.filter(|(known, _)| *known == horizons);
@@ -43,7 +53,7 @@ fn update(meter: &mut Meter, replica: &Replica) -> Result<Size, ReadError> {
     meter.horizons = Some((horizons, since));
 
     let first = view.retention.horizon().max(1);
-    let budget = sample::budget(store, READ_EVENTS, READ_BYTES);
+    let budget = sample::budget(store, events, READ_BYTES);
     let measure = |range, events| sample::bytes(store, range, events);
     let added = meter
         .ledger

@@ -46,7 +46,9 @@ pub(crate) fn step(
     if from > view.revision {
         return Ok(Packing::default());
     }
+    let events = history.next_events(from, view.revision, limit)?;
     let mut step = Step {
+        events: &events,
         published,
         batch,
         bases: BTreeMap::new(),
@@ -54,7 +56,7 @@ pub(crate) fn step(
         packing: Packing::default(),
     };
     let mut reached = None;
-    for event in history.next_events(from, view.revision, limit)? {
+    for event in &events {
         // What a renewal replaces either expires, or is the base of nothing that stays.
         if !event.envelope.is_renewal() {
             for record in event.envelope.happened.changes() {
@@ -100,6 +102,7 @@ struct Base {
 }
 
 struct Step<'a> {
+    events: &'a [Recorded],
     published: &'a Published,
     batch: &'a mut Batch,
     /// The last version of each object that this step has packed. The disk does not have it in that form yet.
@@ -164,8 +167,17 @@ impl Step<'_> {
     /// The version that the one at `revision` replaced, if it can be a base.
     fn predecessor(&self, key: &Key, revision: u64) -> Result<Option<Base>, StoreError> {
         let history = &self.published.history;
-        let event = history.event_containing(revision, self.published.view.revision)?;
-        let Some(before) = event.and_then(|event| lasting_predecessor(&event, revision)) else {
+        let in_step = self.events.get(
+            self.events
+                .partition_point(|event| event.revision() < revision),
+        );
+        let before = match in_step.filter(|event| event.envelope.first <= revision) {
+            Some(event) => lasting_predecessor(event, revision),
+            None => history
+                .event_containing(revision, self.published.view.revision)?
+                .and_then(|event| lasting_predecessor(&event, revision)),
+        };
+        let Some(before) = before else {
             return Ok(None);
         };
         match self.bases.get(key) {
