@@ -4,10 +4,15 @@
 //! nothing of its parents or children. Source: structured-merge-diff `fieldpath`.
 
 use encoding::go::go_quote;
+use serde::Serializer;
 use serde_json::{Map, Value};
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
+use types::Text;
+
+/// Enough for the key of most list items.
+const KEY_BYTES: usize = 48;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Set {
@@ -18,11 +23,11 @@ pub struct Set {
 /// One step of a path. The order is that of `FieldsV1`.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Element {
-    Field(String),
+    Field(Text),
     /// An item of a keyed list, by its keys' names in order.
     Key(Vec<(String, Scalar)>),
     /// An item of a set.
-    Value(Scalar),
+    Value(Box<Scalar>),
     Index(i64),
 }
 
@@ -49,7 +54,7 @@ impl Set {
             set.insert(
                 &path
                     .iter()
-                    .map(|field| Element::Field((*field).to_owned()))
+                    .map(|field| Element::field(field))
                     .collect::<Vec<_>>(),
             );
         }
@@ -191,21 +196,20 @@ impl Set {
 
     /// `own`: the path that leads here is a member too.
     fn fields_with(&self, own: bool) -> Value {
-        let mut elements = Vec::from_iter(self.members.iter().chain(self.children.keys()));
-        elements.sort();
-        elements.dedup();
-        let mut map = Map::with_capacity(elements.len() + usize::from(own));
+        let mut members = self.members.iter().peekable();
+        let mut map =
+            Map::with_capacity(self.members.len().max(self.children.len()) + usize::from(own));
         if own {
             map.insert(".".into(), Map::new().into());
         }
-        for element in elements {
-            let inner = match (self.below(element), self.members.contains(element)) {
-                (Some(child), is_member) => child.fields_with(is_member),
-                (None, true) => Map::new().into(),
-                (None, false) => continue,
-            };
-            map.insert(element.to_key(), inner);
+        for (element, child) in self.children.iter().filter(|(_, child)| !child.is_empty()) {
+            while let Some(leaf) = members.next_if(|member| *member < element) {
+                map.insert(leaf.to_key(), Map::new().into());
+            }
+            let is_member = members.next_if_eq(&element).is_some();
+            map.insert(element.to_key(), child.fields_with(is_member));
         }
+        map.extend(members.map(|leaf| (leaf.to_key(), Map::new().into())));
         Value::Object(map)
     }
 
@@ -231,18 +235,20 @@ impl Set {
 
 impl Element {
     pub fn field(name: &str) -> Self {
-        Self::Field(name.to_owned())
+        Self::Field(name.into())
     }
 
     fn to_key(&self) -> String {
         match self {
             Self::Field(name) => ["f:", name].concat(),
             Self::Key(keys) => {
-                let map: Map<String, Value> = keys
-                    .iter()
-                    .map(|(name, value)| (name.clone(), value.0.clone()))
-                    .collect();
-                format!("k:{}", Value::Object(map))
+                let fields = keys.iter().map(|(name, value)| (name, &value.0));
+                let mut text = Vec::with_capacity(KEY_BYTES);
+                text.extend(b"k:");
+                serde_json::Serializer::new(&mut text)
+                    .collect_map(fields)
+                    .expect("JSON can be written to memory");
+                String::from_utf8(text).expect("JSON is UTF-8")
             }
             Self::Value(value) => format!("v:{}", value.0),
             Self::Index(index) => format!("i:{index}"),
@@ -256,8 +262,8 @@ impl Element {
             parsed.map(|parsed| parsed.value).map_err(|_| wrong())
         };
         match key.split_once(':').ok_or_else(wrong)? {
-            ("f", name) => Ok(Self::Field(name.to_owned())),
-            ("v", value) => Ok(Self::Value(Scalar(json(value)?))),
+            ("f", name) => Ok(Self::Field(name.into())),
+            ("v", value) => Ok(Self::Value(Scalar(json(value)?).into())),
             ("i", index) => index.parse().map(Self::Index).map_err(|_| wrong()),
             ("k", keys) => match json(keys)? {
                 Value::Object(map) => {

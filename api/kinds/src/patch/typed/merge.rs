@@ -12,6 +12,13 @@ pub fn merge(node: Node, left: &Value, right: &Value) -> Value {
 }
 
 fn merged(node: Node, left: Option<&Value>, right: Option<&Value>) -> Option<Value> {
+    // Most of an apply repeats what the object has.
+    if left
+        .zip(right)
+        .is_some_and(|(left, right)| types::json::equal(left, right))
+    {
+        return left.cloned();
+    }
     let leaf = || right.or(left).cloned();
     match (node.deduced(left.or(right)), node.deduced(right.or(left))) {
         (Node::List { element, list }, Node::List { .. }) if *list != ListType::Atomic => {

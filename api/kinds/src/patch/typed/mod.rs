@@ -180,7 +180,7 @@ fn item_element(element: &Type, list: &ListType, item: &Value) -> Result<Element
         (_, Value::Null) => {
             Err("associative list without keys has an element that's an explicit null".into())
         }
-        (_, scalar) => Ok(Element::Value(Scalar(scalar.clone()))),
+        (_, scalar) => Ok(Element::Value(Scalar(scalar.clone()).into())),
     }
 }
 
