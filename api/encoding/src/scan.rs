@@ -204,6 +204,17 @@ pub fn separate(json: &mut Vec<u8>) {
 /// The offset of the first `"` or `\`.
 #[inline]
 pub(crate) fn quote_or_escape(text: &[u8]) -> Option<usize> {
+    const ONES: u128 = u128::MAX / 0xff;
+    // Most strings are so short that calling memchr costs more than the search.
+    if let Some(start) = text.first_chunk() {
+        let start = u128::from_le_bytes(*start);
+        let zero_bytes = |word: u128| word.wrapping_sub(ONES) & !word & (ONES << 7);
+        let found = zero_bytes(start ^ (ONES * u128::from(b'"')))
+            | zero_bytes(start ^ (ONES * u128::from(b'\\')));
+        if found != 0 {
+            return Some(found.trailing_zeros() as usize / 8);
+        }
+    }
     memchr::memchr2(b'"', b'\\', text)
 }
 
@@ -255,6 +266,18 @@ mod tests {
             assert_eq!(copy(TEXT), expected);
             for end in 0..TEXT.len() {
                 assert!(copy(&TEXT[..end]).len() <= end + 4);
+            }
+        }
+    }
+
+    #[test]
+    fn the_first_quote_or_escape_is_found_among_any_bytes() {
+        for other in (0..=u8::MAX).filter(|byte| !b"\"\\".contains(byte)) {
+            assert_eq!(quote_or_escape(&[other; 20]), None);
+            for (at, pair) in (0..18).flat_map(|at| [(at, b"\"\\"), (at, b"\\\"")]) {
+                let mut text = [other; 20];
+                text[at..at + 2].copy_from_slice(pair);
+                assert_eq!(quote_or_escape(&text), Some(at), "{text:?}");
             }
         }
     }
