@@ -52,6 +52,18 @@ impl CachedObject {
         }
     }
 
+    /// Whether two versions have the same uid and owners, and ask the same of the same node. Most changes keep all of these.
+    pub(super) fn is_indexed_like(&self, other: &Self) -> bool {
+        let [own, others] = [self, other].map(|cached| {
+            cached
+                .pod()
+                .map(|pod| (&pod.node, pod.finished(), &pod.template))
+        });
+        self.object.uid() == other.object.uid()
+            && self.meta.owners == other.meta.owners
+            && own == others
+    }
+
     /// What it takes in memory when decoded. Computing it reads all its bytes.
     pub fn weight(&self) -> usize {
         encoding::weight::of_json(&self.object.bytes)

@@ -63,7 +63,7 @@ pub struct World {
     pub calendar: Arc<Calendar>,
     objects: OrdMap<Key, Arc<CachedObject>>,
     sessions: OrdMap<Text, Session>,
-    by_uid: OrdMap<Uuid, Key>,
+    by_uid: OrdMap<Uuid, Arc<CachedObject>>,
     /// (owner's uid, dependent), for every owner reference.
     dependents: OrdSet<(Uuid, Key)>,
     /// (node, pod): bound pods, finished ones too.
@@ -117,6 +117,15 @@ impl World {
             self.set_hidden(&object.key, Some(object));
         } else {
             self.set(&object.key, Some(object));
+        }
+    }
+
+    /// Removes an object that did not exist at the world's revision.
+    pub fn unload(&mut self, key: &Key) {
+        if key.hidden() {
+            self.set_hidden(key, None);
+        } else {
+            self.set(key, None);
         }
     }
 
@@ -271,7 +280,7 @@ impl World {
 
     /// The object with this uid.
     pub fn of_uid(&self, uid: Uuid) -> Option<&Arc<CachedObject>> {
-        self.objects.get(self.by_uid.get(&uid)?)
+        self.by_uid.get(&uid)
     }
 
     /// The controlling owner of an object, if it exists and is cluster-scoped or in the object's namespace.
@@ -426,9 +435,6 @@ impl World {
         object: Option<&Arc<Object>>,
     ) -> (Option<Arc<CachedObject>>, Option<Arc<CachedObject>>) {
         let before = self.objects.get(key).cloned();
-        if let Some(before) = &before {
-            self.unindex(before);
-        }
         let after = object.map(|object| {
             let mut after = CachedObject::read(object);
             // Generated names put an owner's dependents next to each other.
@@ -438,10 +444,18 @@ impl World {
             }
             Arc::new(after)
         });
+        if !before
+            .as_ref()
+            .zip(after.as_ref())
+            .is_some_and(|(before, after)| before.is_indexed_like(after))
+        {
+            before.iter().for_each(|before| self.unindex(before));
+            after.iter().for_each(|after| self.index(after));
+        }
         match &after {
             Some(after) => {
                 self.objects.insert(key.clone(), after.clone());
-                self.index(after);
+                self.by_uid.insert(after.object.uid(), after.clone());
             }
             None => {
                 self.objects.remove(key);
@@ -481,7 +495,6 @@ impl World {
 
     fn index(&mut self, cached: &Arc<CachedObject>) {
         let key = &cached.object.key;
-        self.by_uid.insert(cached.object.uid(), key.clone());
         for owner in cached.meta.owner_uids() {
             self.dependents.insert((owner, key.clone()));
         }

@@ -1,20 +1,21 @@
 //! Decides a recorded bind again with tracing on. Only the scheduler's part of the round is replayed, and it reads no session.
 
-use super::past_world::load;
+use super::past_world::each_object;
 use super::{ReplayError, Source};
-use eventstore::{Actor, Envelope, Key, Round, RoundDigest};
+use eventstore::{Actor, Envelope, Key, Round, RoundDigest, View};
 use eventstore_disk::ReadError;
 use protocol::NoTrace;
 use reconcilers::scheduler::{Scheduler, Trace};
-use reconcilers::{Comparison, Config, LOGIC, World, all_indexes, resource};
+use reconcilers::{Comparison, Config, LOGIC, World, resource};
 
 /// `bind` is an event of the scheduler that bound `pod`. It blocks on the disk.
 pub(crate) fn trace_bind(
     source: Source,
+    present: (&View, World),
     bind: &Envelope,
     pod: &Key,
 ) -> Result<Result<Trace, NoTrace>, ReadError> {
-    match replay(source, bind, pod) {
+    match replay(source, present, bind, pod) {
         Ok(trace) => Ok(trace),
         Err(ReplayError::Read(ReadError::Compacted { .. })) => Ok(Err(NoTrace::Pruned)),
         Err(ReplayError::Cancelled) => Ok(Err(NoTrace::TimedOut)),
@@ -24,6 +25,7 @@ pub(crate) fn trace_bind(
 
 fn replay(
     source: Source,
+    present: (&View, World),
     bind: &Envelope,
     pod: &Key,
 ) -> Result<Result<Trace, NoTrace>, ReplayError> {
@@ -38,23 +40,48 @@ fn replay(
     if !is_own_logic && recorded.is_none() {
         return Ok(Err(NoTrace::OtherLogic));
     }
-    let view = source.store.view();
-    let mut world = World::without_objects(round.world, view.level, [], &all_indexes());
-    world.calendar = view.settings.calendar.until(round.world).into();
-    // Events and Leases are pruned early, and no plugin reads them.
-    let is_read = |name: &str| {
-        let is_kept_whole = view.retention.horizon_of(name) <= view.retention.horizon();
-        name == resource::PODS || name == resource::NODES || (is_kept_whole && World::reads(name))
-    };
-    for name in view.resources().filter(|name| is_read(name)) {
-        load(source, name, &mut world)?;
-    }
+    let world = rewind(source, present, round.world)?;
     if !is_own_logic && !recorded.is_some_and(|digest| has_digest(&world, round, digest, bind, pod))
     {
         return Ok(Err(NoTrace::OtherLogic));
     }
     let trace = Scheduler::default().trace_bind(&world, round, pod, &bind.intent);
     Ok(trace.ok_or(NoTrace::NotReproduced))
+}
+
+/// Takes the present world's objects back to a revision, and decodes only those that have changed since.
+fn rewind(
+    source: Source,
+    (view, mut world): (&View, World),
+    revision: u64,
+) -> Result<World, ReplayError> {
+    world.revision = revision;
+    world.calendar = view.settings.calendar.until(revision).into();
+    for name in view
+        .resources()
+        .filter(|name| World::reads(name) && view.last_change(name) > revision)
+    {
+        source.check_cancelled()?;
+        for newer in view
+            .list(name, None)
+            .filter(|object| object.revision() > revision)
+        {
+            world.unload(&newer.key);
+        }
+        // Events and Leases are pruned early, and no plugin reads them.
+        let is_kept_whole = view.retention.horizon_of(name) <= view.retention.horizon();
+        if is_kept_whole || name == resource::PODS || name == resource::NODES {
+            each_object(source, name, revision, |object| {
+                if view
+                    .get(&object.key)
+                    .is_none_or(|present| present.revision() > revision)
+                {
+                    world.load(object);
+                }
+            })?;
+        }
+    }
+    Ok(world)
 }
 
 /// Whether this version's scheduler binds the pod in a decision that has the recorded digest.

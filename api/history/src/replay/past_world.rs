@@ -2,11 +2,12 @@
 
 use super::sessions::{self, Method};
 use super::{PAGE_EVENTS, ReplayError, Source};
-use eventstore::{EventKind, Text};
+use eventstore::{EventKind, Object, Text};
 use eventstore_disk::ReadError;
 use reconcilers::{World, all_indexes, resource};
 use std::collections::BTreeSet;
 use std::ops::Bound;
+use std::sync::Arc;
 
 /// Objects that are read at once.
 const PAGE_OBJECTS: usize = 2_000;
@@ -36,7 +37,7 @@ impl PastWorld {
         world.calendar = view.settings.calendar.until(revision).into();
         let mut lacks_objects = revision < view.retention.complete_from();
         for resource in view.resources().filter(|resource| World::reads(resource)) {
-            match load(source, resource, &mut world) {
+            match each_object(source, resource, revision, |object| world.load(object)) {
                 Err(ReplayError::Read(ReadError::Compacted { .. })) => lacks_objects = true,
                 loaded => loaded?,
             }
@@ -105,15 +106,20 @@ impl PastWorld {
     }
 }
 
-pub(super) fn load(source: Source, resource: &str, world: &mut World) -> Result<(), ReplayError> {
+pub(super) fn each_object(
+    source: Source,
+    resource: &str,
+    revision: u64,
+    mut visit: impl FnMut(&Arc<Object>),
+) -> Result<(), ReplayError> {
     let mut start = Bound::Unbounded;
     loop {
         source.check_cancelled()?;
         let range = (start, Bound::Unbounded);
         let page = source
             .store
-            .list_at(resource, None, world.revision, range, PAGE_OBJECTS)?;
-        page.objects.iter().for_each(|object| world.load(object));
+            .list_at(resource, None, revision, range, PAGE_OBJECTS)?;
+        page.objects.iter().for_each(&mut visit);
         let Some(last) = page.objects.last().filter(|_| page.more) else {
             return Ok(());
         };

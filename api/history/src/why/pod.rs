@@ -37,7 +37,7 @@ pub(super) fn pending(viewer: &Viewer, world: &World, key: &Key, now: Time) -> O
 pub(super) fn bound(
     viewer: &Viewer,
     store: &Store,
-    view: &View,
+    (view, world): (&View, World),
     key: &Key,
     created: Option<u64>,
     deadline: Instant,
@@ -57,7 +57,7 @@ pub(super) fn bound(
     let trace = match &bind {
         _ if !viewer.sees_nodes() => Err(NoTrace::Forbidden),
         Some(bind) if matches!(bind.actor, Actor::Reconciler { .. }) => {
-            trace_bind(source, bind, key)?
+            trace_bind(source, (view, world), bind, key)?
         }
         None if !is_creation_known => Err(NoTrace::Pruned),
         _ => Err(NoTrace::NotScheduled),

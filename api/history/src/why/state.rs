@@ -67,9 +67,11 @@ pub(super) async fn of(
         state.autoscaling = autoscaling::last_rescale(call, viewer, &world, key)?;
         state.scheduling = match pod::pending(viewer, &world, key, view.time()) {
             None if pod::is_bound(&world, key) => {
-                drop(world);
                 let store = call.replica().store();
-                Some(pod::bound(viewer, store, view, key, created, deadline).map_err(past_error)?)
+                Some(
+                    pod::bound(viewer, store, (view, world), key, created, deadline)
+                        .map_err(past_error)?,
+                )
             }
             pending => pending,
         };
