@@ -4,6 +4,7 @@ use super::{ReportError, Writer, validate};
 use crate::outbound::message;
 use crate::pods::PODS;
 use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
+use encoding::scan::Part;
 use eventstore::{Intent, Key, Object};
 use serde_json::{Map, Value};
 use tokio::sync::mpsc;
@@ -46,7 +47,12 @@ impl Writer {
         let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
         self.change(&key, &|current| {
             let object = current.filter(|object| self.is_own(object, &report.uid))?;
-            let pod = with_status(object.to_value(), &status);
+            // A new session repeats the status of every pod.
+            let stored = object.part(&Part::Only(&[("status", Part::All)]))["status"].take();
+            let status = Some(merged_status(&stored, &status))
+                .filter(|merged| !types::json::equal(merged, &stored))?;
+            let mut pod = object.part(&Part::AllBut(&[("status", Part::Nothing)]));
+            pod["status"] = status;
             Some((Intent::Status, vec![Operation::Status(pod)]))
         })
         .await

@@ -231,7 +231,8 @@ pub(crate) fn worker(
                 Next::Event(event) => writer.write_pod_event(event).await,
             };
             match result {
-                Ok(()) => {}
+                // A report that changes nothing awaits nothing, and after a server's loss thousands of nodes repeat all of theirs.
+                Ok(()) => tokio::task::yield_now().await,
                 Err(ReportError::Fenced(reason)) => {
                     taken.lock().fenced = Some(reason);
                     return;
