@@ -267,13 +267,21 @@ struct SimulatedNode {
 }
 
 struct SimulatedPod {
-    object: Value,
+    /// Decoded, it would take ten times the memory.
+    json: Box<str>,
+    usage: Option<proto::PodUsage>,
     revision: u64,
     ip: String,
     arrived: Timestamp,
     started: Option<Timestamp>,
     exited: Option<Timestamp>,
     gone: bool,
+}
+
+impl SimulatedPod {
+    fn object(&self) -> Value {
+        serde_json::from_str(&self.json).expect("the session has decoded this pod before")
+    }
 }
 
 impl SimulatedNode {
@@ -350,6 +358,10 @@ impl SimulatedNode {
         let grace = object["metadata"]["deletionGracePeriodSeconds"]
             .as_u64()
             .unwrap_or(0);
+        let (json, usage) = (
+            object.to_string().into(),
+            usage::of_pod(&object, self.is_stand_in),
+        );
         let fresh = !self.pods.contains_key(&uid);
         let (now, wall) = (Instant::now(), (self.wall_clock)());
         if fresh {
@@ -368,7 +380,8 @@ impl SimulatedNode {
             // A node that came back: what it had reported running still is.
             let started = (keeps_status || status["phase"] == "Running").then_some(wall);
             let pod = SimulatedPod {
-                object,
+                json,
+                usage,
                 revision,
                 ip,
                 arrived: wall,
@@ -380,10 +393,10 @@ impl SimulatedNode {
             if !keeps_status {
                 self.due
                     .insert((now + self.config.start_delay, uid.clone()));
-                self.report(&uid);
+                self.report(&uid, &object);
             }
         } else if let Some(pod) = self.pods.get_mut(&uid) {
-            pod.object = object;
+            (pod.json, pod.usage) = (json, usage);
             pod.revision = revision;
         }
         if deleted {
@@ -427,9 +440,10 @@ impl SimulatedNode {
         if pod.gone {
             return;
         }
-        if !pod.object["metadata"]["deletionTimestamp"].is_null() {
+        let object = pod.object();
+        if !object["metadata"]["deletionTimestamp"].is_null() {
             pod.gone = true;
-            let (namespace, name) = names(&pod.object);
+            let (namespace, name) = names(&object);
             self.outbox.pod_gone(proto::PodGone {
                 namespace,
                 name,
@@ -438,33 +452,32 @@ impl SimulatedNode {
             });
         } else if pod.started.is_none() {
             pod.started = Some(now);
-            if let Some(run_time) = exit::run_time(&pod.object) {
+            if let Some(run_time) = exit::run_time(&object) {
                 self.due.insert((Instant::now() + run_time, uid.to_owned()));
             }
             if pod.ip.is_empty() {
-                let object = pod.object.clone();
                 let ip = self.address_for(&object);
                 self.pods
                     .entry(uid.to_owned())
                     .and_modify(|pod| pod.ip = ip);
             }
-            self.report(uid);
-        } else if pod.exited.is_none() && exit::run_time(&pod.object).is_some() {
+            self.report(uid, &object);
+        } else if pod.exited.is_none() && exit::run_time(&object).is_some() {
             pod.exited = Some(now);
-            self.report(uid);
+            self.report(uid, &object);
         }
     }
 
-    fn report(&self, uid: &str) {
+    fn report(&self, uid: &str, object: &Value) {
         let Some(pod) = self.pods.get(uid) else {
             return;
         };
-        let (namespace, name) = names(&pod.object);
+        let (namespace, name) = names(object);
         self.outbox.pod_status(proto::PodStatus {
             namespace,
             name,
             uid: uid.to_owned(),
-            status: status(pod, &self.host_ip).to_string().into_bytes(),
+            status: status(pod, object, &self.host_ip).to_string().into_bytes(),
             base_revision: pod.revision,
         });
     }
@@ -486,10 +499,10 @@ fn names(object: &Value) -> (String, String) {
     (text("namespace"), text("name"))
 }
 
-fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
+fn status(pod: &SimulatedPod, object: &Value, host_ip: &str) -> Value {
     let (arrived, started) = (rfc3339(pod.arrived), pod.started.map(rfc3339));
     let mut status = SimulatedRun {
-        object: &pod.object,
+        object,
         host_ip,
         ip: &pod.ip,
         arrived: &arrived,
@@ -497,7 +510,7 @@ fn status(pod: &SimulatedPod, host_ip: &str) -> Value {
     }
     .status();
     if let Some(exited) = pod.exited {
-        exit::end(&pod.object, &mut status, &rfc3339(exited));
+        exit::end(object, &mut status, &rfc3339(exited));
     }
     status
 }

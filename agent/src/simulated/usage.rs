@@ -17,7 +17,7 @@ impl SimulatedNode {
             .pods
             .values()
             .filter(|pod| pod.started.is_some() && !pod.gone);
-        let pods = Vec::from_iter(running.filter_map(|pod| of_pod(&pod.object, self.is_stand_in)));
+        let pods = Vec::from_iter(running.filter_map(|pod| pod.usage.clone()));
         let total = |amount: fn(&ContainerUsage) -> u64| {
             let containers = pods.iter().flat_map(|pod| &pod.containers);
             containers.map(amount).fold(0, u64::saturating_add)
@@ -34,7 +34,7 @@ impl SimulatedNode {
 }
 
 /// A stand-in leaves out pods without the annotations, or a fork's autoscalers would find every workload idle.
-fn of_pod(pod: &Value, is_stand_in: bool) -> Option<PodUsage> {
+pub(super) fn of_pod(pod: &Value, is_stand_in: bool) -> Option<PodUsage> {
     let [cpu, memory] =
         [CPU, MEMORY].map(|name| Quantity::from_json(&pod["metadata"]["annotations"][name]));
     if is_stand_in && cpu.is_none() && memory.is_none() {
