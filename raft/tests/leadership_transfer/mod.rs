@@ -117,7 +117,16 @@ async fn a_transfer_just_after_the_start_reaches_its_target() {
     let is_slow = Arc::<AtomicBool>::default();
     let switch = is_slow.clone();
     let wrap_network = move |inner| intercepted(inner, SlowAppends(switch.clone()));
-    let cluster = Cluster::start_with_network(3, slow_elections, wrap_network).await;
+    let mut cluster = Cluster::start_with_network(3, |_| {}, wrap_network).await;
+    cluster
+        .applied(cluster.append(payload(0)).await.index)
+        .await;
+    // Only a server that starts with a membership campaigns at once.
+    (1..=3).for_each(|id| cluster.kill(id));
+    cluster.configure = slow_elections;
+    for id in 1..=3 {
+        cluster.run(id, None).await.unwrap();
+    }
     cluster
         .applied(cluster.append(payload(0)).await.index)
         .await;
