@@ -21,7 +21,9 @@ impl Reconciler for EventRetention {
 
     fn triggers(&self) -> Triggers {
         // An Event that is seen again is not enqueued: its timer fires at the old expiry, and is then set anew.
-        Triggers::for_resource(resource::EVENTS).when(|delta, _| delta.before.is_none())
+        // A deleted one is, which frees its timer.
+        Triggers::for_resource(resource::EVENTS)
+            .when(|delta, _| delta.before.is_none() || delta.after.is_none())
     }
 
     fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {

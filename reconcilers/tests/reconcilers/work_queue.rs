@@ -155,3 +155,19 @@ fn a_new_leader_decides_every_key_and_a_change_does_not_wait_for_that() {
     assert_eq!(round(&mut bed), names[256..].join(" "));
     assert!(!bed.queue.ready(bed.now));
 }
+
+#[test]
+fn a_deleted_event_leaves_no_timer() {
+    let mut bed = Bed::new();
+    bed.settle();
+    let (key, idle) = (Key::new("events", "default", "a"), bed.queue.next_at());
+    bed.put(
+        &key,
+        &json!({ "metadata": { "name": "a" }, "involvedObject": {} }),
+    );
+    bed.settle();
+    assert_ne!(bed.queue.next_at(), idle);
+    bed.delete(&key, None);
+    bed.settle();
+    assert_eq!(bed.queue.next_at(), idle);
+}
