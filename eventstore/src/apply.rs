@@ -172,7 +172,8 @@ impl State {
             Actor::User { .. }
             | Actor::Reconciler { .. }
             | Actor::Agent { .. }
-            | Actor::Server { .. } => {}
+            | Actor::Server { .. }
+            | Actor::Mirrored(_) => {}
         }
         proposal
             .expectations
@@ -390,6 +391,7 @@ fn apply_changes(
                 delete_grace_s,
             } => Some((body, *delete_grace_s, None)),
             Mutation::Create { body, uid } => Some((body, None, Some(*uid))),
+            Mutation::Copy { body, .. } => Some((body, None, None)),
             Mutation::Remove => None,
         };
         let folded = match put {
@@ -401,6 +403,20 @@ fn apply_changes(
                         stamps(cluster, clock, level, revision, before, delete_grace_s);
                     if let (None, Some(uid)) = (before, chosen_uid) {
                         stamps.uid = uid;
+                    }
+                    if let Mutation::Copy {
+                        uid,
+                        created,
+                        deletion,
+                        ..
+                    } = change.what
+                    {
+                        stamps = Stamps {
+                            uid,
+                            revision,
+                            created,
+                            deletion,
+                        };
                     }
                     Arc::new(Object::stamp(change.key.clone(), body, stamps, salt))
                 });

@@ -1,7 +1,7 @@
 //! Commands: what an accepted proposal does. A new command is a compile error until apply, the folds and the disk handle it.
 
 use crate::{
-    Body, Digest, Horizons, Key, RetentionPolicy, Text, Time, VERSION_CHOSEN_UID,
+    Body, Deletion, Digest, Horizons, Key, RetentionPolicy, Text, Time, VERSION_CHOSEN_UID,
     VERSION_RETENTION, VERSION_ROUND_DIGEST,
 };
 use serde::{Deserialize, Serialize};
@@ -91,20 +91,21 @@ impl Command {
 
     /// The total size of the command's bodies.
     pub fn body_bytes(&self) -> usize {
-        let bodies = self.changes().iter().map(|change| match &change.what {
-            Mutation::Put { body, .. } | Mutation::Create { body, .. } => body.len(),
-            Mutation::Remove => 0,
-        });
-        bodies.sum()
+        let bodies = self
+            .changes()
+            .iter()
+            .filter_map(|change| change.what.body());
+        bodies.map(Body::len).sum()
     }
 
     /// The lowest log level that allows this command.
     pub fn level(&self) -> u32 {
-        let names_uid = |change: &Change| matches!(change.what, Mutation::Create { .. });
         match self {
-            Self::Objects(changes) if changes.iter().any(names_uid) => VERSION_CHOSEN_UID,
+            Self::Objects(changes) => changes
+                .iter()
+                .map(|change| change.what.level())
+                .fold(1, u32::max),
             Self::Bootstrap { .. }
-            | Self::Objects(_)
             | Self::Round(_)
             | Self::OpenSession { .. }
             | Self::LoseSession { .. }
@@ -138,6 +139,33 @@ pub enum Mutation {
     Remove,
     /// A `Put` that names the uid, for an object whose body contains its own uid. An object that exists keeps the uid that it has.
     Create { body: Body, uid: Uuid },
+    /// Creates or replaces the object, with the stamps that another cluster gave it.
+    Copy {
+        body: Body,
+        uid: Uuid,
+        created: Time,
+        deletion: Option<Deletion>,
+    },
+}
+
+impl Mutation {
+    /// None for a removal.
+    pub fn body(&self) -> Option<&Body> {
+        match self {
+            Self::Put { body, .. } | Self::Create { body, .. } | Self::Copy { body, .. } => {
+                Some(body)
+            }
+            Self::Remove => None,
+        }
+    }
+
+    fn level(&self) -> u32 {
+        match self {
+            Self::Put { .. } | Self::Remove => 1,
+            Self::Create { .. } => VERSION_CHOSEN_UID,
+            Self::Copy { .. } => VERSION_RETENTION,
+        }
+    }
 }
 
 /// The inputs of a round, from which replay can repeat its decisions.

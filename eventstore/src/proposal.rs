@@ -1,6 +1,6 @@
 //! A proposal: a request to append one event, with its actor, cause, intent, preconditions and changes.
 
-use crate::{Command, Key, RenewedBy, Salt, Text, VERSION_RETENTION};
+use crate::{Command, Key, Mirrored, RenewedBy, Salt, Text, VERSION_RETENTION};
 use serde::{Deserialize, Serialize};
 use std::fmt;
 use uuid::Uuid;
@@ -25,7 +25,12 @@ impl Proposal {
 
     /// The lowest log level that allows this proposal. Below it, a member may be unable to decode the proposal.
     pub fn level(&self) -> u32 {
-        self.command.level().max(self.intent.level())
+        let of_actor = if matches!(self.actor, Actor::Mirrored(_)) {
+            VERSION_RETENTION
+        } else {
+            1
+        };
+        self.command.level().max(self.intent.level()).max(of_actor)
     }
 }
 
@@ -62,6 +67,8 @@ pub enum Actor {
     Agent { node: Text, epoch: u64 },
     /// A server acting for itself, for example to record sessions, raise the level or create the initial objects.
     Server { name: Text },
+    /// A writer of the cluster that this one mirrors.
+    Mirrored(Box<Mirrored>),
 }
 
 /// The trigger of a proposal. A user's request has none (revision 0), except that each event of a restore after the first refers
@@ -142,6 +149,11 @@ pub enum Intent {
     Renew(RenewedBy),
     SetRetention,
     StepClock,
+    /// An object that a list of another cluster showed, or no longer showed. Nobody saw the change itself.
+    Listed {
+        /// Whether the list began the copy. Otherwise it followed a gap.
+        is_first: bool,
+    },
 }
 
 impl Intent {
@@ -149,7 +161,9 @@ impl Intent {
     pub fn level(&self) -> u32 {
         match self {
             Self::Prune | Self::Hold | Self::Release | Self::Restore { .. } => 2,
-            Self::Renew(_) | Self::SetRetention | Self::StepClock => VERSION_RETENTION,
+            Self::Renew(_) | Self::SetRetention | Self::StepClock | Self::Listed { .. } => {
+                VERSION_RETENTION
+            }
             Self::Create
             | Self::Update
             | Self::Patch { .. }

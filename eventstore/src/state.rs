@@ -27,7 +27,7 @@ pub const VERSION_CHOSEN_UID: u32 = 5;
 /// From this level on, the log and the archive can hold a recovery key's records, and released volumes are kept for a time.
 pub const VERSION_RECOVERY: u32 = 6;
 
-/// From this level on, the log can hold the retention policy, renewals of Leases and steps of the clock, and history is stored packed
+/// From this level on, the log can hold the retention policy, renewals of Leases, steps of the clock and mirrored changes, and history is stored packed
 /// and indexed.
 pub const VERSION_RETENTION: u32 = 7;
 

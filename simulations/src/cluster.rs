@@ -465,6 +465,7 @@ impl SimCluster {
             max_outcomes: MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
             recovery: None,
+            mirror: None,
             security,
         }
     }

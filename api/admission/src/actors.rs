@@ -64,7 +64,7 @@ pub fn user_of(actor: &Actor) -> User {
             )
         }
         Actor::Agent { node, .. } => named(format!("system:node:{node}"), &["system:nodes"]),
-        Actor::Reconciler { .. } | Actor::Server { .. } => {
+        Actor::Reconciler { .. } | Actor::Server { .. } | Actor::Mirrored(_) => {
             named("system:apiserver".to_owned(), &["system:masters"])
         }
     }

@@ -97,10 +97,12 @@ impl Overlay {
             // The previous holder releases a claim that another object has taken over already.
             Mutation::Remove if key.hidden() && self.pending.contains_key(key) => return,
             Mutation::Remove => None,
-            Mutation::Put { body, .. } | Mutation::Create { body, .. } => {
+            Mutation::Put { body, .. }
+            | Mutation::Create { body, .. }
+            | Mutation::Copy { body, .. } => {
                 let new = Stamps {
                     uid: match change.what {
-                        Mutation::Create { uid, .. } => uid,
+                        Mutation::Create { uid, .. } | Mutation::Copy { uid, .. } => uid,
                         Mutation::Put { .. } | Mutation::Remove => Default::default(),
                     },
                     revision: 0,

@@ -7,7 +7,7 @@ use crate::filters::audit::Observed;
 use crate::filters::authentication;
 use crate::filters::authorization;
 use crate::filters::requester::{Annotations, ApiRequester, Waits, Warnings};
-use crate::filters::{measure, own_routes, past};
+use crate::filters::{measure, mirror, own_routes, past};
 use crate::flow_control::FlowControl;
 use crate::handlers::atomic_apply::AtomicApply;
 use crate::handlers::{
@@ -231,6 +231,9 @@ impl Api {
             {
                 return Err(errors::fenced(&why));
             }
+            if state.registry.is_mirror() {
+                mirror::check(&info)?;
+            }
             let deadline = deadline(&info, &query, started)?;
             let service = aggregated::service_of(state, &catalog, &info).await;
             let upgrades = info.connects() || log::websocket::is_asked(&info, &parts.headers);
@@ -395,6 +398,9 @@ impl Api {
         };
         call.catalog = request_catalog::for_request(&call, moment.as_ref()).await?;
         let call = &call;
+        if call.registry().is_mirror() {
+            mirror::warn_request(call, moment.as_ref());
+        }
         match call.info.resource.clone() {
             Some(path) => resource(call, path, moment)
                 .await
@@ -442,7 +448,11 @@ async fn resource(
     };
     let deadline = (call.info.verb != "watch").then_some(call.deadline);
     let target = Target {
-        kind: call.registry().converting(kind, deadline, moment.is_some()),
+        kind: call.registry().converting(
+            kind,
+            deadline,
+            moment.is_some() || call.registry().is_mirror(),
+        ),
         namespace,
         name: path.name,
     };

@@ -31,6 +31,16 @@ pub struct Connection {
 
 impl Connection {
     pub fn client(&self) -> Result<Client> {
+        Ok(Client::new(&self.kubeconfig()?, self.context.as_deref())?
+            .with_timeout(self.overrides.timeout()))
+    }
+
+    /// The chosen context alone, for kube-rs' own client.
+    pub fn config(&self) -> Result<kube::Config> {
+        crate::kubeconfig::resolve(&self.kubeconfig()?, self.context.as_deref())
+    }
+
+    fn kubeconfig(&self) -> Result<crate::kubeconfig::Kubeconfig> {
         let paths = self.paths();
         let needs_file = self.kubeconfig.is_some()
             || !self.overrides.names_server()
@@ -47,8 +57,7 @@ impl Connection {
         }
         self.overrides
             .apply(&mut kubeconfig, self.context.as_deref())?;
-        Ok(Client::new(&kubeconfig, self.context.as_deref())?
-            .with_timeout(self.overrides.timeout()))
+        Ok(kubeconfig)
     }
 
     /// The `pki/` directories beside the kubeconfigs, which a server's machine has.

@@ -10,7 +10,7 @@ use admission::write::{Origin, Overlay};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{Actor, Body, ChangeRecord, Envelope, Intent, Key, Object, State, View};
+use eventstore::{Body, ChangeRecord, Envelope, Intent, Key, Object, State, View};
 use eventstore_disk::{IndexNode, ReadError, Verb};
 use kinds::catalog::Catalog;
 use protocol::{Consequence, Plan, PlanItem};
@@ -234,8 +234,7 @@ impl Check<'_> {
             return Ok(());
         };
         // A controller's event may write the status of one object and the spec of another.
-        let may_be_status =
-            operation == Operation::Update && !matches!(event.actor, Actor::User { .. });
+        let may_be_status = operation == Operation::Update && !event.actor.is_user();
         if !(self.policies.names(kind, subresource, operation)
             || (may_be_status && self.policies.names(kind, "status", operation)))
         {
@@ -328,7 +327,7 @@ impl Check<'_> {
 
 /// The subresource and the operation that admission saw. None if it saw another object than the stored one, or nothing.
 fn request_of(event: &Envelope, record: &ChangeRecord) -> Option<(&'static str, Operation)> {
-    let is_user = matches!(event.actor, Actor::User { .. });
+    let is_user = event.actor.is_user();
     match (&event.intent, Verb::of(event, Some(record))) {
         _ if record
             .key

@@ -1,6 +1,7 @@
 //! `GET /reckon/v1/status`: this server's state, with warnings about its archive and the keys of its Secrets.
 
 use crate::{Recoverability, archive, retention};
+use apiserver::registry::mirror::{self, Gap, OPEN_GAPS};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
@@ -39,6 +40,16 @@ pub(crate) fn serve(
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     warnings.extend(retention::status::warnings(replica));
     warnings.extend(set_aside_warnings(replica));
+    let mirror = mirror::status(&view);
+    warnings.extend(
+        Gap::stored(&view, OPEN_GAPS).map(|(_, gap)| format!("{} ({})", gap.warning(), gap.reason)),
+    );
+    warnings.extend(
+        mirror
+            .iter()
+            .flat_map(|it| &it.omitted)
+            .map(|(resource, why)| format!("{resource}: {why}")),
+    );
     let members = own.members.into_iter().map(|member| Peer {
         id: member.id,
         name: member.name,
@@ -74,6 +85,7 @@ pub(crate) fn serve(
         archive,
         recovery: recovery.map(Recoverability::status),
         scrub: Some(crate::scrub_status::of(replica)),
+        mirror,
         build: own_build(),
     };
     Ok(Reply::json(200, &status))

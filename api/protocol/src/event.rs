@@ -45,6 +45,15 @@ open_enum! {
     }
 }
 
+open_enum! {
+    /// How well a mirror knows the author of a change.
+    AuthorCertainty {
+        Exact = "exact",
+        Inferred = "inferred",
+        Unknown = "unknown",
+    }
+}
+
 /// The author of an event.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
@@ -71,6 +80,9 @@ pub struct Actor {
     /// The number of an agent's session.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub epoch: Option<u64>,
+    /// In a mirror: how the author is known. The name is empty if only the client is, or nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub certainty: Option<AuthorCertainty>,
 }
 
 impl Actor {
@@ -122,6 +134,9 @@ pub struct LogEvent {
     /// Present if it is part of a restore.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restore: Option<RestoreLink>,
+    /// In a mirror: the `resourceVersion` of the change in the source.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_version: Option<String>,
 }
 
 /// The events that led to an event.

@@ -162,6 +162,9 @@ pub struct RestoreResult {
     /// The backup of an upload.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source: Option<Backup>,
+    /// Present in a mirror, where every restore is a dry run.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub manifests: Option<Box<crate::Manifests>>,
     /// The changed objects. With `lines=true`, they are in the earlier lines instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<RestoreItem>>,

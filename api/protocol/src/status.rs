@@ -66,6 +66,9 @@ pub struct Status {
     /// The background check of its stored data. Absent before 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrub: Option<ScrubStatus>,
+    /// Present if it records another cluster.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub mirror: Option<crate::MirrorStatus>,
     /// The program that it runs.
     #[serde(flatten)]
     pub build: Build,

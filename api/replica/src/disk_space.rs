@@ -254,7 +254,10 @@ impl DiskMonitor {
 fn stops_at(proposal: &Proposal) -> Option<Limit> {
     let is_user = match &proposal.actor {
         Actor::User { groups, .. } => !groups.iter().any(|group| SYSTEM_GROUPS.contains(&&**group)),
-        Actor::Agent { .. } | Actor::Reconciler { .. } | Actor::Server { .. } => false,
+        Actor::Agent { .. }
+        | Actor::Reconciler { .. }
+        | Actor::Server { .. }
+        | Actor::Mirrored(_) => false,
     };
     let ordinary = if is_user {
         Limit::Reserve

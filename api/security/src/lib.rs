@@ -9,6 +9,7 @@ pub mod authority;
 mod authorization;
 pub mod checkpoint;
 pub mod config;
+pub mod delegated;
 pub mod encryption;
 pub mod https;
 pub mod kms;

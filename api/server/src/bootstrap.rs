@@ -110,6 +110,9 @@ async fn bootstrap(
     defaults::record(replica, deadline).await?;
     let marked = encryption::mark_new_cluster(replica, &config.security.encryption, deadline);
     marked.await.map_err(WriteError::Refused)?;
+    if registry.is_mirror() {
+        return Ok(());
+    }
     // Readiness waits for the namespaces, and so for these. A refusal must not hold up the rest.
     warn_if_refused(default_objects::ensure(registry, config)).await?;
     reconcile_roles(registry, Scope::Cluster, unreconciled).await?;

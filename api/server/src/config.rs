@@ -1,15 +1,19 @@
 //! What one server is started with. The command line fills it; the simulation makes its own.
 
+use apiserver::Routes;
+use apiserver::registry::Registry;
 use history::recovery_key::ServerSettings;
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention};
 use seams::Peer;
 use security::config::SecurityConfig;
+use security::delegated::Reviewers;
 use security::tls::IdentityFiles;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
+use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -65,6 +69,16 @@ pub struct Config {
     pub security: SecurityConfig,
     /// The settings for this server's recovery bundle. None makes no bundle, as in the simulation: age takes its randomness from the system.
     pub recovery: Option<ServerSettings>,
+    /// Makes this a read-only server, whose controllers and other writers of objects do not run.
+    pub mirror: Option<Arc<dyn Mirror>>,
+}
+
+/// What runs in a read-only server.
+pub trait Mirror: std::fmt::Debug + Send + Sync {
+    /// Hands over the server's registry, once, and returns further routes.
+    fn attach(&self, registry: &Registry) -> Vec<Box<dyn Routes>>;
+
+    fn reviewers(&self) -> Option<Reviewers>;
 }
 
 /// When raft's log is shortened.
@@ -119,6 +133,8 @@ impl Config {
     pub const MAX_OUTCOMES: usize = eventstore_disk::StoreConfig::MAX_OUTCOMES;
     pub const SCRUB_RATE: u64 = replica::scrub::DEFAULT_RATE;
     pub const SERVICE_CIDR: &'static str = "10.96.0.0/16";
+    /// As the pod range: Nodes get no pod CIDR, because the network plugin has addresses of its own.
+    pub const NO_CLUSTER_CIDR: &str = "none";
     /// Room for 1,024 nodes of a /24 each.
     pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
 
@@ -292,6 +308,7 @@ mod tests {
             scrub_rate: Config::SCRUB_RATE,
             security: SecurityConfig::default(),
             recovery: None,
+            mirror: None,
         }
     }
 

@@ -21,6 +21,7 @@ pub mod server;
 mod webhook_client;
 
 pub use config::Config;
+pub use plan::takeover;
 pub use raft_storage::release_ballast_if_full;
 pub use server::{STACK_BYTES, run};
 

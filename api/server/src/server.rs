@@ -11,6 +11,7 @@ use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation, bootstrap, recovery};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
+use apiserver::registry::mirror::Origin;
 use apiserver::{Api, Extensions, Settings};
 use history::HistoryRoutes;
 use history::archive;
@@ -211,17 +212,19 @@ pub async fn run_on(
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
         credentials.start(identity),
-        tasks::spawn("certificate-signer", signers.run()),
         tasks::spawn("removed-member-revocation", removed),
         tasks::spawn(
             "certificate-expiry",
             warn_of_certificate_expiry(parts.replica.clone()),
         ),
     ]);
-    tasks::spawn(
-        "api-endpoints",
-        crate::api_endpoints::run(parts.api.registry().clone(), config.clone()),
-    );
+    if config.mirror.is_none() {
+        background.push(tasks::spawn("certificate-signer", signers.run()));
+        tasks::spawn(
+            "api-endpoints",
+            crate::api_endpoints::run(parts.api.registry().clone(), config.clone()),
+        );
+    }
     let audit = &config.security.audit;
     let access_history = (!audit.no_access_history).then(|| {
         apiserver::access_log::Writer::start(
@@ -344,6 +347,12 @@ impl Parts {
                 "this cluster is a fork, which makes no outbound calls: start it without --archive";
             return Err(RunError::Configuration(why.to_owned()));
         }
+        if config.mirror.is_some() {
+            registry.become_mirror();
+        } else if Origin::of(&replica.view()).is_some() {
+            let why = "the data directory holds a mirror: continue it with 'reckon mirror', or take its source over with 'reckon import'";
+            return Err(RunError::Configuration(why.to_owned()));
+        }
         let hub = Hub::start(registry.clone(), Duration::from_secs(config.node_grace_s));
         let archiving = archive::initial_status(config.archive.as_deref());
         history::retention::configure(&replica, config.retention, archiving.clone());
@@ -386,13 +395,16 @@ impl Parts {
         );
         let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
         let encryption = encryption.await.map_err(RunError::Configuration)?;
-        let security = security::start(
-            &config.security,
-            &config.data_dir,
-            &registry,
-            &mut background,
-        )
-        .map_err(RunError::Configuration)?;
+        let security = match &config.mirror {
+            Some(mirror) => security::delegated::security(mirror.reviewers()),
+            None => security::start(
+                &config.security,
+                &config.data_dir,
+                &registry,
+                &mut background,
+            )
+            .map_err(RunError::Configuration)?,
+        };
         let accounts = security.service_accounts.clone();
         let loop_metrics = LoopMetrics::default();
         let mut extensions = Extensions {
@@ -408,6 +420,10 @@ impl Parts {
             readiness: vec![bootstrap::readiness()],
             collectors: vec![Box::new(collector), Box::new(loop_metrics.clone())],
         };
+        if let Some(mirror) = &config.mirror {
+            extensions.routes.extend(mirror.attach(&registry));
+            extensions.readiness.clear();
+        }
         if let Some(endpoint) = &config.security.encryption.kms_endpoint {
             let client =
                 KmsClient::new(endpoint, KmsClient::TIMEOUT).map_err(RunError::Configuration)?;

@@ -3,6 +3,7 @@
 import { useQuery } from "@tanstack/react-query";
 import { type ComponentType, useEffect, useState } from "react";
 import { ApiError, codeOf, json, TABLE } from "./api/client";
+import { dismissGaps, useGaps } from "./api/gaps";
 import type { Table } from "./api/kubernetes";
 import { queryClient, useGet } from "./api/queries";
 import { session, setToken, useToken } from "./api/session";
@@ -154,10 +155,23 @@ function ThemeSelect() {
 
 function Connection() {
   const { problem } = useLive();
-  if (!problem) return null;
+  if (!problem) return <Gaps />;
   return (
     <div className="banner" role="alert">
       <strong>Disconnected:</strong> {problem}. The page may be out of date, and recovers by itself.
+    </div>
+  );
+}
+
+function Gaps() {
+  const gaps = useGaps();
+  if (gaps.length === 0) return null;
+  return (
+    <div className="banner" role="alert">
+      <strong>Incomplete:</strong> {gaps.map(({ text }) => visible(text)).join("; ")}.{" "}
+      <button type="button" onClick={dismissGaps}>
+        Dismiss
+      </button>
     </div>
   );
 }

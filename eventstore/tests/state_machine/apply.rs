@@ -358,6 +358,51 @@ fn a_chosen_uid_needs_level_5_and_never_replaces_another() {
 }
 
 #[test]
+fn a_copy_needs_level_7_and_keeps_its_stamps() {
+    let mut log = Log::bootstrapped();
+    let (key, uid, created) = (
+        Key::new("things", "", "a"),
+        uuid::Uuid::from_u128(9),
+        eventstore::Time::from_s(5),
+    );
+    let deletion = Some(eventstore::Deletion {
+        at: created,
+        grace_s: 3,
+    });
+    let what = Mutation::Copy {
+        body: body(&key, "value"),
+        uid,
+        created,
+        deletion,
+    };
+    let copy = |number| {
+        objects(
+            number,
+            vec![Change {
+                key: key.clone(),
+                what: what.clone(),
+            }],
+        )
+    };
+    let mut mirrored = objects(4, Vec::new());
+    mirrored.actor = eventstore::Actor::Mirrored(Box::default());
+    log.propose(proposal(2, Command::RaiseVersion { level: 6 }));
+    assert!(log.apply(vec![copy(3), mirrored]).events.is_empty());
+    log.propose(proposal(5, Command::RaiseVersion { level: 7 }));
+    log.apply(vec![copy(6)]);
+    let revision = log.state.view().revision;
+    assert_eq!(
+        log.state.view().get(&key).unwrap().stamps,
+        eventstore::Stamps {
+            uid,
+            revision,
+            created,
+            deletion
+        }
+    );
+}
+
+#[test]
 fn this_round_placeholder_becomes_the_round_revision() {
     let mut log = Log::bootstrapped();
     let round = |number| {

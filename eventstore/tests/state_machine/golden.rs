@@ -296,6 +296,40 @@ fn proposals() -> Vec<(&'static str, Proposal)> {
             ..nothing()
         },
     ));
+    let author = eventstore::Mirrored {
+        certainty: eventstore::Certainty::Exact,
+        is_component: true,
+        user: "bob".into(),
+        groups: vec!["dev".into()],
+        impersonator: Some("ann".into()),
+        client: "helm".into(),
+        address: "::1".into(),
+        source_version: "41".into(),
+    };
+    let what = Mutation::Copy {
+        body: body(&map("a"), "1"),
+        uid: Uuid::from_u128(7),
+        created: START,
+        deletion: Some(eventstore::Deletion {
+            at: START,
+            grace_s: 3,
+        }),
+    };
+    let copy = proposal(
+        2,
+        Command::Objects(vec![Change {
+            key: map("a"),
+            what,
+        }]),
+    );
+    all.push((
+        "mirrored",
+        Proposal {
+            actor: Actor::Mirrored(author.into()),
+            intent: Intent::Listed { is_first: true },
+            ..copy
+        },
+    ));
     all
 }
 

@@ -19,7 +19,7 @@ impl HistoryInvariant for Fenced {
                 let (node, epoch) = agent.rsplit_once('/')?;
                 Some((node.to_owned(), epoch.parse().ok()?))
             }),
-            Actor::User { .. } | Actor::Reconciler { .. } => None,
+            Actor::User { .. } | Actor::Reconciler { .. } | Actor::Mirrored(_) => None,
         };
         if let Some((node, epoch)) = reported
             && self.open.get(&node) != Some(&epoch)

@@ -98,6 +98,9 @@ fn identity(request: &Attributes) -> Value {
     match request.actor {
         Actor::User { user, groups, .. } if groups.is_empty() => json!({"username": user}),
         Actor::User { user, groups, .. } => json!({"username": user, "groups": groups}),
-        Actor::Reconciler { .. } | Actor::Agent { .. } | Actor::Server { .. } => json!({}),
+        Actor::Reconciler { .. }
+        | Actor::Agent { .. }
+        | Actor::Server { .. }
+        | Actor::Mirrored(_) => json!({}),
     }
 }

@@ -13,6 +13,7 @@ use kinds::resources::core::service::{
 };
 use kinds::resources::networking::{ipaddress, servicecidr};
 use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use types::deletion::DeleteOptions;
 use types::error::StatusError;
@@ -20,8 +21,8 @@ use types::write::Operation;
 
 const ADDRESSES: &str = "~clusterips";
 const PORTS: &str = "~nodeports";
-const PORT_MIN: u16 = 30_000;
-const PORT_MAX: u16 = 32_767;
+pub const PORT_MIN: u16 = 30_000;
+pub const PORT_MAX: u16 = 32_767;
 /// The first port that a dry run shows. As in Kubernetes, it is one that is never allocated.
 const DRY_RUN_PORT: u16 = 32_769;
 
@@ -319,17 +320,10 @@ impl Allocator<'_> {
     }
 
     fn claim(&self, claim: &Claim, effects: &mut Effects) {
-        let (key, owner) = (key_of(claim), self.owner);
-        let owner = json!({"resource": &*owner.resource, "namespace": &*owner.namespace, "name": &*owner.name});
-        let body = Body::of_claim(&key.name, &Map::from_iter([("owner".to_owned(), owner)]));
-        effects.expectations.push(self.cluster.unchanged(&key));
-        effects.changes.push(Change {
-            key,
-            what: Mutation::Put {
-                body,
-                delete_grace_s: None,
-            },
-        });
+        effects
+            .expectations
+            .push(self.cluster.unchanged(&key_of(claim)));
+        effects.changes.push(put(claim, self.owner));
         if let Claim::ServiceAddress(address) = claim {
             ip_addresses::show(self.cluster, &address.to_string(), self.owner, effects);
         }
@@ -360,6 +354,37 @@ fn owner_of(claim: &Object) -> Option<Key> {
         field("namespace")?,
         field("name")?,
     ))
+}
+
+fn put(claim: &Claim, owner: &Key) -> Change {
+    let key = key_of(claim);
+    let owner =
+        json!({"resource": &*owner.resource, "namespace": &*owner.namespace, "name": &*owner.name});
+    let body = Body::of_claim(&key.name, &Map::from_iter([("owner".to_owned(), owner)]));
+    Change {
+        key,
+        what: Mutation::Put {
+            body,
+            delete_grace_s: None,
+        },
+    }
+}
+
+/// Writes the claims that Services lack because another cluster allocated their addresses and ports.
+pub fn missing(view: &View) -> Vec<Change> {
+    let mut changes = BTreeMap::new();
+    for holder in view.list(service::KIND.plural, None) {
+        let claims = (service::KIND.hooks.claims)(&holder.to_value());
+        changes.extend(
+            claims
+                .iter()
+                .map(|claim| (key_of(claim), put(claim, &holder.key))),
+        );
+    }
+    changes
+        .into_values()
+        .filter(|change| view.get(&change.key).is_none())
+        .collect()
 }
 
 #[cfg(test)]

@@ -122,7 +122,7 @@ impl Cluster {
                 delete_grace_s: Some(grace_s),
                 ..
             } => format!("mark {} {grace_s}", change.key),
-            Mutation::Create { .. } => format!("create {}", change.key),
+            Mutation::Create { .. } | Mutation::Copy { .. } => format!("create {}", change.key),
             Mutation::Remove => format!("remove {}", change.key),
         };
         let changes = prepared.changes.iter().map(describe).collect();

@@ -109,10 +109,7 @@ impl<'a> Transaction<'a> {
         self.effects
             .changes
             .iter()
-            .filter_map(|change| match &change.what {
-                Mutation::Put { body, .. } | Mutation::Create { body, .. } => Some(body),
-                Mutation::Remove => None,
-            })
+            .filter_map(|change| change.what.body())
     }
 
     /// Fails once the writes no longer fit one proposal.

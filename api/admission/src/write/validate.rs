@@ -169,6 +169,6 @@ fn user_name(actor: &Actor) -> String {
         Actor::User { user, .. } => user.to_string(),
         Actor::Reconciler { name, .. } => format!("system:controller:{name}"),
         Actor::Agent { node, .. } => format!("system:node:{node}"),
-        Actor::Server { .. } => "system:apiserver".to_owned(),
+        Actor::Server { .. } | Actor::Mirrored(_) => "system:apiserver".to_owned(),
     }
 }

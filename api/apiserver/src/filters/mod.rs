@@ -7,6 +7,7 @@ pub mod authorization;
 mod front_proxy;
 mod impersonation;
 pub(crate) mod measure;
+pub mod mirror;
 pub mod own_routes;
 pub(crate) mod past;
 pub(crate) mod requester;

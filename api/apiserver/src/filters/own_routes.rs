@@ -83,6 +83,7 @@ pub const ROUTES: &[Route] = &[
     route("DELETE", "holds/*", Cluster("delete", "holds")),
     // A step changes which tokens and certificates are valid.
     route("POST", "clock", Administrator),
+    route("POST", "source-audit", Cluster("create", "source-audit")),
     route("GET", "status", Cluster("get", "status")),
     route("GET", "verify", Cluster("get", "verifications")),
     route("GET", "checkpoint", Cluster("get", "checkpoints")),

@@ -55,7 +55,7 @@ pub fn is_registration(
                 && groups.iter().any(|group| group == "system:nodes")
         }
         Actor::Reconciler { .. } => true,
-        Actor::Server { .. } => false,
+        Actor::Server { .. } | Actor::Mirrored(_) => false,
     };
     is_own
         && key.resource == "nodes"

@@ -35,6 +35,7 @@ struct Inner {
     turns: Turns,
     secrets: Secrets,
     access_log: AccessLog,
+    mirrors: OnceLock<()>,
     /// In a sandbox, the state that takes the place of the replica's.
     sandbox: Option<tokio::sync::watch::Receiver<View>>,
 }
@@ -56,6 +57,7 @@ impl Registry {
             random: Random::new(move || entropy.next_u64()),
             turns: Turns::default(),
             access_log: AccessLog::default(),
+            mirrors: OnceLock::new(),
             sandbox: None,
         }))
     }
@@ -76,6 +78,7 @@ impl Registry {
             turns: Turns::default(),
             secrets: real.secrets.clone(),
             access_log: real.access_log.clone(),
+            mirrors: real.mirrors.clone(),
             sandbox: Some(state),
         }))
     }
@@ -86,6 +89,15 @@ impl Registry {
             .sandbox
             .as_ref()
             .map_or_else(|| self.0.replica.view(), |view| view.borrow().clone())
+    }
+
+    /// From now on it refuses every write, and connects to no address that an object names.
+    pub fn become_mirror(&self) {
+        self.0.mirrors.get_or_init(|| ());
+    }
+
+    pub fn is_mirror(&self) -> bool {
+        self.0.mirrors.get().is_some()
     }
 
     pub fn access_log(&self) -> &AccessLog {
@@ -197,6 +209,7 @@ impl Registry {
             policies: (!compiled.policies.is_empty()).then(|| compiled.policies.clone()),
             has_webhooks: !compiled.webhooks.is_empty()
                 && !outbound::is_disabled(&view)
+                && !self.is_mirror()
                 && self.0.sandbox.is_none(),
             version: Some(compiled.version.clone()),
             ..Dynamic::default()

@@ -10,6 +10,7 @@ mod configured;
 mod dispatch;
 pub mod former_nodes;
 mod handle;
+pub mod mirror;
 pub mod outbound;
 pub mod predecessors;
 pub mod read_at;

@@ -24,6 +24,6 @@ pub fn disable() -> Change {
 impl Registry {
     /// Whatever connects to an address that an object names must ask this first.
     pub fn may_call_out(&self) -> bool {
-        !is_disabled(&self.replica().view())
+        !self.is_mirror() && !is_disabled(&self.replica().view())
     }
 }

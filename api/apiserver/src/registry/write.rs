@@ -104,6 +104,9 @@ impl Registry {
         writer: Writer<'a>,
         planner: &'a mut Planner<'a>,
     ) -> BoxFuture<'a, Result<Committed, WriteError>> {
+        if self.is_mirror() {
+            return Box::pin(async { Err(WriteError::Refused(super::mirror::read_only())) });
+        }
         Box::pin(self.retry_on_conflict(writer, planner))
     }
 

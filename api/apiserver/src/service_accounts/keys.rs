@@ -32,6 +32,18 @@ pub(super) fn put(key: Key, public: &PublicKey) -> Change {
     stored::put(key, "TokenKey", public)
 }
 
+/// Makes a key of the cluster that this one took over verify its tokens. `jwk` is from that cluster's key set.
+pub fn imported(jwk: &serde_json::Value, now: Time) -> Option<Change> {
+    let id = jwk["kid"]
+        .as_str()
+        .filter(|id| !id.is_empty() && jwk["kty"] == "RSA")?;
+    let public = PublicKey {
+        jwk: Jwk::deserialize(jwk).ok()?,
+        superseded_ms: Some(now.ms()),
+    };
+    Some(put(key("imported", id), &public))
+}
+
 /// Each key with its object, whose name is the key's id.
 pub fn all(view: &View) -> impl Iterator<Item = (&Arc<Object>, PublicKey)> {
     let objects = view.list(RESOURCE, None);

@@ -166,9 +166,9 @@ impl Proxy {
             other => status(StatusCode::BAD_GATEWAY, &other.to_string()),
         })?;
         let theirs = std::mem::take(response.headers_mut());
-        for name in [header::CONTENT_TYPE, header::DATE] {
-            if let Some(value) = theirs.get(&name) {
-                response.headers_mut().insert(name, value.clone());
+        for name in [header::CONTENT_TYPE, header::DATE, header::WARNING] {
+            for value in theirs.get_all(&name) {
+                response.headers_mut().append(&name, value.clone());
             }
         }
         *response.version_mut() = parts.version;

@@ -21,11 +21,17 @@ pub fn actor(actor: &Actor) -> String {
     // `kubectl/v1.32.4 (linux/amd64)`: the program comes first.
     let client = actor.client.as_deref().unwrap_or_default();
     let program = client.split(['/', ' ']).next().unwrap_or_default();
-    escape(&match (&actor.kind, program) {
+    let text = escape(&match (&actor.kind, program) {
+        (_, "") if name.is_empty() => "unknown".to_owned(),
+        (_, program) if name.is_empty() => format!("unknown user by {program}"),
         (ActorKind::User, "") => name,
         (ActorKind::User, program) => format!("{name} by {program}"),
         (kind, _) => format!("{kind} {name}"),
-    })
+    });
+    match &actor.certainty {
+        Some(certainty) if text != "unknown" => format!("{text} ({certainty})"),
+        _ => text,
+    }
 }
 
 pub fn intent(event: &LogEvent) -> String {

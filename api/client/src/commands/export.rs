@@ -23,6 +23,7 @@ Examples:
   reckon export --format audit --since yesterday --until today > audit.log
   reckon export --format parquet > history.parquet
   reckon export deployments -n shop --user alice | jq .diff
+  reckon export --to-etcd http://127.0.0.1:2379   the current objects, for kube-apiserver
 
 Without -n or an object, the whole cluster is exported. Each line or row is one change, with the object as it was afterwards, or last was if the \
 change removed it.")]

@@ -12,6 +12,7 @@ use crate::rest::Client;
 use crate::signal::shutdown_signal;
 
 mod confirm;
+mod manifests;
 mod stream;
 mod summary;
 pub mod targets;
@@ -86,7 +87,14 @@ pub async fn run(
             mask::change(Some(&item.key), Some(&mut item.diff));
         }
     }
-    output::print(format, &answer, || text::render(restore.request(), &answer))?;
+    match answer
+        .manifests
+        .as_ref()
+        .filter(|_| format.is_none() && !restore.request().dry_run)
+    {
+        Some(manifests) => manifests::print(&answer, manifests, flags.show_secrets)?,
+        None => output::print(format, &answer, || text::render(restore.request(), &answer))?,
+    }
     let Some(failure) = text::failure(restore.request(), &answer) else {
         return Ok(ExitCode::SUCCESS);
     };

@@ -8,6 +8,7 @@ mod identity;
 mod lines;
 pub mod members;
 mod server;
+mod warnings;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;

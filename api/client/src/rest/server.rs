@@ -173,6 +173,7 @@ impl Server {
                 return Err(self.unreachable(true, waited));
             }
         };
+        super::warnings::print(answer.headers());
         if answer.status().is_success() {
             return Ok(answer);
         }

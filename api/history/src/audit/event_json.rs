@@ -4,7 +4,9 @@ use super::diff::diff;
 use super::viewer::Viewer;
 use apiserver::registry::backup_source::BackupSource;
 use apiserver::registry::predecessors::UNDO;
-use eventstore::{Actor, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text};
+use eventstore::{
+    Actor, Certainty, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text,
+};
 use eventstore_disk::{Store, StoreError};
 use protocol::{ActorKind, Cause, Change, ChangeType, LogEvent, RestoreLink};
 use reconcilers::scheduler;
@@ -87,12 +89,19 @@ pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
     };
     let keys = records.clone().map(|record| &record.key);
     let (name, text) = shown_intent(viewer, controller, &envelope.intent, keys);
+    let source_version = match &envelope.actor {
+        Actor::Mirrored(author) => {
+            Some(author.source_version.to_string()).filter(|it| !it.is_empty())
+        }
+        _ => None,
+    };
     let mut item = LogEvent {
         revision: envelope.last,
         first: envelope.first,
         time: envelope.time.milli(),
         id: envelope.id.uuid.to_string(),
-        actor: actor(&envelope.actor),
+        actor: actor(&viewer.author(envelope.last, &envelope.actor)),
+        source_version,
         intent: name.to_owned(),
         intent_text: text,
         cause: Cause {
@@ -162,6 +171,17 @@ pub(super) fn actor(actor: &Actor) -> protocol::Actor {
             ..named(ActorKind::Agent, node)
         },
         Actor::Server { name } => named(ActorKind::Server, name),
+        Actor::Mirrored(author) => protocol::Actor {
+            certainty: Some(match author.certainty {
+                Certainty::Exact => protocol::AuthorCertainty::Exact,
+                Certainty::Inferred => protocol::AuthorCertainty::Inferred,
+                Certainty::Unknown => protocol::AuthorCertainty::Unknown,
+            }),
+            ..match author.is_component {
+                true => named(ActorKind::Reconciler, actor.name()),
+                false => self::actor(&actor.as_local()),
+            }
+        },
     }
 }
 
@@ -192,6 +212,10 @@ fn intent(intent: &Intent) -> (&'static str, String) {
     match intent {
         Intent::Create => ("Create", "Create".into()),
         Intent::Update => ("Update", "Update".into()),
+        // A mirror does not know these details.
+        Intent::Patch { kind } if kind.is_empty() => ("Patch", "Patch".into()),
+        Intent::Delete { propagation, .. } if propagation.is_empty() => ("Delete", "Delete".into()),
+        Intent::Bind { node, reason } if reason.is_empty() => ("Bind", format!("Bind to {node}")),
         Intent::Patch { kind } => ("Patch", format!("Patch ({kind})")),
         Intent::Apply {
             manager,
@@ -235,6 +259,8 @@ fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Restore { at } => ("Restore", format!("Restore as of revision {at}")),
         Intent::Renew(by) => self::intent(&by.intent()),
         Intent::SetRetention => ("SetRetention", "Set the retention".into()),
+        Intent::Listed { is_first: true } => ("Listed", "Found in the source".into()),
+        Intent::Listed { is_first: false } => ("Listed", "Found after a gap".into()),
         Intent::StepClock => ("StepClock", "Step the clock".into()),
     }
 }

@@ -238,6 +238,9 @@ fn cluster_name(view: &eventstore::View) -> String {
         .unwrap_or(&id);
     match apiserver::registry::outbound::is_disabled(view) {
         true => format!("{name} (fork)"),
+        false if apiserver::registry::mirror::Origin::of(view).is_some() => {
+            format!("{name} (mirror)")
+        }
         false => name.to_owned(),
     }
 }

@@ -6,11 +6,13 @@
 use apiserver::ApiState;
 use apiserver::filters::authorization::{authorize_confirmed, decide_confirmed, decide_now};
 use apiserver::filters::own_routes::{ALL_HISTORY, HISTORY, SECRET_HISTORY, administrator, own};
+use apiserver::registry::mirror;
 use apiserver::registry::predecessors::{self, Predecessors};
 use apiserver::request::RequestContext;
 use apiserver::response::unavailable;
 use apiserver::secrets::{SECRETS, Secrets};
 use eventstore::{Actor, ChangeRecord, Envelope, Key, Text};
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use types::access::{Access, Decision, User};
@@ -107,6 +109,13 @@ impl Viewer {
     /// Whether it may see who accessed something in a namespace, or with an empty one in the cluster.
     pub(crate) fn audits(&self, namespace: &str) -> bool {
         self.sees_everything() || self.may(&own("get", ALL_HISTORY, namespace))
+    }
+
+    /// The actor of the event at `revision`, with what a mirror learned of it later.
+    pub(crate) fn author<'a>(&self, revision: u64, actor: &'a Actor) -> Cow<'a, Actor> {
+        self.0.as_ref().map_or(Cow::Borrowed(actor), |caller| {
+            mirror::author(caller.api.replica().store(), revision, actor)
+        })
     }
 
     /// Without a server there are no keys.

@@ -13,9 +13,10 @@ use super::step::{Action, Note, Plan, Restored, Step};
 use super::terminating::{MAX_WAIT_S, Wait};
 use super::volumes::{CLAIMS, VOLUMES};
 use super::writers::Writers;
-use super::{quota, reallocate, request, resume};
+use super::{manifests, quota, reallocate, request, resume};
 use crate::audit::viewer::Viewer;
 use admission::write::Origin;
+use apiserver::filters::mirror::{self, Point};
 use apiserver::registry::backup_source::BackupSource;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
@@ -56,13 +57,25 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
     let goal = Goal::new(call, &rights, &mut body, is_upload, &now(call).await?).await?;
+    let mut mirrored = None;
+    if call.registry().is_mirror() {
+        let then = Point::parse(&body.at)
+            .filter(|_| !is_upload)
+            .unwrap_or(Point::Revision(goal.since));
+        mirror::warn(call, None, &[[then; 2], [Point::Now; 2]]);
+        (body.dry_run, mirrored) = (true, Some(now(call).await?));
+    }
     let resumed = body.id.filter(|_| !body.dry_run);
     let own = call.with(call.request());
     let mut restore = Restore {
-        sink: match body.dry_run {
-            true => Sink::DryRun(Box::new(copy_state(now(call).await?)), call.request()),
-            false => Sink::Log(call.request()),
+        sink: match &mirrored {
+            Some(view) => Sink::DryRun(Box::new(copy_state(view.clone())), call.request()),
+            None if body.dry_run => {
+                Sink::DryRun(Box::new(copy_state(now(call).await?)), call.request())
+            }
+            None => Sink::Log(call.request()),
         },
+        mirrored,
         call: own,
         rights,
         goal,
@@ -111,6 +124,8 @@ struct Restore {
     request: RestoreRequest,
     goal: Goal,
     sink: Sink,
+    /// In a mirror: the state that the dry run began with.
+    mirrored: Option<View>,
     restored: Restored,
     wait: Wait,
     warnings: Vec<Note>,
@@ -166,6 +181,18 @@ impl Restore {
         left.append(&mut self.without_data);
         left.append(&mut self.goal.unserved);
         self.warnings.extend(last.warnings);
+        let manifests = match (&self.mirrored, &self.sink) {
+            (Some(before), Sink::DryRun(after, _)) => Some(blocking(|| {
+                manifests::of(
+                    &self.call,
+                    &self.rights.viewer,
+                    [before, after.view()],
+                    &self.restored,
+                    &mut self.warnings,
+                )
+            })?),
+            _ => None,
+        };
         let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::describe));
         Ok(RestoreResult {
             id: self.id(),
@@ -186,6 +213,7 @@ impl Restore {
             conflicts: notes(&self.conflicts),
             only_readable: !self.rights.viewer.sees_everything() && self.request.include.is_empty(),
             source: self.goal.source.as_ref().map(BackupSource::backup),
+            manifests: manifests.map(Box::new),
             items: None,
         })
     }

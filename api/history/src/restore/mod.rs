@@ -11,6 +11,7 @@ mod desired;
 mod goal;
 pub mod live;
 mod locks;
+mod manifests;
 mod needs;
 pub mod new_cluster;
 mod order;

@@ -71,7 +71,7 @@ impl Step {
     /// The uid that the plan chose for the object that this step creates.
     pub fn chosen_uid(&self) -> Option<Uuid> {
         self.changes.iter().find_map(|change| match change.what {
-            Mutation::Create { uid, .. } => Some(uid),
+            Mutation::Create { uid, .. } | Mutation::Copy { uid, .. } => Some(uid),
             Mutation::Put { .. } | Mutation::Remove => None,
         })
     }

@@ -1,7 +1,7 @@
 //! Finds who wrote an object's versions, and tells people and deployment tools from running programs and from the cluster itself.
 
 use apiserver::response::past_error;
-use eventstore::{Actor, ChangeRecord, Envelope, Intent, Key, Object, RenewedBy, Text};
+use eventstore::{Actor, Certainty, ChangeRecord, Envelope, Intent, Key, Object, RenewedBy, Text};
 use eventstore_disk::{ReadError, Store};
 use seams::Order;
 use std::cell::RefCell;
@@ -59,7 +59,7 @@ pub(super) struct Version {
 impl Version {
     /// None for the cluster's own writes.
     pub fn identity(&self) -> Option<Identity> {
-        match &self.event.actor {
+        match &*self.event.actor.as_local() {
             Actor::User { user, client, .. } if !user.starts_with("system:node:") => {
                 let program = client.split(['/', ' ']).next().unwrap_or_default();
                 Some((user.clone(), program.trim_end_matches(".exe").into()))
@@ -88,7 +88,9 @@ impl Version {
             Role::Person
         } else if account.is_some() {
             Role::ServiceAccount
-        } else if INTERACTIVE_CLIENTS.contains(&program.as_str()) {
+        } else if INTERACTIVE_CLIENTS.contains(&program.as_str())
+            || (user.is_empty() && program.starts_with("kubectl-"))
+        {
             Role::Person
         } else {
             Role::Other
@@ -123,7 +125,16 @@ impl Version {
 /// The users who made these changes, without those who only reported status.
 pub(super) fn editors<'a>(versions: impl IntoIterator<Item = &'a Version>) -> Vec<String> {
     let edits = versions.into_iter().filter(|version| version.is_edit());
-    let users = edits.filter_map(|version| Some(version.identity()?.0.to_string()));
+    let users = edits.filter_map(|version| {
+        let (user, _) = version.identity()?;
+        Some(match &version.event.actor {
+            _ if user.is_empty() => "an unknown user".to_owned(),
+            Actor::Mirrored(author) if author.certainty != Certainty::Exact => {
+                format!("{user} (inferred)")
+            }
+            _ => user.to_string(),
+        })
+    });
     Vec::from_iter(BTreeSet::from_iter(users))
 }
 

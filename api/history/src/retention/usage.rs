@@ -57,6 +57,8 @@ fn writer(actor: &Actor) -> String {
         Actor::User { user, .. } => format!("user/{user}"),
         Actor::Reconciler { name, .. } => format!("controller/{name}"),
         Actor::Agent { node, .. } => format!("node/{node}"),
+        Actor::Mirrored(_) if actor.name().is_empty() => "source/unknown".to_owned(),
+        Actor::Mirrored(_) => format!("source/{}", actor.name()),
         Actor::Server { name } => format!("server/{name}"),
     }
 }

@@ -8,7 +8,7 @@ use crate::audit::changes::deleter::Deleters;
 use crate::audit::event_json::Restores;
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
-use eventstore::{Actor, Event, EventKind, Key};
+use eventstore::{Event, EventKind, Key};
 use eventstore_disk::{ReadError, Store};
 use kinds::mask;
 use protocol::Chain;
@@ -62,9 +62,7 @@ fn previous(
 ) -> Result<Option<u64>, ReadError> {
     let envelope = &event.envelope;
     // A lost session names its opening as its cause, which explains nothing.
-    if matches!(envelope.actor, Actor::User { .. })
-        || matches!(envelope.happened, EventKind::SessionLost { .. })
-    {
+    if envelope.actor.is_user() || matches!(envelope.happened, EventKind::SessionLost { .. }) {
         return Ok(None);
     }
     let mut records = envelope.happened.changes().iter();

@@ -5,7 +5,7 @@ mod id_token;
 mod key_set;
 mod oidc;
 mod token_upkeep;
-mod token_webhook;
+pub(crate) mod token_webhook;
 
 use crate::config::{FrontProxyConfig, SecurityConfig};
 use apiserver::Security;

@@ -2,6 +2,7 @@
 
 use crate::config::TokenWebhookConfig;
 use crate::remote::Remote;
+use apiserver::authorizers::webhook::ReviewClient;
 use apiserver::filters::bearer::{Authenticated, TokenAuthenticator};
 use async_trait::async_trait;
 use aws_lc_rs::digest::{SHA256, digest};
@@ -23,8 +24,8 @@ type Answer = Option<Authenticated>;
 /// By the digest of the review, so that no token is kept. Each answer has the time when it expires.
 type Cache = BTreeMap<Vec<u8>, (Instant, Answer)>;
 
-pub(super) struct TokenWebhook {
-    remote: Remote,
+pub(crate) struct TokenWebhook {
+    client: Box<dyn ReviewClient>,
     api_version: String,
     api_audiences: Vec<String>,
     cache_ttl: Duration,
@@ -61,7 +62,7 @@ struct UserInfo {
 impl TokenWebhook {
     pub fn new(config: &TokenWebhookConfig, api_audiences: Vec<String>) -> Result<Self, String> {
         Ok(Self {
-            remote: Remote::from_kubeconfig(&config.kubeconfig)?,
+            client: Box::new(Client(Remote::from_kubeconfig(&config.kubeconfig)?)),
             api_version: format!("authentication.k8s.io/{}", config.version),
             api_audiences,
             cache_ttl: config.cache_ttl,
@@ -69,16 +70,19 @@ impl TokenWebhook {
         })
     }
 
+    /// Asks another cluster, which checks the token against its own audiences.
+    pub fn of_cluster(client: Box<dyn ReviewClient>, cache_ttl: Duration) -> Self {
+        Self {
+            client,
+            api_version: "authentication.k8s.io/v1".to_owned(),
+            api_audiences: Vec::new(),
+            cache_ttl,
+            cache: Mutex::default(),
+        }
+    }
+
     async fn ask(&self, review: Bytes, audiences: &[String]) -> Result<Answer, String> {
-        let answer = self
-            .remote
-            .post_with_retries(review, TIMEOUT, MAX_ANSWER_BYTES)
-            .await;
-        // Neither error quotes the answer, which may repeat the token.
-        let answer = answer.map_err(|error| match error.status {
-            Some(status) => format!("it answered {status}"),
-            None => error.message,
-        })?;
+        let answer = self.client.post(review).await?;
         let Review { status } =
             serde_json::from_slice(&answer).map_err(|_| "its answer is not a TokenReview")?;
         // A webhook that names no audiences vouches for the API server's own.
@@ -87,7 +91,7 @@ impl TokenWebhook {
             false => status.audiences,
         };
         valid_for.retain(|audience| audiences.contains(audience));
-        if !status.authenticated || valid_for.is_empty() {
+        if !status.authenticated || (valid_for.is_empty() && !audiences.is_empty()) {
             return Ok(None);
         }
         if status.user.username.is_empty() {
@@ -150,5 +154,22 @@ impl TokenAuthenticator for TokenWebhook {
             self.remember(key, expires, &answer);
         }
         Ok(answer)
+    }
+}
+
+struct Client(Remote);
+
+#[async_trait]
+impl ReviewClient for Client {
+    async fn post(&self, review: Bytes) -> Result<Bytes, String> {
+        let answer = self
+            .0
+            .post_with_retries(review, TIMEOUT, MAX_ANSWER_BYTES)
+            .await;
+        // No error quotes the answer, which may repeat the token.
+        answer.map_err(|error| match error.status {
+            Some(status) => format!("it answered {status}"),
+            None => error.message,
+        })
     }
 }

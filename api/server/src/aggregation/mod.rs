@@ -26,6 +26,9 @@ pub(crate) fn start(
     background: &mut Vec<AbortHandle>,
 ) -> Result<(), String> {
     let registry = api.registry();
+    if registry.is_mirror() {
+        return Ok(());
+    }
     background.push(tasks::spawn(
         "aggregated-objects",
         collector::run(api.clone()),

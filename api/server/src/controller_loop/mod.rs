@@ -225,6 +225,10 @@ impl ControllerLoop {
             }
             return;
         }
+        // A mirror needs the configuration only for plans and forks.
+        if self.shared.registry.is_mirror() {
+            return;
+        }
         let folded = self.world.config().filter(|folded| Some(*folded) == stored);
         if let Some(config) = folded.and_then(|folded| Config::read(folded)) {
             tracing::info!(term = number, "starting the controllers");

@@ -62,7 +62,8 @@ pub(super) fn route(
         }
         return grpc(services.peers.clone().oneshot(request));
     }
-    if path.starts_with(AGENTS_PATH_PREFIX) {
+    let takes_writes = !services.api.registry().is_mirror();
+    if path.starts_with(AGENTS_PATH_PREFIX) && takes_writes {
         let certificate = caller.certificate.as_deref();
         if let Some(certificate) = certificate {
             request.extensions_mut().insert(AgentIdentity {
@@ -74,7 +75,7 @@ pub(super) fn route(
         let request = bounded(request, !certificate.is_some_and(super::is_agent));
         return grpc(services.hub.service().oneshot(request));
     }
-    if path.starts_with(log::PATH_PREFIX) {
+    if path.starts_with(log::PATH_PREFIX) && takes_writes {
         request.extensions_mut().insert(caller.clone());
         return grpc(services.log.service().oneshot(bounded(request, true)));
     }

@@ -8,6 +8,7 @@ mod nodes;
 mod not_run;
 mod report;
 mod sandbox;
+pub mod takeover;
 
 use apiserver::Routes;
 use apiserver::request::RequestContext;

@@ -108,6 +108,12 @@ impl Sandbox {
         self.world.clone()
     }
 
+    /// Looks at every object, as a new leader does.
+    pub fn resync(&mut self) {
+        self.queue.resync(&self.reconcilers);
+        self.run();
+    }
+
     /// Runs until nothing more happens, or a bound is reached.
     pub fn run(&mut self) {
         self.last_activity = self.now;

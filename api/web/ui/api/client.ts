@@ -1,5 +1,6 @@
 // Requests to the API, and its errors.
 
+import { noteGaps } from "./gaps";
 import { session, setToken, token } from "./session";
 
 export type Query = Record<string, string | number | boolean | undefined>;
@@ -52,6 +53,7 @@ export async function request(url: string, { signal, accept = "application/json"
     if (signal?.aborted) throw error;
     throw new ApiError(0, session.settings.proxy ? "'reckon console' does not answer" : "the server does not answer");
   }
+  noteGaps(url, response.headers.get("Warning"));
   if (response.ok) return response;
   const status = await response.json().catch(() => ({}));
   const message: string = status.message ?? `HTTP ${response.status}`;

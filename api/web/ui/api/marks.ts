@@ -89,7 +89,7 @@ export function markOf(change: Change): Mark | undefined {
   const byPerson = isPerson(actor);
   const node = subject.kind === "Node" ? subject.name : (object?.spec?.nodeName ?? object?.source?.host);
   const [revision, time] = [change.changeRevision, Date.parse(change.time)];
-  return { revision, time, type, byPerson, byUser: actor.kind === "user", actor: actor.name, text, key, subject, owner, node };
+  return { revision, time, type, byPerson, byUser: actor.kind === "user", actor: nameOf(actor), text, key, subject, owner, node };
 }
 
 const idOf = ({ kind, namespace, name }: Subject) => `${namespace}/${name}/${kind}`;
@@ -128,4 +128,10 @@ export function lanesOf(marks: Mark[], by: "workload" | "node"): Lane[] {
   const shown = ranked.filter(({ lane, rank }) => rank < 3 || lane.kind === "Node" || lane.kind === "Pod");
   const order = new Intl.Collator("en", { numeric: true });
   return shown.sort((a, b) => a.rank - b.rank || order.compare(a.lane.id, b.lane.id)).map(({ lane }) => lane);
+}
+
+/** In a mirror, it says how the author is known. */
+export function nameOf({ name, client, certainty }: Actor): string {
+  if (!certainty) return name;
+  return name || client ? `${name || `unknown user by ${client}`} (${certainty})` : "unknown";
 }

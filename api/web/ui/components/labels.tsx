@@ -1,7 +1,7 @@
 // Small labels: a state, an actor, a share of a capacity.
 
 import type { Health, Tone } from "../api/health";
-import { isPerson } from "../api/marks";
+import { isPerson, nameOf } from "../api/marks";
 import type { Actor } from "../api/types";
 import { visible } from "../format";
 
@@ -15,7 +15,7 @@ export function ChangeBadge({ change }: { change: string }) {
   return <Badge text={change} tone={CHANGE_TONES[change] ?? "plain"} />;
 }
 
-export const actorText = (actor: Actor) => visible(actor.impersonator ? `${actor.impersonator} as ${actor.name}` : actor.name);
+export const actorText = (actor: Actor) => visible(`${actor.impersonator ? `${actor.impersonator} as ` : ""}${nameOf(actor)}`);
 
 /** People have a diamond, as on the timeline. */
 export function ActorName({ actor }: { actor: Actor }) {

@@ -69,9 +69,15 @@ function Steps({ request, subject }: Props) {
                 Skip conflicts
               </label>
             )}
-            <button type="button" className="primary" disabled={report.items.length === 0 || isBlocked(report)} onClick={ask}>
-              {verb}…
-            </button>
+            {report.manifests ? (
+              <p>
+                A mirror changes nothing. <code>reckon {verb.toLowerCase()}</code> prints the manifests for its source.
+              </p>
+            ) : (
+              <button type="button" className="primary" disabled={report.items.length === 0 || isBlocked(report)} onClick={ask}>
+                {verb}…
+              </button>
+            )}
           </div>
           <RestoreReport report={report} />
           <dialog ref={dialog} aria-label={`Confirm the ${verb.toLowerCase()}`}>

@@ -116,6 +116,7 @@ pub async fn config(args: Args) -> Result<Config> {
         max_outcomes: Config::MAX_OUTCOMES,
         security,
         recovery: None,
+        mirror: None,
     };
     config.recovery = Some(settings::complete(settings, &config));
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {

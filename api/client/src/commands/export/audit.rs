@@ -31,7 +31,12 @@ fn event(change: &Change) -> Value {
     let (verb, subresource) = request(change);
     let (user, impersonated) = users(actor);
     let time = Time::parse(&change.event.time).map(Time::micro);
-    let address = text(&actor.address).parse::<SocketAddr>().ok();
+    let address = text(&actor.address)
+        .parse::<SocketAddr>()
+        .map(|it| it.ip())
+        .or(text(&actor.address).parse())
+        .ok()
+        .filter(|_| !is_guess(actor));
     let is_created = verb == "create" || change.change == Some(ChangeType::Created);
     let time = time.unwrap_or_default();
     let event = AuditEvent {
@@ -44,7 +49,7 @@ fn event(change: &Change) -> Value {
         verb: verb.to_owned(),
         user,
         impersonated_user: impersonated,
-        source_ips: address.map(|address| vec![address.ip().to_canonical().to_string()]),
+        source_ips: address.map(|address| vec![address.to_canonical().to_string()]),
         user_agent: text(&actor.client).to_owned(),
         object_ref: json!(object_reference(change, subresource)),
         response_status: json!({"metadata": {}, "code": if is_created { 201 } else { 200 }}),
@@ -92,6 +97,9 @@ fn request(change: &Change) -> (&str, &'static str) {
 fn users(actor: &Actor) -> (Value, Value) {
     let name = &actor.name;
     let user = match actor.kind {
+        // Readers of an audit log take this field as a fact.
+        _ if is_guess(actor) => return (json!({"username": ""}), Value::Null),
+        ActorKind::Reconciler if actor.certainty.is_some() => json!({"username": name}),
         ActorKind::User => json!({"username": name, "groups": actor.groups}),
         ActorKind::Agent => {
             json!({"username": format!("system:node:{name}"), "groups": ["system:nodes"]})
@@ -160,6 +168,7 @@ fn object_reference(change: &Change, subresource: &str) -> Option<Value> {
 }
 
 fn annotations(change: &Change) -> Value {
+    let actor = &change.event.actor;
     let deleter = change.deleted_by.as_ref().map(|deletion| &deletion.actor);
     let happened =
         (change.key.is_none() || change.access.is_some()).then_some(&change.event.happened);
@@ -167,6 +176,9 @@ fn annotations(change: &Change) -> Value {
         "reckon.dev/revision": change.change_revision.to_string(),
         "reckon.dev/intent": change.event.intent_text,
         "reckon.dev/happened": happened,
+        "reckon.dev/certainty": actor.certainty,
+        "reckon.dev/inferred-user": (is_guess(actor) && !actor.name.is_empty()).then_some(&actor.name),
+        "reckon.dev/deleted-by-certainty": deleter.map(|actor| &actor.certainty),
         "reckon.dev/access": change.access.as_ref().map(|access| &access.detail),
         "reckon.dev/deleted-by": deleter.map(|actor| &actor.name),
         "reckon.dev/deleted-by-impersonator": deleter.and_then(Actor::impersonator),
@@ -175,6 +187,13 @@ fn annotations(change: &Change) -> Value {
 
 fn text(value: &Option<String>) -> &str {
     value.as_deref().unwrap_or_default()
+}
+
+fn is_guess(actor: &Actor) -> bool {
+    actor
+        .certainty
+        .as_ref()
+        .is_some_and(|it| *it != protocol::AuthorCertainty::Exact)
 }
 
 #[cfg(test)]

@@ -30,7 +30,7 @@ enum Type {
 
 /// A missing value is null, and so is an empty text.
 #[rustfmt::skip]
-const COLUMNS: [(&str, Type); 27] = [
+const COLUMNS: [(&str, Type); 29] = [
     ("revision", Type::Integer(|it| Some(it.event.revision))),
     ("change_revision", Type::Integer(|it| Some(it.change_revision))),
     ("time", Type::Timestamp(|it| Time::parse(&it.event.time))),
@@ -58,6 +58,8 @@ const COLUMNS: [(&str, Type); 27] = [
     ("deleted_by_revision", Type::Integer(|it| Some(it.deleted_by.as_ref()?.revision))),
     ("diff", Type::Json(|it| it.diff.as_ref().map(to_json))),
     ("object", Type::Json(|it| it.object.as_ref().map(to_json))),
+    ("actor_certainty", Type::Text(|it| Some(it.event.actor.certainty.as_ref()?.as_str()))),
+    ("deleted_by_certainty", Type::Text(|it| Some(it.deleted_by.as_ref()?.actor.certainty.as_ref()?.as_str()))),
 ];
 
 /// One column of the current row group. Only the list for its type has values.

@@ -253,7 +253,10 @@ fn who(item: &Change) -> String {
         client: None,
         ..deletion.actor.clone()
     };
-    format!("{} via {}", actor(&user), item.event.actor.name)
+    match item.event.actor.name.as_str() {
+        "" => actor(&user),
+        name => format!("{} via {}", actor(&user), crate::output::escape(name)),
+    }
 }
 
 fn what(item: &Change, is_wide: bool) -> String {

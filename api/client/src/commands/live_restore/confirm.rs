@@ -25,6 +25,9 @@ pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<
         let mut dry_run = request.clone();
         dry_run.dry_run = true;
         let plan = Restore::new(dry_run).run(client).await?;
+        if plan.manifests.is_some() {
+            break;
+        }
         (request.at, request.before) = (plan.at.to_string(), None);
         let mut lines = deleted(&plan);
         lines.retain(|line| !agreed.contains(line));

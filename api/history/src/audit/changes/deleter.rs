@@ -50,13 +50,13 @@ impl<'a> Deleters<'a> {
         record: &ChangeRecord,
         cost: &mut usize,
     ) -> Result<Option<Deletion>, ReadError> {
-        if matches!(event.actor, Actor::User { .. }) {
+        if event.actor.is_user() {
             return Ok(None);
         }
         let mut step = self.previous(&event.intent, record, cost)?;
         for _ in 0..MAX_OWNERS {
             match step {
-                Some(deletion) if !matches!(deletion.actor, Actor::User { .. }) => {
+                Some(deletion) if !deletion.actor.is_user() => {
                     step = self.previous(&deletion.intent, &deletion.record, cost)?;
                 }
                 found => return Ok(found),

@@ -48,13 +48,9 @@ impl Filter {
     }
 
     pub fn matches_actor(&self, actor: &Actor) -> bool {
-        self.user.as_ref().is_none_or(|wanted| match actor {
-            Actor::User {
-                user, impersonator, ..
-            } => user == wanted || impersonator.as_ref() == Some(wanted),
-            Actor::Reconciler { name, .. } | Actor::Server { name } => name == wanted,
-            Actor::Agent { node, .. } => node == wanted,
-        })
+        self.user
+            .as_ref()
+            .is_none_or(|wanted| actor.name() == wanted || actor.impersonator() == Some(wanted))
     }
 
     pub fn matches_verb(&self, verb: Verb) -> bool {
@@ -72,10 +68,13 @@ impl Filter {
                 || (is(&self.namespace, &key.name) && is_the_namespace()))
     }
 
-    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels or a field.
+    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels or a field,
+    /// or the group has no writer, because a mirror may have learned that later.
     pub fn matches_group(&self, group: &Group) -> bool {
         let is = |wanted: &Option<Text>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
-        let is_writer = is(&self.user, &group.writer) || self.user == group.impersonator;
+        let is_writer = is(&self.user, &group.writer)
+            || self.user == group.impersonator
+            || group.writer.is_empty();
         let is_namespace = is(&self.namespace, &group.namespace)
             || (group.resource == "namespaces" && is(&self.namespace, ""));
         is_writer

@@ -19,7 +19,7 @@ pub(super) fn operation(
     record: &ChangeRecord,
     cost: &mut usize,
 ) -> Result<Option<HelmOperation>, ReadError> {
-    if !matches!(&event.actor, Actor::User { client, .. } if client.to_ascii_lowercase().starts_with("helm"))
+    if !matches!(&*event.actor.as_local(), Actor::User { client, .. } if client.to_ascii_lowercase().starts_with("helm"))
     {
         return Ok(None);
     }

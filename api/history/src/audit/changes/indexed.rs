@@ -88,6 +88,7 @@ impl Scan<'_> {
             unseen.is_some_and(|found| found.held_name_after(revisions.start().saturating_sub(1)));
         if filter.name.is_some()
             || filter.needs_objects()
+            || (filter.user.is_some() && group.writer.is_empty())
             || may_be_unseen
             || *revisions.start() < horizon
         {

@@ -40,7 +40,7 @@ impl Item<'_> {
             deleted_by: deleted_by.map(|deletion| protocol::Deletion {
                 revision: deletion.revision,
                 time: deletion.time.milli(),
-                actor: event_json::actor(&deletion.actor),
+                actor: event_json::actor(&viewer.author(deletion.revision, &deletion.actor)),
                 key: (&deletion.record.key).into(),
             }),
             object: self.object,

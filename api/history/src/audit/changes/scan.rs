@@ -168,7 +168,9 @@ impl Scan<'_> {
             }
             let item = super::access::item(self.store, self.viewer, filter, event, record)?;
             self.page.items.extend(item);
-        } else if filter.matches_actor(&event.actor) {
+        } else if filter.user.is_none()
+            || filter.matches_actor(&self.viewer.author(event.last, &event.actor))
+        {
             let records = event.happened.changes();
             for step in 0..records.len() {
                 let record = match self.search.order {

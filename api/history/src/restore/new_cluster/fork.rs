@@ -12,7 +12,7 @@ use crate::archive::{
 };
 use crate::local_proposal::new_id;
 use crate::secret_keys::{self, SecretKeys};
-use admission::write::claims::is_claim;
+use admission::write::claims::{self, is_claim};
 use apiserver::registry::outbound;
 use apiserver::secrets::{SECRETS, records};
 use eventstore::{Body, Change, Key, Mutation, Object, View};
@@ -135,7 +135,7 @@ pub async fn of_cluster(
     detach(directory, &database, user, keys, secrets)
 }
 
-fn open(data_dir: &Path) -> Result<(Arc<dyn Directory>, String), ArchiveError> {
+pub(super) fn open(data_dir: &Path) -> Result<(Arc<dyn Directory>, String), ArchiveError> {
     let directory = FileDirectory::open(data_dir).map_err(failed)?;
     must_be_unused(&directory, data_dir)?;
     directory.write_file(MARKER, UNFINISHED).map_err(failed)?;
@@ -192,6 +192,7 @@ fn detach(
     let mut changes: Vec<Change> = changes.filter_map(|it| change(it)).collect();
     changes.extend(missing.into_iter().map(stored::remove));
     changes.extend(keys.state_change(&source));
+    changes.extend(claims::missing(&source));
     for changes in changes.chunks(MAX_CHANGES) {
         writer.objects(changes.to_vec())?;
     }

@@ -6,6 +6,7 @@
 
 mod first_start;
 pub mod fork;
+pub mod import;
 pub mod lineage;
 mod past;
 pub(crate) mod plan;

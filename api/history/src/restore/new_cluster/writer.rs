@@ -12,8 +12,8 @@ use eventstore_disk::Store;
 use std::mem::discriminant;
 
 /// Changes of one event, and their bytes: far below what a proposal may have.
-const MAX_CHANGES: usize = 900;
-const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
+pub(super) const MAX_CHANGES: usize = 900;
+pub(super) const MAX_BYTES: usize = Proposal::MAX_BYTES / 2;
 
 /// The revisions of an event.
 pub(super) struct Revisions {

@@ -2,13 +2,14 @@
 
 use super::Planner;
 use admission::write::{SEALED, SECRETS};
+use apiserver::registry::mirror::STUB_ANNOTATION;
 use eventstore::Object;
 use kinds::kind::Kind;
 use serde_json::Value;
 use types::error::StatusError;
 
 impl Planner<'_> {
-    /// A stored object in `kind`'s version and in plaintext. None: it cannot be decrypted, and is skipped.
+    /// A stored object in `kind`'s version and in plaintext. None: its values are unavailable, and it is skipped.
     pub(super) fn open_or_skip(
         &mut self,
         kind: &Kind,
@@ -19,6 +20,17 @@ impl Planner<'_> {
             && let Err(error) = sealer.open(&object.key, &mut value)
         {
             self.skip(&object.key, &error.message);
+            return Ok(None);
+        }
+        if object.key.resource == SECRETS
+            && value["metadata"]["annotations"]
+                .get(STUB_ANNOTATION)
+                .is_some()
+        {
+            self.skip(
+                &object.key,
+                "the mirror did not record this Secret's values",
+            );
             return Ok(None);
         }
         Ok(Some(value))

@@ -6,7 +6,7 @@ use crate::restore::writers::{MAX_VERSIONS, Version, Writers};
 use apiserver::registry::predecessors::UNDO;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{Actor, Intent, Outcome, Time};
+use eventstore::{Intent, Outcome, Time};
 use protocol::UndoSelection;
 use std::fmt;
 use std::sync::Arc;
@@ -104,8 +104,9 @@ impl Selector {
             }
             Self::Request(id) => of_request(writers, *id, at),
             Self::User { name, since } => scan::edits(writers.store, *since..=at, |version| {
-                let actor = &version.event.actor;
-                let is_user = matches!(actor, Actor::User { user, impersonator, .. } if user == name || impersonator.as_deref() == Some(name));
+                let actor = viewer.author(version.event.last, &version.event.actor);
+                let is_user =
+                    actor.name() == name || actor.impersonator().is_some_and(|it| it == name);
                 Ok(is_user && viewer.sees_change(&version.record))
             }),
             Self::Release { namespace, name } => {

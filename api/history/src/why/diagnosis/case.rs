@@ -6,7 +6,7 @@ use super::scene::{Checked, Decoded, Scene};
 use crate::audit::last_change::{self, Edit, Found};
 use crate::audit::{diff, event_json};
 use crate::health::rules::{self, NODES};
-use eventstore::{Actor, Envelope, Key, Time};
+use eventstore::{Envelope, Key, Time};
 use protocol::{Certainty, ChangeType, Culprit, Diagnosis, Link};
 use serde_json::Value;
 use std::cmp::Reverse;
@@ -169,7 +169,9 @@ impl<'a> Case<'a> {
         // To undo such a creation would delete far more than the fault.
         let holds_others =
             change == ChangeType::Created && matches!(&*edit.key.resource, "namespaces" | NODES);
-        let may_undo = matches!(edit.event.actor, Actor::User { .. }) && !holds_others;
+        let may_undo = edit.event.actor.is_user()
+            && !holds_others
+            && edit.event.intent != eventstore::Intent::Listed { is_first: true };
         let needs_scope = !self.scene.viewer.is_administrator() && !edit.key.namespace.is_empty();
         let scope = if needs_scope {
             format!(" -n {}", edit.key.namespace)

@@ -45,21 +45,14 @@ impl Group {
 
     /// `record` is None for an event that changed no API object.
     pub fn of(event: &Envelope, record: Option<&ChangeRecord>) -> Self {
-        let (writer, impersonator) = match &event.actor {
-            Actor::User {
-                user, impersonator, ..
-            } => (user, impersonator.clone()),
-            Actor::Reconciler { name, .. } | Actor::Server { name } => (name, None),
-            Actor::Agent { node, .. } => (node, None),
-        };
         let place = |key: &Key| match *key == Key::namespace_object(key.name.clone()) {
             true => (key.resource.clone(), key.name.clone()),
             false => (key.resource.clone(), key.namespace.clone()),
         };
         let (resource, namespace) = record.map(|record| place(&record.key)).unwrap_or_default();
         Self {
-            writer: writer.clone(),
-            impersonator,
+            writer: event.actor.name().clone(),
+            impersonator: event.actor.impersonator().cloned(),
             origin: Origin::of(event, &resource),
             resource,
             namespace,
@@ -87,7 +80,10 @@ impl Origin {
             Intent::Delete { .. } | Intent::DeleteCollection => false,
             _ => matches!(resource, "events" | "coordination.k8s.io/leases"),
         };
-        match (&event.actor, &event.intent) {
+        match (&*event.actor.as_local(), &event.intent) {
+            (_, Intent::Listed { is_first: true }) if matches!(event.actor, Actor::Mirrored(_)) => {
+                Self::Other
+            }
             (
                 Actor::User {
                     user,
@@ -159,8 +155,10 @@ fn starts_deletion(event: &Envelope, record: &ChangeRecord) -> bool {
     }
 }
 
+/// A mirror without an audit log knows no user, and people rarely make routine writes.
 fn is_program(user: &str) -> bool {
-    ["system:serviceaccount:", "system:node:", "system:kube-"]
-        .iter()
-        .any(|prefix| user.starts_with(prefix))
+    user.is_empty()
+        || ["system:serviceaccount:", "system:node:", "system:kube-"]
+            .iter()
+            .any(|prefix| user.starts_with(prefix))
 }
