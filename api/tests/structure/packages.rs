@@ -56,6 +56,10 @@ const LAYERS: &[(&str, &str)] = &[
         "simulations",
         "agent apiserver eventstore eventstore-disk history nodes raft replica seams security server types",
     ),
+    (
+        "adoption",
+        "admission apiserver atomic-file eventstore kinds protocol replica seams security tasks types",
+    ),
     ("benchmarks", ""),
     (
         "fuzz",
@@ -69,7 +73,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "reckon",
-        "agent apiserver atomic-file client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "adoption agent apiserver atomic-file client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 
@@ -80,7 +84,7 @@ const CONFINED: &[(&str, &str)] = &[
     ("object_store", "history"),
     (
         "tonic",
-        "raft-grpc agent-protocol agent-streaming agent security nodes server simulations benchmarks",
+        "raft-grpc agent-protocol agent-streaming agent security nodes server adoption simulations benchmarks",
     ),
 ];
 

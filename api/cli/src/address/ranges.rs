@@ -21,6 +21,9 @@ const UNUSABLE_RANGES: [&str; 7] = [
 ];
 
 pub fn cluster_cidr(text: &str) -> Result<String, String> {
+    if text == Config::NO_CLUSTER_CIDR {
+        return Ok(text.to_owned());
+    }
     parse(text, Config::CLUSTER_CIDR, "pods", |range| {
         let node = if range.addr().is_ipv4() { 24 } else { 64 };
         (range.prefix_len() > node)
@@ -82,7 +85,7 @@ pub fn check(cluster_cidr: Option<&str>, service_cidr: Option<&str>) -> Result<(
     let pods = list(cluster_cidr.unwrap_or(Config::CLUSTER_CIDR));
     let services = list(service_cidr.unwrap_or(Config::SERVICE_CIDR));
     let same_family = |a: &IpNet, b: &IpNet| a.addr().is_ipv4() == b.addr().is_ipv4();
-    for service in &services {
+    for service in services.iter().filter(|_| !pods.is_empty()) {
         match pods.iter().find(|pods| same_family(pods, service)) {
             None => bail!(
                 "--cluster-cidr has no range of the IP family of the Service range {service}: give --cluster-cidr and --service-cidr the same families"

@@ -2,8 +2,9 @@
 
 use clap::Command;
 
-pub const GROUPS: [(&str, &str); 7] = [
+pub const GROUPS: [(&str, &str); 8] = [
     ("Run a cluster", "up server agent status member token clock"),
+    ("Adopt a Kubernetes cluster", "mirror import"),
     (
         "Investigate",
         "why history get logs diff blame effects images replay console",

@@ -8,14 +8,18 @@ mod certificate;
 mod completion;
 mod config_file;
 mod demo_image;
+mod export;
 mod fork;
 mod global_flags;
 mod help;
+mod import;
 mod join;
+mod mirror;
 mod offline;
 mod parent;
 mod passphrase;
 mod progress;
+mod read_only;
 mod recover;
 mod recovery_key;
 mod replay;
@@ -33,14 +37,17 @@ use clap::FromArgMatches;
 use clap::{CommandFactory, Parser, Subcommand};
 use client::commands::{access, get, images, logs, plan};
 use client::commands::{
-    apply, blame, checkpoint, console, diff, effects, export, history, hold, kubeconfig, member,
-    retention, revocation, shred, status, token, token_key, undo, usage, version, why,
+    apply, blame, checkpoint, console, diff, effects, history, hold, kubeconfig, member, retention,
+    revocation, shred, status, token, token_key, undo, usage, version, why,
 };
 use fork::{Query, WithBackup};
 
 /// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
 /// while one of its servers lags.
 const REVISION_GAP: u64 = 1_000_000;
+/// The same for a move from or to Kubernetes, whose old control plane is stopped within minutes. In etcd, each costs a write.
+const MIGRATION_GAP: u64 = 100_000;
+
 const EXAMPLES: &str = "\
 Examples:
   sudo reckon up                        three servers and an agent on this machine, in ./reckon-data
@@ -88,8 +95,12 @@ enum Command {
     Apply(apply::Args),
     /// List who changed an object, a kind, a namespace or the cluster, and when
     History(WithBackup<history::Args>),
-    /// Write history as JSON Lines, a Kubernetes audit log or Parquet
-    Export(WithBackup<export::Args>),
+    /// Write history as JSON Lines, a Kubernetes audit log or Parquet, or all objects to etcd
+    Export(Box<export::Args>),
+    /// Record a Kubernetes cluster, and serve its history read-only
+    Mirror(Box<mirror::Args>),
+    /// Take over the control plane of a kubeadm-style cluster
+    Import(Box<import::Args>),
     /// List objects as they were at a past moment
     Get(get::Args),
     /// Print a container's log, also of a deleted pod or an earlier restart
@@ -172,7 +183,9 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Certificate(args) => block_on(revocation::run(args)),
         Command::Apply(args) => block_on(apply::run(args)),
         Command::History(args) => args.run(Query::History),
-        Command::Export(args) => args.run(Query::Export),
+        Command::Export(args) => export::run(*args),
+        Command::Mirror(args) => mirror::run(*args),
+        Command::Import(args) => import::run(*args),
         Command::Get(args) => block_on(get::run(args)),
         Command::Logs(args) => block_on(logs::run(args)),
         Command::Access(args) => block_on(access::run(args)),

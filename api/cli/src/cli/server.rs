@@ -246,7 +246,7 @@ pub async fn config_of(flags: Vec<OsString>) -> Result<server::Config> {
     setup::config(args).await
 }
 
-fn member(text: &str) -> Result<(String, String), String> {
+pub(super) fn member(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((name, address))
             if !name.is_empty()

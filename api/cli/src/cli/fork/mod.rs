@@ -80,7 +80,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// The fork's directory must outlive this call, because the runtime's threads write to it.
-fn on_server_runtime(work: impl Future<Output = Result<ExitCode>>) -> Result<ExitCode> {
+pub(super) fn on_server_runtime(work: impl Future<Output = Result<ExitCode>>) -> Result<ExitCode> {
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .thread_stack_size(server::STACK_BYTES)
         .enable_all()

@@ -29,7 +29,7 @@ use client::output::eprint_line;
 #[group(skip)]
 pub struct WithBackup<A: clap::Args> {
     #[command(flatten)]
-    command: A,
+    pub command: A,
     #[command(flatten)]
     source: SourceArgs,
 }

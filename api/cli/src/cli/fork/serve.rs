@@ -117,7 +117,12 @@ fn server_flags(
     ] {
         flags.extend([flag.into(), path.into()]);
     }
-    if let Some(range) = &forked.cluster_cidr {
+    // A source that has recorded only a Service range allocates no pod CIDRs.
+    if let Some(range) = forked.cluster_cidr.as_deref().or(forked
+        .service_cidr
+        .as_ref()
+        .map(|_| server::Config::NO_CLUSTER_CIDR))
+    {
         flags.push(format!("--cluster-cidr={range}").into());
     }
     if let Some(range) = &forked.service_cidr {

@@ -2,7 +2,7 @@
 
 pub(super) mod data_dir;
 mod keys;
-mod servers;
+pub(super) mod servers;
 pub(super) mod text;
 
 use std::path::PathBuf;

@@ -19,7 +19,7 @@ const DIRECTORY: &str = "settings";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Server {
+pub struct Server {
     name: String,
     address: String,
     /// For a shell.
@@ -31,7 +31,7 @@ pub(super) struct Server {
 }
 
 /// The first is to run on `data_dir`: the old server of this machine, if there is one. Writes nothing.
-pub(super) fn plan(bundles: &[Bundle], data_dir: &Path, has_ca: bool) -> Result<Vec<Server>> {
+pub fn plan(bundles: &[Bundle], data_dir: &Path, has_ca: bool) -> Result<Vec<Server>> {
     let data_dir =
         std::path::absolute(data_dir).context("failed to resolve the data directory's path")?;
     let mut bundles = Vec::from_iter(bundles);
@@ -164,7 +164,7 @@ fn config(flags: &BTreeMap<String, Vec<String>>) -> String {
     toml::Table::from_iter(entries).to_string()
 }
 
-pub(super) fn write(servers: &[Server]) -> Result<()> {
+pub fn write(servers: &[Server]) -> Result<()> {
     for (path, text) in servers.iter().flat_map(|server| &server.files) {
         let folder = path.parent().unwrap_or(path);
         let created = DirBuilder::new().recursive(true).mode(0o700).create(folder);
@@ -175,7 +175,15 @@ pub(super) fn write(servers: &[Server]) -> Result<()> {
 }
 
 /// None: the settings are unknown.
-pub(super) fn instructions(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<String> {
+pub fn instructions(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<String> {
+    let advice = "Give the servers their old environment, such as the archive's credentials. In a drill, leave out --archive, and use other addresses.";
+    Some(format!(
+        "{} {advice}\n",
+        start_steps(servers, data_dir, has_ca)?
+    ))
+}
+
+pub fn start_steps(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<String> {
     let (first, others) = servers.split_first()?;
     let line = |server: &Server| format!("  {}\n", escape(&server.command));
     let (address, shown) = (escape(&first.address), data_dir.display());
@@ -191,12 +199,7 @@ pub(super) fn instructions(servers: &[Server], data_dir: &Path, has_ca: bool) ->
         );
         text.extend(others.iter().map(line));
     }
-    Some(
-        text + &format!(
-            "The same flags are in {shown}/{DIRECTORY}/NAME/server.toml. Give the servers their old environment, such as the archive's \
-         credentials. In a drill, leave out --archive, and use other addresses.\n"
-        ),
-    )
+    Some(text + &format!("The same flags are in {shown}/{DIRECTORY}/NAME/server.toml."))
 }
 
 #[cfg(test)]

@@ -52,7 +52,7 @@ pub struct TunableArgs {
     /// The most bytes a second that the background check of stored data reads; 0 turns the check off
     #[arg(long, value_name = "SIZE", default_value_t = Config::SCRUB_RATE, value_parser = size::bytes)]
     pub scrub_rate: u64,
-    /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each [default: 10.44.0.0/14; a joining
+    /// The range for pod addresses, or an IPv4 and an IPv6 range; each node gets a /24 or a /64 of each, or with 'none' nothing [default: 10.44.0.0/14; a joining
     /// server uses the cluster's range, and 'reckon up' skips ranges that this machine has routes for]
     #[arg(long, value_name = "CIDR[,CIDR]", value_parser = ranges::cluster_cidr)]
     pub cluster_cidr: Option<String>,

@@ -1,0 +1,251 @@
+//! Finds the objects and credentials of a source that Reckon cannot take over.
+
+use super::report::Report;
+use crate::source::Snapshot;
+use admission::write::claims::{PORT_MAX, PORT_MIN};
+use apiserver::service_accounts::keys;
+use eventstore::{LEASES, Object, Time};
+use kinds::catalog::Catalog;
+use security::https::certificates;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use types::json::{items, text};
+
+/// The minor version of Kubernetes whose schemas Reckon has.
+const MINOR: u32 = 36;
+
+pub(super) fn version(version: &Value, report: &mut Report) {
+    if text(&version["minor"])
+        .trim_end_matches('+')
+        .parse()
+        .is_ok_and(|minor: u32| minor > MINOR)
+    {
+        report.refuse(
+            "version",
+            format!(
+                "the source is {}, and Reckon drops the fields that Kubernetes 1.{MINOR} lacks",
+                text(&version["gitVersion"])
+            ),
+        );
+    }
+}
+
+pub(super) fn credentials(
+    snapshot: &Snapshot,
+    ca_pem: &str,
+    token_keys: &[Value],
+    report: &mut Report,
+) {
+    let own = certificates(ca_pem.as_bytes());
+    let published = |name: &str, field: &str| {
+        certificates(
+            text(&snapshot.get("configmaps", "kube-system", name)["data"][field]).as_bytes(),
+        )
+    };
+    if own
+        .first()
+        .is_none_or(|own| !published("kube-root-ca.crt", "ca.crt").contains(own))
+    {
+        report.refuse(
+            "server-ca",
+            "pods do not trust ca.crt; set --pki to this cluster's directory",
+        );
+    }
+    if !published("extension-apiserver-authentication", "client-ca-file")
+        .iter()
+        .all(|ca| own.contains(ca))
+    {
+        report.refuse("client-ca", "client certificates have a CA of their own, as in k3s, and Reckon has one CA for servers and clients");
+    }
+    if token_keys.is_empty()
+        || token_keys
+            .iter()
+            .any(|jwk| keys::imported(jwk, Time::default()).is_none())
+    {
+        report.refuse("token-keys", "only RSA keys that are published at /openid/v1/jwks carry over, so pods' tokens would stop working");
+    }
+}
+
+pub(super) fn is_served(object: &Object, custom: &BTreeSet<String>) -> bool {
+    match Catalog::builtin().by_resource(&object.key.resource) {
+        Some(kind) => object.bytes.starts_with(
+            format!(
+                r#"{{"kind":"{}","apiVersion":"{}""#,
+                kind.kind,
+                kind.api_version()
+            )
+            .as_bytes(),
+        ),
+        None => custom.contains(&*object.key.resource),
+    }
+}
+
+pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
+    let custom = snapshot.custom_resources();
+    let unserved = snapshot
+        .objects
+        .values()
+        .filter(|it| !is_served(it, &custom));
+    report.refuse_for("resources", "Reckon does not serve these resources in the source's version, so their objects would be lost", BTreeSet::from_iter(unserved.map(|it| &it.key.resource)));
+    let claims = snapshot
+        .list("resource.k8s.io/resourceclaims")
+        .chain(snapshot.list("resource.k8s.io/resourceclaimtemplates"));
+    report.refuse_for(
+        "resource-claims",
+        "Reckon has no dynamic resource allocation",
+        claims.map(|(key, _)| key),
+    );
+    let outside = snapshot.list("services").filter(|(_, service)| {
+        let ports = items(&service["spec"]["ports"])
+            .iter()
+            .map(|port| &port["nodePort"])
+            .chain([&service["spec"]["healthCheckNodePort"]]);
+        ports
+            .filter_map(Value::as_u64)
+            .any(|port| !(PORT_MIN.into()..=PORT_MAX.into()).contains(&port))
+    });
+    report.refuse_for(
+        "node-ports",
+        &format!("node ports must be within {PORT_MIN}-{PORT_MAX}"),
+        outside.map(|(key, _)| key),
+    );
+    if !text(&snapshot.get("configmaps", "kube-system", "kubelet-config")["data"]["kubelet"])
+        .contains("serverTLSBootstrap: true")
+    {
+        report.note("kubelet-certificates", "logs, exec and top need kubelets with a signed serving certificate: set serverTLSBootstrap, and approve their requests");
+    }
+}
+
+/// `later` was taken a few seconds after `copied`.
+pub fn check_writers(copied: &Snapshot, later: &Snapshot, report: &mut Report) {
+    let is_renewed = |name: &&str| {
+        copied.get(LEASES, "kube-system", name) != later.get(LEASES, "kube-system", name)
+    };
+    report.refuse_for(
+        "controllers",
+        "stop these on every machine first",
+        ["kube-controller-manager", "kube-scheduler"]
+            .into_iter()
+            .filter(is_renewed),
+    );
+    report.refuse_for(
+        "writers",
+        "these changed during the import, and the change would be lost; stop their writers",
+        copied.changes_until(later),
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    fn names(check: impl FnOnce(&mut Report)) -> String {
+        let mut report = Report::default();
+        check(&mut report);
+        Vec::from_iter(report.refusals.into_iter().map(|it| it.name)).join(" ")
+    }
+
+    #[test]
+    fn objects_are_refused_by_name() {
+        for (resource, api_version, kind, spec, expected) in [
+            (
+                "services",
+                "v1",
+                "Service",
+                json!({"ports": [{"nodePort": 30_000}]}),
+                "",
+            ),
+            (
+                "services",
+                "v1",
+                "Service",
+                json!({"ports": [{"nodePort": 8_080}]}),
+                "node-ports",
+            ),
+            (
+                "batch/cronjobs",
+                "batch/v1beta1",
+                "CronJob",
+                json!({}),
+                "resources",
+            ),
+            (
+                "policy/podsecuritypolicies",
+                "policy/v1beta1",
+                "PodSecurityPolicy",
+                json!({}),
+                "resources",
+            ),
+            (
+                "resource.k8s.io/resourceclaims",
+                "resource.k8s.io/v1beta1",
+                "ResourceClaim",
+                json!({}),
+                "resources resource-claims",
+            ),
+        ] {
+            let snapshot = Snapshot::of([(
+                resource,
+                json!({"apiVersion": api_version, "kind": kind, "metadata": {"name": "a"}, "spec": spec}),
+            )]);
+            assert_eq!(names(|report| objects(&snapshot, report)), expected);
+        }
+        assert_eq!(
+            ["36", "37+"].map(|minor| names(|report| version(&json!({"minor": minor}), report))),
+            ["", "version"]
+        );
+    }
+
+    #[test]
+    fn credentials_are_refused_by_name() {
+        let pem =
+            |body| format!("-----BEGIN CERTIFICATE-----\n{body}\n-----END CERTIFICATE-----\n");
+        let map = |name, field: &str, body| {
+            (
+                "configmaps",
+                json!({"metadata": {"namespace": "kube-system", "name": name}, "data": {field: pem(body)}}),
+            )
+        };
+        for (server, client, key_type, expected) in [
+            ("AAAA", "AAAA", "RSA", ""),
+            ("BBBB", "AAAA", "RSA", "server-ca"),
+            ("AAAA", "BBBB", "RSA", "client-ca"),
+            ("AAAA", "AAAA", "EC", "token-keys"),
+        ] {
+            let snapshot = Snapshot::of([
+                map("kube-root-ca.crt", "ca.crt", server),
+                map(
+                    "extension-apiserver-authentication",
+                    "client-ca-file",
+                    client,
+                ),
+            ]);
+            let key = json!({"kid": "a", "kty": key_type, "n": "AQAB", "e": "AQAB"});
+            assert_eq!(
+                names(|report| credentials(&snapshot, &pem("AAAA"), &[key], report)),
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn only_a_lost_edit_counts_as_a_writer() {
+        let pod = |spec, status| {
+            Snapshot::of([(
+                "pods",
+                json!({"metadata": {"name": "a"}, "spec": spec, "status": status}),
+            )])
+        };
+        for (later, expected) in [
+            (pod(1, 2), ""),
+            (pod(2, 1), "writers"),
+            (Snapshot::default(), "writers"),
+        ] {
+            assert_eq!(
+                names(|report| check_writers(&pod(1, 1), &later, report)),
+                expected
+            );
+        }
+    }
+}

@@ -1,0 +1,176 @@
+//! Lists and watches one resource. Unlike kube-rs' watcher, it resumes at a stored version, and reports when it is behind.
+
+use super::message::{Item, Message, Step, now};
+use crate::source::{Pages, Resource, Source, SourceError};
+use eventstore::Time;
+use futures::StreamExt;
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use types::json::text;
+
+const WATCH_S: u64 = 240;
+/// The source ends a watch by itself before this.
+const STALL_TIMEOUT: Duration = Duration::from_secs(WATCH_S + 20);
+/// A source sends a backlog without a pause, and does not mark its end.
+const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
+/// A watch that takes longer to open again counts as interrupted.
+const REOPEN_TIMEOUT: Duration = Duration::from_secs(10);
+const MIN_RETRY: Duration = Duration::from_millis(500);
+const MAX_RETRY: Duration = Duration::from_secs(30);
+
+pub(super) struct Follower {
+    pub source: Source,
+    pub resource: Arc<Resource>,
+    /// None: it must list.
+    pub version: Option<String>,
+    /// When the source last sent something.
+    pub heard: Time,
+    /// Bounds the lists that run at once.
+    pub lists: Arc<Semaphore>,
+    pub messages: mpsc::Sender<Message>,
+}
+
+impl Follower {
+    pub async fn run(mut self) {
+        let mut pause = MIN_RETRY;
+        loop {
+            let started = Instant::now();
+            let Err(error) = self.follow().await;
+            let is_missing = error.code == Some(404);
+            if is_missing || error.code == Some(410) {
+                self.version = None;
+            }
+            let since = matches!(error.code, Some(408 | 410)).then_some(self.heard);
+            self.send(
+                String::new(),
+                Step::Interrupted {
+                    since,
+                    reason: error.message,
+                    is_missing,
+                },
+            )
+            .await;
+            pause = if started.elapsed() > MAX_RETRY {
+                MIN_RETRY
+            } else {
+                MAX_RETRY.min(pause * 2)
+            };
+            sleep(pause).await;
+        }
+    }
+
+    async fn follow(&mut self) -> Result<std::convert::Infallible, SourceError> {
+        let number = |version: &str| version.parse::<u64>().ok();
+        let mut backlog_end = None;
+        if let Some(version) = &self.version {
+            let current =
+                number(&self.resource.current_version(&self.source).await?).unwrap_or(u64::MAX);
+            // After a restore of its etcd, the source would leave a watch from a later version open and silent.
+            backlog_end =
+                Some(current).filter(|current| number(version).is_none_or(|own| own <= *current));
+        }
+        if backlog_end.is_none() {
+            self.version = None;
+            self.version = Some(self.list().await?);
+            backlog_end = Some(
+                number(&self.resource.current_version(&self.source).await?).unwrap_or(u64::MAX),
+            );
+        }
+        loop {
+            let earliest_next = Instant::now() + MIN_RETRY;
+            self.watch(&mut backlog_end).await?;
+            sleep_until(earliest_next).await;
+        }
+    }
+
+    async fn list(&self) -> Result<String, SourceError> {
+        let (_turn, mut pages, mut keys) = (
+            self.lists.acquire().await,
+            Pages::default(),
+            BTreeSet::new(),
+        );
+        while let Some(page) = self.resource.next_page(&self.source, &mut pages).await? {
+            for (object, version) in page {
+                keys.insert(object.key.clone());
+                self.send(version, Step::Listed(object.into())).await;
+            }
+        }
+        self.send(pages.version.clone(), Step::ListEnded(keys))
+            .await;
+        Ok(pages.version)
+    }
+
+    /// Returns when the source ends the watch.
+    async fn watch(&mut self, backlog_end: &mut Option<u64>) -> Result<(), SourceError> {
+        let stalled = |_| SourceError {
+            code: Some(408),
+            message: "the watch has stalled".to_owned(),
+        };
+        let opening = self.resource.watch(
+            &self.source,
+            self.version.as_deref().unwrap_or_default(),
+            WATCH_S,
+        );
+        let mut events = Box::pin(timeout(REOPEN_TIMEOUT, opening).await.map_err(stalled)??);
+        loop {
+            let next = timeout(
+                if backlog_end.is_some() {
+                    BACKLOG_PAUSE
+                } else {
+                    STALL_TIMEOUT
+                },
+                events.next(),
+            )
+            .await;
+            let reached = match next {
+                Err(_) if backlog_end.is_some() => u64::MAX,
+                Err(elapsed) => return Err(stalled(elapsed)),
+                Ok(None) => return Ok(()),
+                Ok(Some(event)) => self.forward(event?).await?,
+            };
+            self.heard = now();
+            if backlog_end.take_if(|end| reached >= *end).is_some() {
+                self.send(String::new(), Step::CaughtUp).await;
+            }
+        }
+    }
+
+    /// Returns the event's version, or 0 if that is no number.
+    async fn forward(&mut self, mut event: serde_json::Value) -> Result<u64, SourceError> {
+        let object = event
+            .get_mut("object")
+            .map(std::mem::take)
+            .unwrap_or_default();
+        let version = text(&object["metadata"]["resourceVersion"]).to_owned();
+        let step = match text(&event["type"]) {
+            "ADDED" | "MODIFIED" => Step::Changed(self.resource.read(object)?.0.into()),
+            "DELETED" => Step::Deleted(self.resource.read(object)?.0.into()),
+            "BOOKMARK" => Step::Bookmark,
+            _ => {
+                let code = object["code"]
+                    .as_u64()
+                    .and_then(|code| code.try_into().ok());
+                return Err(SourceError {
+                    code,
+                    message: format!("the watch failed: {}", text(&object["message"])),
+                });
+            }
+        };
+        self.send(version.clone(), step).await;
+        Ok(self.version.insert(version).parse().unwrap_or(0))
+    }
+
+    async fn send(&self, version: String, step: Step) {
+        let item = Item {
+            resource: self.resource.clone(),
+            arrival: now(),
+            version,
+            step,
+        };
+        // The recorder aborts this task when it drops the receiver.
+        drop(self.messages.send(Message::Item(item)).await);
+    }
+}

@@ -1,0 +1,319 @@
+//! Appends the source's changes to the log, one event each. They skip admission, because the source has admitted them.
+
+use super::audit::{AuditLog, Observation};
+use super::author::{self, Transition};
+use super::message::now;
+use apiserver::registry::Registry;
+use apiserver::registry::mirror::late_author_key;
+use apiserver::secrets::SECRETS;
+use eventstore::{
+    Actor, Body, Cause, Change, Command, Intent, Key, LEASES, Mutation, Object, Outcome, Proposal,
+    ProposalId, Stamps, Time,
+};
+use replica::membership::stored;
+use seams::Order;
+use serde_json::Value;
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+const MAX_BATCH: usize = 256;
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How many changes wait for an audit record, and for how long. A webhook's batches are 30 s apart by default.
+const MAX_UNEXPLAINED: usize = 20_000;
+const UNEXPLAINED_MS: i64 = 600_000;
+/// Of an owner's newest events, among which the cause is searched.
+const CAUSE_BYTES: usize = 16 << 10;
+
+#[derive(Clone, Copy)]
+pub(super) enum Seen {
+    /// `is_prompt`: it was not part of a backlog.
+    Watched {
+        arrival: Time,
+        is_prompt: bool,
+    },
+    Listed {
+        is_first: bool,
+    },
+}
+
+pub(super) struct Writer {
+    registry: Registry,
+    audit: AuditLog,
+    /// Each with what an audit record would have to match, if its user is unknown.
+    batch: Vec<(Proposal, Option<Observation>)>,
+    keys: BTreeSet<Key>,
+    /// With their revisions.
+    unexplained: VecDeque<(u64, Observation)>,
+    has_failed: bool,
+}
+
+impl Writer {
+    pub fn new(registry: Registry, audit: AuditLog) -> Self {
+        Self {
+            registry,
+            audit,
+            batch: Vec::new(),
+            keys: BTreeSet::new(),
+            unexplained: VecDeque::new(),
+            has_failed: false,
+        }
+    }
+
+    /// Whether a change that was taken may be missing from the log.
+    pub fn take_failure(&mut self) -> bool {
+        std::mem::take(&mut self.has_failed)
+    }
+
+    pub async fn put(&mut self, object: &Object, version: &str, seen: Seen) -> Result<(), String> {
+        self.apply_earlier(&object.key).await?;
+        if self
+            .registry
+            .view()
+            .get(&object.key)
+            .is_some_and(|old| old.uid() != object.uid())
+        {
+            self.remove(&object.key, "", Seen::Listed { is_first: false })
+                .await?;
+        }
+        self.add(&object.key, Some(object), version, seen).await
+    }
+
+    pub async fn remove(&mut self, key: &Key, version: &str, seen: Seen) -> Result<(), String> {
+        self.add(key, None, version, seen).await
+    }
+
+    async fn apply_earlier(&mut self, key: &Key) -> Result<(), String> {
+        match self.keys.contains(key) || self.batch.len() >= MAX_BATCH {
+            true => self.flush().await,
+            false => Ok(()),
+        }
+    }
+
+    async fn add(
+        &mut self,
+        key: &Key,
+        new: Option<&Object>,
+        version: &str,
+        seen: Seen,
+    ) -> Result<(), String> {
+        self.apply_earlier(key).await?;
+        let old = self.registry.view().get(key).map(|old| old.at_revision(0));
+        if old.as_ref().map(|it| &it.bytes) == new.map(|it| &it.bytes) {
+            return Ok(());
+        }
+        let before = old
+            .as_ref()
+            .map(|old| self.registry.secrets().show(old))
+            .unwrap_or_default();
+        let after = new.map(Object::to_value).unwrap_or_default();
+        if before == after {
+            return Ok(());
+        }
+        let change = Transition {
+            key,
+            before: &before,
+            after: &after,
+        };
+        let (mut unexplained, mut cause) = (None, Cause::default());
+        let (mut author, intent) = match seen {
+            Seen::Listed { is_first } => (author::of_listed(&change), Intent::Listed { is_first }),
+            Seen::Watched { arrival, is_prompt } => {
+                let parents = change.parents(&self.registry.catalogs().current());
+                for parent in &parents {
+                    self.apply_earlier(&parent.key).await?;
+                }
+                let observation = change.observation(version, arrival, is_prompt);
+                let (author, intent, parent) = author::of_watched(
+                    &change,
+                    self.audit.explain(&observation),
+                    &parents,
+                    &self.registry.view(),
+                );
+                cause.revision = parent
+                    .and_then(|parent| self.last_edit(parent))
+                    .unwrap_or(0);
+                let is_routine = author.is_component || matches!(&*key.resource, LEASES | "events");
+                unexplained = (author.user.is_empty() && !is_routine).then_some(observation);
+                (author, intent)
+            }
+        };
+        author.source_version = version.into();
+        let mut proposal = Proposal {
+            cause,
+            ..self.proposal(
+                Actor::Mirrored(author.into()),
+                intent,
+                vec![stored::remove(key.clone())],
+            )
+        };
+        if let Some(new) = new {
+            self.set_object(&mut proposal, old.as_ref(), new, after)?;
+        }
+        self.keys.insert(key.clone());
+        self.batch.push((proposal, unexplained));
+        Ok(())
+    }
+
+    fn set_object(
+        &self,
+        proposal: &mut Proposal,
+        old: Option<&Object>,
+        new: &Object,
+        mut value: Value,
+    ) -> Result<(), String> {
+        let (view, key, mut body) = (self.registry.view(), new.key.clone(), new.body());
+        if key.resource == SECRETS {
+            proposal.expectations = self
+                .registry
+                .secrets()
+                .sealer()
+                .seal(&view, &key, &mut value)
+                .map_err(|error| error.message)?;
+            body = Body::cut(&value).map_err(|error| error.to_string())?;
+        }
+        let Stamps {
+            uid,
+            created,
+            deletion,
+            ..
+        } = new.stamps;
+        // Only this form can be a renewal, which expires.
+        let what = if key.resource == LEASES && old.is_some_and(|old| old.stamps == new.stamps) {
+            proposal
+                .expectations
+                .push(stored::unchanged(&view, key.clone()));
+            Mutation::Put {
+                body,
+                delete_grace_s: None,
+            }
+        } else {
+            Mutation::Copy {
+                body,
+                uid,
+                created,
+                deletion,
+            }
+        };
+        proposal.command = Command::Objects(vec![Change { key, what }]);
+        proposal.mark_if_renewal(&view);
+        Ok(())
+    }
+
+    fn last_edit(&self, key: &Key) -> Option<u64> {
+        let view = self.registry.view();
+        let range = view.retention.horizon_of(&key.resource).max(1)..=view.revision;
+        let batch = self
+            .registry
+            .replica()
+            .store()
+            .scan_events(Some(key), range, Order::Descending, CAUSE_BYTES)
+            .ok()?;
+        batch
+            .events
+            .iter()
+            .map(|it| &it.envelope)
+            .find(|event| event.intent != Intent::Status)
+            .map(|event| event.last)
+    }
+
+    /// Events are immutable, so an audit record that comes late becomes an event of its own, which reads join.
+    pub async fn add_late_authors(&mut self) -> Result<(), String> {
+        for (revision, observation) in std::mem::take(&mut self.unexplained) {
+            if let Some(found) = self.audit.explain(&observation) {
+                let key = late_author_key(revision);
+                self.apply_earlier(&key).await?;
+                let changes = vec![
+                    stored::put(key.clone(), "MirrorAuthor", &()),
+                    stored::remove(key),
+                ];
+                let intent = Intent::Reconcile {
+                    what: format!("name the author of revision {revision}").into(),
+                };
+                self.batch.push((
+                    self.proposal(Actor::Mirrored(found.author.into()), intent, changes),
+                    None,
+                ));
+            } else if now().since_ms(observation.arrival) < UNEXPLAINED_MS {
+                self.unexplained.push_back((revision, observation));
+            }
+        }
+        self.flush().await
+    }
+
+    /// Writes hidden objects in the server's name.
+    pub async fn own(&mut self, changes: Vec<Change>) -> Result<(), String> {
+        if !changes.is_empty() {
+            let actor = Actor::Server {
+                name: self.registry.replica().name().into(),
+            };
+            self.batch.push((
+                self.proposal(
+                    actor,
+                    Intent::Reconcile {
+                        what: "record the mirror's gaps and source".into(),
+                    },
+                    changes,
+                ),
+                None,
+            ));
+        }
+        self.flush().await
+    }
+
+    fn proposal(&self, actor: Actor, intent: Intent, changes: Vec<Change>) -> Proposal {
+        let replica = self.registry.replica();
+        Proposal {
+            id: ProposalId {
+                uuid: replica.ids().uuid(),
+                attempt: 0,
+            },
+            actor,
+            cause: Cause::default(),
+            intent,
+            first_sent: replica.store().position().index,
+            salt: replica.ids().salt(),
+            expectations: Vec::new(),
+            command: Command::Objects(changes),
+        }
+    }
+
+    /// Returns once the batch is applied, in its order.
+    pub async fn flush(&mut self) -> Result<(), String> {
+        if self.batch.is_empty() {
+            return Ok(());
+        }
+        self.keys.clear();
+        let (proposals, observations): (Vec<_>, Vec<_>) = self.batch.drain(..).unzip();
+        let replica = self.registry.replica();
+        let appending = async {
+            if let Some(why) = replica.disk_monitor().refusal_for(&proposals[0]) {
+                return Err((*why).into());
+            }
+            let waiters = Vec::from_iter(
+                proposals
+                    .iter()
+                    .map(|it| replica.store().expect_new_outcome(it.id)),
+            );
+            replica
+                .queue()
+                .append_all(proposals, replica.node().status().term)
+                .await?;
+            for (waiter, observation) in waiters.into_iter().zip(observations) {
+                match waiter?.wait().await?.outcome {
+                    Outcome::Accepted { last, .. } => {
+                        self.unexplained.extend(observation.map(|it| (last, it)))
+                    }
+                    Outcome::Rejected(why) => return Err(why.to_string().into()),
+                }
+            }
+            Ok::<_, Box<dyn std::error::Error + Send + Sync>>(())
+        };
+        let result = tokio::time::timeout(WRITE_TIMEOUT, appending)
+            .await
+            .unwrap_or_else(|elapsed| Err(elapsed.into()));
+        self.unexplained
+            .drain(..self.unexplained.len().saturating_sub(MAX_UNEXPLAINED));
+        self.has_failed |= result.is_err();
+        result.map_err(|error| format!("failed to write the recording: {error}"))
+    }
+}
