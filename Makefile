@@ -48,7 +48,7 @@ AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
-	compatibility conformance release release-pgo package bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-isolation bench-growth bench-console clean target sudo \
+	compatibility conformance release release-pgo package bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
 help:
@@ -68,13 +68,14 @@ help:
 	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
-	@echo "make package           build a .deb and a tarball of the release build, in target/packages"
+	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
 	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
 	@echo "make bench-soak        check that memory levels off under an hour of churn"
 	@echo "make bench-log         measure the log beside etcd; takes long (BENCH='writes --help': parts of it)"
 	@echo "make bench-network     measure the Service proxy, DNS and the agent's memory"
+	@echo "make bench-mirror      measure a mirror of 10,000 pods at 100 changes a second"
 	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
@@ -164,6 +165,7 @@ release-pgo: packages-build packages-release target
 
 package: release
 	@packaging/build $(RELEASE) $(CARGO_TARGET_DIR)/packages
+	@packaging/build-image $(RELEASE) $(CARGO_TARGET_DIR)/packages
 
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
@@ -204,6 +206,9 @@ bench-isolation: release tools
 
 bench-growth: release packages-run sudo
 	@$(FETCH) kubectl && .ci/isolated simulations/benchmarks/peers/churn.py $(RELEASE) $(ARGS)
+
+bench-mirror: release packages-run sudo
+	@$(FETCH) kubectl kube-apiserver etcd && .ci/isolated api/tests/adoption/benchmark.py $(RELEASE) $(ARGS)
 
 bench-console: release tools
 	@api/tests/console benchmark $(RELEASE)

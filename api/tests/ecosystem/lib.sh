@@ -72,3 +72,31 @@ start_agent() {
 }
 stop_agent() { [ -z "$agent" ] || { kill "$agent"; wait "$agent"; agent=; }; }
 remove_agent() { "${on_node[@]}" "$reckon" agent "${agent_flags[@]}" --remove; }
+
+# Prepares what kubelet-node needs. The server must be running.
+prepare_kubelet() {
+    # An agent runs once, for its containerd configuration and pause image.
+    start_agent
+    mkdir -p "$dir/model/containerd" "$dir/files"
+    cp -a "$dir"/agent/{pause.tar,cni} "$dir/model"
+    sed "s|$dir/agent|$dir/model|g" "$dir/agent/containerd/config.toml" >"$dir/model/containerd/config.toml"
+    stop_agent
+    remove_agent
+    kubectl delete node node
+    separate_node
+    ip route add 10.250.0.0/24 via 198.51.100.2
+    "${on_node[@]}" sysctl --quiet net.ipv4.ip_forward=1
+}
+
+# The files of a webhook behind the Service default/web, which denies everything.
+write_webhook() {
+    openssl req -x509 -newkey rsa:2048 -nodes -keyout "$dir/files/key" -out "$dir/files/crt" -subj /CN=web -addext subjectAltName=DNS:web.default.svc \
+        -addext basicConstraints=CA:false 2>/dev/null
+    cat >"$dir/files/deny" <<'END'
+while IFS=$': \r' read -r name value && [ -n "$name" ]; do
+    case $name in [Cc]ontent-[Ll]ength) length=$value ;; esac
+done
+body=$(head -c "$length" | jq -c '{apiVersion, kind, response: {uid: .request.uid, allowed: false, status: {message: "denied on the kubelet"}}}')
+printf 'HTTP/1.1 200 OK\r\nContent-Type: application/json\r\nConnection: close\r\nContent-Length: %s\r\n\r\n%s' "${#body}" "$body"
+END
+}

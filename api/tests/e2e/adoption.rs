@@ -1,0 +1,48 @@
+//! Runs the scripts of `api/tests/adoption`: mirror, import and export, against a real Kubernetes.
+
+use prerequisites::program;
+
+use crate::cluster::reckon;
+use crate::script::passes;
+
+fn run(script: &str, arguments: &[&str], needed: &[&str]) {
+    if ["kube-apiserver", "etcd"]
+        .iter()
+        .chain(needed)
+        .all(|name| program(name).is_some())
+    {
+        passes(
+            &format!("adoption/{script}"),
+            &[&[reckon()], arguments].concat(),
+        );
+    }
+}
+
+#[test]
+fn a_mirror_equals_its_source_and_undoes_a_rollout() {
+    run("mirror.py", &["short"], &[]);
+}
+
+#[test]
+fn full_a_mirror_equals_its_source_and_undoes_a_rollout() {
+    run("mirror.py", &["full"], &[]);
+}
+
+#[test]
+fn full_the_trial_page_and_the_chart_work() {
+    run("try", &[], &["kubelet", "helm"]);
+}
+
+#[test]
+fn full_a_cluster_moves_in_and_out_without_a_restart() {
+    run("migrate", &[], &["kubelet"]);
+}
+
+#[test]
+fn full_the_mirror_benchmark_reports() {
+    run(
+        "benchmark.py",
+        &["--pods=600", "--rate=20", "--seconds=30"],
+        &[],
+    );
+}
