@@ -209,7 +209,7 @@ def a_late_author_is_joined_and_secrets_are_sealed(peer: Peer) -> None:
     shows(mirror, f"reckon undo {deletion} --show-secrets", "aHVudGVyMg")
     mirror.run("grep -r aHVudGVyMg reckon-mirror", code=1)
     shows(mirror, f"reckon history --backup {archive} deployment/web", "ann")
-    mirror.run(f"reckon verify; reckon backup verify {archive}; reckon retention set --renewals 1s")
+    mirror.run(f"reckon verify; reckon backup verify --from {archive}; reckon retention set --renewals 1s")
     fork = peer.spawn("reckon", "fork", "--kubeconfig", str(mirror.kubeconfig), "--data-dir=fork")
     shows(source, "kubectl --kubeconfig fork/admin.kubeconfig scale deployment web --replicas 2", "scaled")
     fork.kill()

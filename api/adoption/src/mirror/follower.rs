@@ -18,6 +18,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(WATCH_S + 20);
 const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 /// A watch that takes longer to open again counts as interrupted.
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// A follower that has waited this much longer for the recorder than for the source is behind, with its backlog in the network.
+const MAX_BLOCKED: Duration = Duration::from_secs(15);
 const MIN_RETRY: Duration = Duration::from_millis(500);
 const MAX_RETRY: Duration = Duration::from_secs(30);
 
@@ -26,8 +28,9 @@ pub(super) struct Follower {
     pub resource: Arc<Resource>,
     /// None: it must list.
     pub version: Option<String>,
-    /// When the source last sent something.
+    /// When the source last sent something that did not have to wait.
     pub heard: Time,
+    pub blocked: Duration,
     /// Bounds the lists that run at once.
     pub lists: Arc<Semaphore>,
     pub messages: mpsc::Sender<Message>,
@@ -116,6 +119,7 @@ impl Follower {
         );
         let mut events = Box::pin(timeout(REOPEN_TIMEOUT, opening).await.map_err(stalled)??);
         loop {
+            let asked = Instant::now();
             let next = timeout(
                 if backlog_end.is_some() {
                     BACKLOG_PAUSE
@@ -125,13 +129,28 @@ impl Follower {
                 events.next(),
             )
             .await;
+            self.blocked = if backlog_end.is_some() {
+                Duration::ZERO
+            } else {
+                self.blocked.saturating_sub(asked.elapsed())
+            };
+            if self.blocked > MAX_BLOCKED {
+                return Err(SourceError {
+                    code: Some(408),
+                    message: "the mirror cannot keep up".to_owned(),
+                });
+            }
+            let (is_prompt, answered) = (self.blocked.is_zero(), Instant::now());
             let reached = match next {
                 Err(_) if backlog_end.is_some() => u64::MAX,
                 Err(elapsed) => return Err(stalled(elapsed)),
                 Ok(None) => return Ok(()),
                 Ok(Some(event)) => self.forward(event?).await?,
             };
-            self.heard = now();
+            self.blocked += answered.elapsed();
+            if is_prompt {
+                self.heard = now();
+            }
             if backlog_end.take_if(|end| reached >= *end).is_some() {
                 self.send(String::new(), Step::CaughtUp).await;
             }

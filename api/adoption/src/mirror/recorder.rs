@@ -279,6 +279,7 @@ impl Recorder {
                 resource: resource.clone().into(),
                 version: self.position.of(resource),
                 heard: now(),
+                blocked: Duration::ZERO,
                 lists: session.lists.clone(),
                 messages: session.sender.clone(),
             };

@@ -35,7 +35,7 @@ const WRITERS_WAIT: Duration = Duration::from_secs(5);
 #[command(after_help = "\
 Examples:
   reckon import --kubeconfig /etc/kubernetes/admin.conf --check
-  reckon import --kubeconfig /etc/kubernetes/admin.conf --members cp-1=10.0.0.1:6443,cp-2=10.0.0.2:6443,cp-3=10.0.0.3:6443
+  reckon import --members cp-1=10.0.0.1:6443,cp-2=10.0.0.2:6443,cp-3=10.0.0.3:6443
 
 Run it on a control plane machine, after you have stopped kube-controller-manager and kube-scheduler everywhere. Objects keep their uids, \
 status and addresses, and the CA and tokens stay valid. Then stop kube-apiserver, and run the commands that it prints. The source is only \

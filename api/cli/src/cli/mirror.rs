@@ -34,7 +34,7 @@ const RANGES_TIMEOUT: Duration = Duration::from_secs(5);
 #[command(after_help = "\
 Examples:
   reckon mirror --kubeconfig ~/.kube/config
-  reckon mirror --kubeconfig prod.kubeconfig --audit-log /var/log/kubernetes/audit.log --history-retention 30d
+  reckon mirror --audit-log /var/log/kubernetes/audit.log --history-retention 30d
 
 It needs only the rights to get, list and watch, and never writes to the source. Point history, diff, blame, why, plan, export, fork, \
 console and kubectl at the kubeconfig that it prints. Restore and undo print manifests. Run the same command again to resume.")]

@@ -16,7 +16,7 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::error::StatusError;
-use types::json::{entries, take_from, text};
+use types::json::{ensure_map, entries, take_from, text};
 
 const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 const JOB_UID_LABELS: [&str; 2] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
@@ -84,6 +84,9 @@ pub(super) fn of(
     };
     for &new in &written {
         let mut target = open(new)?;
+        if current(new).is_none() && comes_with_its_namespace(&new.key, &target) {
+            continue;
+        }
         if forget_uids(&mut target, &invented) {
             warn(
                 &new.key,
@@ -101,6 +104,15 @@ pub(super) fn of(
         "restore",
     );
     Ok(manifests)
+}
+
+/// kubectl would race with the controller that creates it.
+fn comes_with_its_namespace(key: &Key, object: &Value) -> bool {
+    match (&*key.resource, &*key.name) {
+        ("configmaps", "kube-root-ca.crt") => true,
+        ("serviceaccounts", "default") => desired_state(object) == desired_state(&Value::Null),
+        _ => false,
+    }
 }
 
 /// Removes the uids that the dry run made up, because the source will choose others. True if an owner was among them.
@@ -144,6 +156,7 @@ fn documents(current: Option<&Value>, target: &Value) -> Vec<Value> {
         for field in ["apiVersion", "kind"] {
             take_from(target, &mut document, field);
         }
+        ensure_map(&mut document["metadata"]);
         for field in ["name", "namespace"] {
             take_from(&target["metadata"], &mut document["metadata"], field);
         }

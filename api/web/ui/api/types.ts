@@ -73,6 +73,10 @@ export interface Actor {
    * The number of an agent's session.
    */
   epoch?: number | null;
+  /**
+   * In a mirror: how the author is known. The name is empty if only the client is, or nothing.
+   */
+  certainty?: AuthorCertainty | null;
 }
 
 /**
@@ -182,6 +186,31 @@ export interface ArchiveStatus {
 }
 
 /**
+ * What kube-apiserver sends to an audit webhook.
+ */
+export interface AuditBatch {
+  /**
+   * Events of `audit.k8s.io/v1`.
+   */
+  items: unknown[];
+}
+
+/**
+ * The answer to a batch of audit events.
+ */
+export interface AuditReceipt {
+  /**
+   * The number of successful writes among them.
+   */
+  writes: number;
+}
+
+/**
+ * How well a mirror knows the author of a change.
+ */
+export type AuthorCertainty = "exact" | "inferred" | "unknown";
+
+/**
  * The cluster's certificate authority.
  */
 export interface Authority {
@@ -249,6 +278,10 @@ export interface Bind {
    * Present if it is part of a restore.
    */
   restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
   /**
    * The scheduler's summary, if the caller may list nodes.
    */
@@ -462,6 +495,10 @@ export interface Change {
    * Present if it is part of a restore.
    */
   restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
   /**
    * The revision of this change within its event.
    */
@@ -922,6 +959,10 @@ export interface Effect {
    * Present if it is part of a restore.
    */
   restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
   /**
    * Its first changes.
    */
@@ -1485,6 +1526,10 @@ export interface Link {
    */
   restore?: RestoreLink | null;
   /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
+  /**
    * The changed object.
    */
   key?: Key | null;
@@ -1550,6 +1595,10 @@ export interface LogEvent {
    * Present if it is part of a restore.
    */
   restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
 }
 
 /**
@@ -1564,6 +1613,24 @@ export interface Manifest {
    * YAML documents or JSON.
    */
   text: string;
+}
+
+/**
+ * How to carry out a restore or an undo in a mirror's source.
+ */
+export interface Manifests {
+  /**
+   * For a client-side `kubectl apply`, in order. An object that must lose a field is first listed with that field.
+   */
+  apply: unknown[];
+  /**
+   * The objects to delete afterwards.
+   */
+  delete: Key[];
+  /**
+   * Whether some of those are replaced, so that the manifests must be applied once more.
+   */
+  replaces: boolean;
 }
 
 /**
@@ -1682,6 +1749,60 @@ export interface MemberRequest {
  * A server's place in the cluster.
  */
 export type MemberRole = "leader" | "voter" | "learner" | "leaving" | "joining" | "invited";
+
+/**
+ * A period in which the recording may differ from its source.
+ */
+export interface MirrorGap {
+  /**
+   * In RFC 3339.
+   */
+  from: string;
+  /**
+   * Null while the gap lasts.
+   */
+  to: string | null;
+  /**
+   * The first revision in the gap.
+   */
+  fromRevision: number;
+  /**
+   * The last one. Null while the gap lasts.
+   */
+  toRevision: number | null;
+  /**
+   * Empty for all.
+   */
+  resources: string[];
+  /**
+   * Whether changes may be missing. Otherwise they were only recorded late.
+   */
+  lossy: boolean;
+  /**
+   * The first cause.
+   */
+  reason: string;
+}
+
+/**
+ * The state of a recording.
+ */
+export interface MirrorStatus {
+  /**
+   * The URL of the recorded cluster.
+   */
+  source: string;
+  /**
+   * The resources and API groups that are not recorded or not served, each with the reason.
+   */
+  omitted: {
+    [k: string]: string;
+  };
+  /**
+   * Oldest first.
+   */
+  gaps: MirrorGap[];
+}
 
 /**
  * A change that admission made to an object.
@@ -2188,6 +2309,10 @@ export interface RecordedEvent {
    */
   restore?: RestoreLink | null;
   /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
+  /**
    * The digest of history up to and including it, in hexadecimal.
    */
   digest: string;
@@ -2691,6 +2816,10 @@ export interface RestoreResult {
    */
   source?: Backup | null;
   /**
+   * Present in a mirror, where every restore is a dry run.
+   */
+  manifests?: Manifests | null;
+  /**
    * The changed objects. With `lines=true`, they are in the earlier lines instead.
    */
   items?: RestoreItem[] | null;
@@ -3151,6 +3280,10 @@ export interface Status {
    */
   scrub?: ScrubStatus | null;
   /**
+   * Present if it records another cluster.
+   */
+  mirror?: MirrorStatus | null;
+  /**
    * The program's version. Absent if unknown, as for a server before 0.3.
    */
   version?: string | null;
@@ -3338,6 +3471,10 @@ export interface Trigger {
    * Present if it is part of a restore.
    */
   restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
   /**
    * The revision of the change.
    */

@@ -64,7 +64,7 @@ pub fn render(request: &RestoreRequest, answer: &RestoreResult) -> String {
 /// The error for skipped objects, or for an undo's conflicts. A dry run only lists them.
 pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<String> {
     let skipped = match answer.left.len() {
-        _ if answer.dry_run => return None,
+        _ if answer.dry_run && (request.dry_run || answer.manifests.is_none()) => return None,
         _ if is_stopped(request, answer) => {
             let written = if answer.revisions.is_empty() {
                 "nothing"
