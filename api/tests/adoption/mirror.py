@@ -229,7 +229,7 @@ def a_failed_list_is_no_deletion(peer: Peer) -> None:
     peer.catch_up()
     shows(peer.mirror, "reckon history widgets/first", "Found after a gap +deleted")
     peer.kill_mirror()
-    shows(source, "reckon mirror --data-dir fork", "holds no mirror", code=1)
+    shows(source, "timeout 60 reckon mirror --data-dir fork", "holds no mirror", code=1)
     server = "reckon server --name mirror --initial-cluster mirror=127.0.0.1:6490 --data-dir . --ca pki/ca.crt --cert pki/server.crt --key pki/server.key"
     shows(source, f"cd reckon-mirror; timeout 60 {server}", "holds a mirror", code=1)
 
