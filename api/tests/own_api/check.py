@@ -33,6 +33,7 @@ NEW_ROUTES = {
     "GET /reckon/v1/health",
     "GET /reckon/v1/rights",
     "POST /reckon/v1/plan",
+    "POST /reckon/v1/source-audit",
 }
 
 

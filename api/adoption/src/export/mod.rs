@@ -8,11 +8,10 @@ pub use etcd::{Etcd, EtcdTls};
 pub use layout::{Entry, entries};
 
 use crate::import::Finding;
-use crate::source::{Snapshot, Source, SourceError};
-use aws_lc_rs::encoding::AsDer;
-use aws_lc_rs::rsa::PublicKeyComponents;
+use crate::source::Snapshot;
+use apiserver::service_accounts::keys::{kubernetes_id, public_der};
 use base64::Engine;
-use base64::engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD};
+use base64::engine::general_purpose::STANDARD;
 use serde_json::Value;
 use types::json::{items, text};
 use types::local_volume::PROVISIONER;
@@ -20,18 +19,9 @@ use types::local_volume::PROVISIONER;
 const PEM_LINE_CHARS: usize = 64;
 
 /// The keys that verify the cluster's tokens, as kube-apiserver's `--service-account-key-file` takes them.
-pub async fn token_keys(source: &Source) -> Result<String, SourceError> {
+pub fn token_keys(key_set: &Value) -> Option<String> {
     let pem = |jwk: &Value| {
-        let number = |name: &str| URL_SAFE_NO_PAD.decode(text(&jwk[name])).ok();
-        let der = STANDARD.encode(
-            PublicKeyComponents {
-                n: number("n")?,
-                e: number("e")?,
-            }
-            .as_der()
-            .ok()?
-            .as_ref(),
-        );
+        let der = STANDARD.encode(public_der(jwk)?);
         let lines = Vec::from_iter(
             der.as_bytes()
                 .chunks(PEM_LINE_CHARS)
@@ -42,15 +32,11 @@ pub async fn token_keys(source: &Source) -> Result<String, SourceError> {
             "-----BEGIN PUBLIC KEY-----\n{lines}\n-----END PUBLIC KEY-----\n"
         ))
     };
-    let keys: Option<String> = items(&source.get("/openid/v1/jwks").await?["keys"])
-        .iter()
-        .map(pem)
-        .collect();
-    keys.ok_or_else(|| SourceError::new("a token key is not an RSA key"))
+    items(&key_set["keys"]).iter().map(pem).collect()
 }
 
 /// What only Reckon runs, and what has changed since `exported`.
-pub fn warnings(exported: &Snapshot, later: &Snapshot) -> Vec<Finding> {
+pub fn warnings(exported: &Snapshot, later: &Snapshot, key_set: &Value) -> Vec<Finding> {
     let matching = |resource, is_own: fn(&Value) -> bool| {
         Vec::from_iter(
             exported
@@ -72,7 +58,15 @@ pub fn warnings(exported: &Snapshot, later: &Snapshot) -> Vec<Finding> {
         .objects
         .keys()
         .filter(|key| key.resource.starts_with(layout::SCHEDULER_GROUP));
+    let misnamed = items(&key_set["keys"])
+        .iter()
+        .filter(|jwk| kubernetes_id(jwk).as_deref() != jwk["kid"].as_str());
     let findings = [
+        Finding::new(
+            "token-keys",
+            "Kubernetes refuses the tokens of these keys; run 'reckon token-key rotate', and let pods renew theirs first",
+            misnamed.map(|jwk| text(&jwk["kid"])),
+        ),
         Finding::new(
             "agents",
             "agents cannot join Kubernetes; replace them, and their built-in DNS, Service proxy, load balancer and network, first",
@@ -122,12 +116,12 @@ mod tests {
             node("b", "v1.34.3"),
             class,
         ]);
-        let named = warnings(&snapshot, &snapshot)
+        let named = warnings(&snapshot, &snapshot, &json!({"keys": [{"kid": "short"}]}))
             .into_iter()
             .flat_map(|it| it.items);
         assert_eq!(
             Vec::from_iter(named),
-            ["nodes/a", "storage.k8s.io/storageclasses/local"]
+            ["short", "nodes/a", "storage.k8s.io/storageclasses/local"]
         );
     }
 }

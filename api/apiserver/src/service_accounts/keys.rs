@@ -2,11 +2,16 @@
 //!
 //! A superseded key still verifies, but no longer signs. Retiring a key removes its object, and no server publishes a key twice.
 
+use aws_lc_rs::encoding::AsDer;
+use aws_lc_rs::rsa::PublicKeyComponents;
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use eventstore::{Change, Intent, Key, Object, Time, View};
 use jsonwebtoken::jwk::Jwk;
 use replica::membership::stored::{self, WriteError};
 use replica::{Draft, Replica, Request};
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::error::StatusError;
@@ -30,6 +35,26 @@ pub(super) fn key(server: &str, id: &str) -> Key {
 
 pub(super) fn put(key: Key, public: &PublicKey) -> Change {
     stored::put(key, "TokenKey", public)
+}
+
+/// An RSA JWK as a SubjectPublicKeyInfo.
+pub fn public_der(jwk: &serde_json::Value) -> Option<Vec<u8>> {
+    let number = |name: &str| URL_SAFE_NO_PAD.decode(jwk[name].as_str()?).ok();
+    Some(
+        PublicKeyComponents {
+            n: number("n")?,
+            e: number("e")?,
+        }
+        .as_der()
+        .ok()?
+        .as_ref()
+        .to_vec(),
+    )
+}
+
+/// The only id under which kube-apiserver finds this key, so that its tokens outlast an export.
+pub fn kubernetes_id(jwk: &serde_json::Value) -> Option<String> {
+    Some(URL_SAFE_NO_PAD.encode(Sha256::digest(public_der(jwk)?)))
 }
 
 /// Makes a key of the cluster that this one took over verify its tokens. `jwk` is from that cluster's key set.

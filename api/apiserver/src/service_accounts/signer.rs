@@ -7,7 +7,7 @@ use super::keys::{self, PublicKey};
 use crate::errors;
 use aws_lc_rs::encoding::AsDer;
 use aws_lc_rs::rsa::{KeyPair, KeySize};
-use eventstore::{Actor, Cause, Intent, View};
+use eventstore::{Actor, Cause, Intent, VERSION_RETENTION, View};
 use jsonwebtoken::jwk::{Jwk, PublicKeyUse, ThumbprintHash};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use replica::Replica;
@@ -58,6 +58,18 @@ impl PrivateKey {
         jwk.common.key_id = Some(id.clone());
         jwk.common.public_key_use = Some(PublicKeyUse::Signature);
         Ok(Self { id, jwk, secret })
+    }
+
+    /// From log level 7, a key has the id that Kubernetes would give it, unless it is published under its short one.
+    fn named_for(mut self, view: &View) -> Self {
+        if view.level >= VERSION_RETENTION
+            && keys::find(view, &self.id).is_none()
+            && let Some(id) = keys::kubernetes_id(&serde_json::json!(self.jwk))
+        {
+            self.jwk.common.key_id = Some(id.clone());
+            self.id = id;
+        }
+        self
     }
 
     pub fn sign(&self, claims: &Value) -> Result<String, String> {
@@ -113,12 +125,16 @@ impl Signer {
         let view = self.replica.linearizable(deadline).await;
         let view = view.map_err(|error| errors::unavailable(&error))?;
         let path = self.path.clone();
-        *current = blocking(move || read(&path)).await?.map(Arc::new);
+        *current = blocking(move || read(&path))
+            .await?
+            .map(|key| Arc::new(key.named_for(&view)));
         if let Some(key) = usable(&current, &view) {
             return Ok(key);
         }
         let der = blocking(PrivateKey::generate_pkcs8).await?;
-        let key = PrivateKey::from_pkcs8(&der).map_err(|why| failed(&why))?;
+        let key = PrivateKey::from_pkcs8(&der)
+            .map_err(|why| failed(&why))?
+            .named_for(&view);
         // Not on another thread: if this future were dropped, a late write could replace a newer key's file.
         atomic_file::write(&self.path, &der, 0o600)
             .map_err(|error| failed(&at(&self.path, &error)))?;

@@ -82,10 +82,13 @@ impl Args {
             keys == 0,
             "the etcd at {url} is not empty: it has {keys} keys. Start one with a new data directory"
         );
+        let key_set = source.get("/openid/v1/jwks").await?;
         let key_file = std::path::absolute(&self.token_keys_file)?;
         files::replace(
             &key_file,
-            export::token_keys(&source).await?.as_bytes(),
+            export::token_keys(&key_set)
+                .context("a token key is not an RSA key")?
+                .as_bytes(),
             0o644,
             |_| Ok(()),
         )?;
@@ -106,6 +109,7 @@ impl Args {
             &Snapshot::take(&source)
                 .await
                 .context("the export is written, but failed to check it for later changes")?,
+            &key_set,
         );
         let issuer = source
             .find("/.well-known/openid-configuration")

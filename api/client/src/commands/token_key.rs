@@ -41,6 +41,7 @@ enum Command {
     /// Revoke all tokens that a key has signed; agents replace those of pods
     Retire {
         /// The key's id
+        #[arg(allow_hyphen_values = true)]
         id: String,
         #[command(flatten)]
         connection: Connection,
@@ -74,7 +75,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             })?;
         }
         Command::Retire { id, connection } => {
-            if id.is_empty() || !id.chars().all(|c| c.is_ascii_hexdigit()) {
+            if id.is_empty()
+                || !id
+                    .chars()
+                    .all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+            {
                 bail!("invalid key id '{id}': see 'reckon token-key list'");
             }
             let (client, path) = (connection.client()?, format!("{PATH}/{id}"));
