@@ -1,7 +1,7 @@
 # Two commands for everyone: `make up` and `make test`. Each installs what is missing from the distribution, builds, and runs.
 #
 # The build cache is outside the clone, so that all clones share RocksDB and a fresh clone in the same place builds quickly. Everything is
-# built as the calling user; agents and the tests' network namespaces take root, through sudo. docs/development.md has the details.
+# built as the calling user; agents and the tests' network namespaces take root, through sudo. docs/internals/development.md has the details.
 
 ifneq ($(shell uname -s),Linux)
 $(error Reckon runs on Linux only, for its nodes are Linux containers; this is $(shell uname -s))
@@ -65,7 +65,7 @@ help:
 	@echo "make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
 	@echo "make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
-	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/compatibility.md)"
+	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/reference/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"

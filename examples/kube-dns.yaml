@@ -1,4 +1,4 @@
-# The DNS Service that a new cluster has, for an upgraded one. See docs/dns.md.
+# The DNS Service that a new cluster has, for an upgraded one. See docs/workloads/dns.md.
 apiVersion: v1
 kind: Service
 metadata:

@@ -1,5 +1,5 @@
 # These replace kube-prometheus' ServiceMonitors of the same names. The scheduler and the controllers run inside the servers, so each job
-# scrapes the servers and keeps its own series. See docs/monitoring.md.
+# scrapes the servers and keeps its own series. See docs/operate/monitoring.md.
 ---
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor

@@ -1,4 +1,4 @@
-//! The CEL engine, with Kubernetes' function libraries and cost limits. It is pure and deterministic. See docs/cel.md.
+//! The CEL engine, with Kubernetes' function libraries and cost limits. It is pure and deterministic. See docs/reference/cel.md.
 //!
 //! The `cel` crate parses. Its interpreter has no hook for a cost budget, and it has no type checker, so the rest is here:
 //! `check` turns its syntax tree into a typed `Node` tree, `estimate` predicts that tree's cost, and `evaluate` runs it against a `Budget`.

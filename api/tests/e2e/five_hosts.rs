@@ -1,4 +1,4 @@
-//! Three servers and two agents on five hosts, installed with the commands of docs/install.md, run the guestbook.
+//! Three servers and two agents on five hosts, installed with the commands of docs/start/install.md, run the guestbook.
 //!
 //! The manifest is the published one, unchanged. `guestbook/` assembles images of its names from this machine's Redis and busybox.
 

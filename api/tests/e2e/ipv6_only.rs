@@ -1,4 +1,4 @@
-//! A cluster on hosts without IPv4, installed with tokens and the flags that docs/networking.md names.
+//! A cluster on hosts without IPv4, installed with tokens and the flags that docs/operate/networking.md names.
 
 use std::fs;
 use std::net::Ipv6Addr;

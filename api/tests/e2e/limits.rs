@@ -1,4 +1,4 @@
-//! Input just past each limit of docs/limits.md gets a quick Status that names the limit. A row is a request and its answer.
+//! Input just past each limit of docs/reference/limits.md gets a quick Status that names the limit. A row is a request and its answer.
 
 use std::time::{Duration, Instant};
 

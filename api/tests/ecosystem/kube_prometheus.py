@@ -63,7 +63,7 @@ def ask(path: str, **query: str) -> Any:
 def check() -> None:
     faults = {f"{target['scrapeUrl']}: {target['lastError']}" for target in ask("targets")["activeTargets"] if target["health"] != "up"}
     rules = [rule for group in ask("rules")["groups"] for rule in group["rules"]]
-    documented = re.findall(r"^\| `(\w+)` \| `(\w+)` \|", (REPOSITORY / "docs/monitoring.md").read_text(), re.MULTILINE)
+    documented = re.findall(r"^\| `(\w+)` \| `(\w+)` \|", (REPOSITORY / "docs/operate/monitoring.md").read_text(), re.MULTILINE)
     concerned, lacking = 0, set()
     for rule in rules:
         if rule["health"] != "ok" or (rule.get("labels", {}).get("severity") == "critical" and rule["state"] != "inactive"):

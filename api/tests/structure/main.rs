@@ -1,4 +1,4 @@
-//! The structure that docs/architecture.md describes: packages depend on each other in one direction, and so do their folders.
+//! The structure that docs/internals/architecture.md describes: packages depend on each other in one direction, and so do their folders.
 
 #![allow(
     clippy::unwrap_used,

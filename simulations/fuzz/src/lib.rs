@@ -1,4 +1,4 @@
-//! Fuzz targets: each takes any bytes, and panics if a parser breaks a property. See docs/development.md.
+//! Fuzz targets: each takes any bytes, and panics if a parser breaks a property. See docs/internals/development.md.
 //!
 //! Private parsers are included by their source files, which also keeps RocksDB and the servers out of the instrumented build.
 

@@ -1,4 +1,4 @@
-//! Parsers for what people type on the command line. docs/input.md lists the formats.
+//! Parsers for what people type on the command line. docs/reference/input.md lists the formats.
 
 pub mod duration;
 pub mod object;

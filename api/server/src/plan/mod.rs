@@ -1,4 +1,4 @@
-//! `POST /reckon/v1/plan`: makes a change in a copy of the state, and lets the controllers run ahead. See docs/plan.md.
+//! `POST /reckon/v1/plan`: makes a change in a copy of the state, and lets the controllers run ahead. See docs/history/plan.md.
 //!
 //! `sandbox` is the copy with the production reconcilers, admission and apply. `nodes` stands in for the agents, `change` makes the
 //! user's requests, and `report` compares the end with the start.

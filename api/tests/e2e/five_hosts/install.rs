@@ -1,4 +1,4 @@
-//! Carries out the numbered steps of docs/install.md on five hosts. Only addresses, tokens and directories are substituted.
+//! Carries out the numbered steps of docs/start/install.md on five hosts. Only addresses, tokens and directories are substituted.
 
 use std::fs;
 use std::os::unix::fs::symlink;
@@ -8,7 +8,7 @@ use crate::cluster::{reckon, run, said_by};
 use crate::hosts::{Host, Hosts};
 use crate::wait;
 
-const PAGE: &str = include_str!("../../../../docs/install.md");
+const PAGE: &str = include_str!("../../../../docs/start/install.md");
 pub const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 pub const AGENTS: [&str; 2] = ["agent-1", "agent-2"];
 /// The name under which each host runs its one process.

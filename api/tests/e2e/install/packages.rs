@@ -28,7 +28,7 @@ fn tool(site: &Site, program: &str, line: &str) -> String {
 fn check_files(site: &Site, prefix: &str) -> PathBuf {
     let read = |file: &str| site.read(&format!("root{prefix}/{file}"));
     assert!(read("share/bash-completion/completions/reckon").contains("--tls-san"));
-    assert!(read("share/doc/reckon/install.md").contains("--init"));
+    assert!(read("share/doc/reckon/start/install.md").contains("--init"));
     assert_eq!(
         read("share/doc/reckon/VERSION").trim(),
         tool(site, &site.program.to_string_lossy(), "version --client").trim()

@@ -1,5 +1,5 @@
 #!/bin/bash
-# A user without a role applies 40 documents that each copy 6 MB by aliases. The request must stop at the 8 MiB of docs/limits.md.
+# A user without a role applies 40 documents that each copy 6 MB by aliases. The request must stop at the 8 MiB of docs/reference/limits.md.
 . "$(dirname "$0")/team.sh"
 grant
 a=$(printf 'x%.0s' $(seq 1000)) b=$(printf '*a,%.0s' $(seq 60)) c=$(printf '*b,%.0s' $(seq 100))

@@ -231,7 +231,7 @@ fn renew_before_expiry(site: &Site, server: &Daemon, agent: &Daemon) {
     site.wait_for_kubectl(&reasons, "AutoApproved");
 }
 
-/// The procedure of docs/certificates.md.
+/// The procedure of docs/security/certificates.md.
 fn replace_the_ca(site: &Site, agent: &Daemon) {
     let mut params = subject("new-ca", "test", Vec::new());
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));

@@ -1,4 +1,4 @@
-//! Secrets at rest, with real processes: no value reaches a file, and shredding, rotation and restores work as docs/secrets.md says.
+//! Secrets at rest, with real processes: no value reaches a file, and shredding, rotation and restores work as docs/security/secrets.md says.
 
 use std::fs;
 use std::path::{Path, PathBuf};
