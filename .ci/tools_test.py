@@ -1,4 +1,4 @@
-"""Tests `fetch` against a local folder of wheels, and `tests` against a script in place of nextest."""
+"""Tests `fetch` against a local folder of wheels, `tests` against a script in place of nextest, and `docs` on a small book."""
 
 import hashlib
 import os
@@ -83,6 +83,44 @@ class Tools(unittest.TestCase):
             status, output = self.call(HERE / "tests", "--beside", beside, tests, PATH=f"{self.folder}:{os.environ['PATH']}")
             self.assertEqual(status, code, output)
             self.assertRegex(output, text)
+
+
+@unittest.skipIf({"mdbook", "lychee"} & set(os.environ.get("RECKON_SKIP", "").split(",")), "RECKON_SKIP names mdbook or lychee")
+class Docs(unittest.TestCase):
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        shutil.copytree(HERE, self.root / ".ci")
+        (self.root / "docs").mkdir()
+        shutil.copy(HERE.parent / "docs/book.toml", self.root / "docs")
+        (self.root / "docs/SUMMARY.md").write_text("- [A](a.md)\n")
+        subprocess.run(["git", "init", "--quiet", self.root], check=True)
+
+    def call(self, files: dict[str, str], *arguments: str, **variables: str) -> tuple[int, str]:
+        pages = {"README.md": "# Title\n", "docs/a.md": "# A\n\n[out](../README.md#title)\n"} | files
+        for name, text in pages.items():
+            (self.root / name).write_text(text)
+        done = subprocess.run([".ci/docs", *arguments], cwd=self.root, env=os.environ | variables, capture_output=True, text=True, check=False)
+        for name in pages:
+            (self.root / name).unlink()
+        return done.returncode, done.stderr
+
+    def test_the_check_names_broken_links_and_unlisted_pages(self) -> None:
+        for files, code, text in [
+            ({}, 0, ""),
+            ({"docs/a.md": "# A\n\n[b](b.md)\n"}, 1, "docs/b.md"),
+            ({"README.md": "# Title\n\n[a](docs/a.md#gone)\n"}, 1, "a.md#gone"),
+            ({"README.md": "# Renamed\n"}, 1, "README.md#title"),
+            ({"docs/b.md": "# B\n"}, 1, "SUMMARY.md does not list b.md"),
+        ]:
+            status, output = self.call(files, "check")
+            self.assertEqual(status, code, output)
+            self.assertIn(text, output)
+
+    def test_the_book_has_a_search_index_and_links_to_the_sources(self) -> None:
+        status, output = self.call({}, "build", "book", RECKON_SOURCE_URL="https://source.invalid/main/")
+        self.assertEqual(status, 0, output)
+        self.assertIn('href="https://source.invalid/main/README.md#title"', (self.root / "book/a.html").read_text())
+        self.assertEqual(len(list(self.root.glob("book/searchindex*"))), 1)
 
 
 if __name__ == "__main__":
