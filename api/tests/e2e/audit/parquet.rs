@@ -1,4 +1,4 @@
-//! `reckon export --format parquet`, and the SQL of docs/history/audit.md run over it in DuckDB.
+//! `reckon export --format parquet`, and the SQL of docs/history/export.md run over it in DuckDB.
 
 use std::fs;
 use std::process::Command;
@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::VALUES;
 use crate::cluster::{Cluster, reckon, run, said_by};
 
-const DOC: &str = include_str!("../../../../docs/history/audit.md");
+const DOC: &str = include_str!("../../../../docs/history/export.md");
 
 pub fn check(cluster: &Cluster) {
     let mut terminal = Command::new("script");
