@@ -1,4 +1,4 @@
-//! The web console: its files, which `build.rs` bundles from `ui/`, and the rules for serving them. See docs/history/console.md.
+//! The web console: its files, which `build.rs` bundles from `ui/`, and the rules for serving them. See docs/reference/console.md.
 //!
 //! `site` answers requests for the files, on a server and in `reckon console`. `loopback` decides what that command relays to the cluster.
 

@@ -1,4 +1,4 @@
-//! Records sensitive access in history: reads of Secrets, connections to pods, and issued credentials. See docs/history/audit.md.
+//! Records sensitive access in history: reads of Secrets, connections to pods, and issued credentials. See docs/reference/audit.md.
 //!
 //! A request only counts its access in memory (`tally`), and a task proposes the records (`writer`). A record is a hidden object that
 //! one event creates and removes, so it is replicated, archived and pruned with the changes, and takes no memory afterwards.

@@ -1,4 +1,4 @@
-//! The Parquet format: one row per change, in flat columns, with the diff and the object as JSON. docs/history/audit.md describes the columns.
+//! The Parquet format: one row per change, in flat columns, with the diff and the object as JSON. See docs/reference/history-search.md.
 //!
 //! It holds one row group at a time. The footer needs a few kilobytes for each group that has been written.
 

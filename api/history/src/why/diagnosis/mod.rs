@@ -1,4 +1,4 @@
-//! Diagnoses a workload, pod, Service, claim or node at a moment, from stored objects alone. docs/history/debugging.md has the rules.
+//! Diagnoses a workload, pod, Service, claim or node at a moment, from stored objects alone. docs/reference/diagnosis.md has the rules.
 //!
 //! Each kind's module reads the reported fault, and names *leads*: the parts of objects that bear on it. `case` finds each lead's last
 //! change. A change is *untested* if no pod has started and worked since, however old it is; only such a change can be a recorded cause.
