@@ -102,46 +102,46 @@ groups:
     labels: {severity: critical}
     annotations:
       summary: The history of {{ $labels.instance }} has diverged, and it serves no clients.
-      description: See "Damaged or diverged servers" in operations.md.
+      description: See docs/operate/damaged-servers.md.
   - alert: ReckonHistoriesDiffer
     expr: reckon_digest_unclear == 1
     for: 1m
     labels: {severity: critical}
     annotations:
       summary: The servers' histories differ, and no majority agrees on one.
-      description: See "Damaged or diverged servers" in operations.md.
+      description: See docs/operate/damaged-servers.md.
   - alert: ReckonDataCorrupt
     expr: reckon_damaged_reads_total > 0
     labels: {severity: critical}
     annotations:
       summary: "{{ $labels.instance }} has read corrupt data from its disk."
-      description: See "Damaged or diverged servers" in operations.md.
+      description: See docs/operate/damaged-servers.md.
   - alert: ReckonServerRebuilt
     expr: increase(reckon_rebuilds_total{result="succeeded"}[1d]) > 0
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} has replaced its damaged state with another server's. Check its disk."
-      description: See "Damaged servers" in operations.md.
+      description: See docs/operate/damaged-servers.md.
   - alert: ReckonScrubOverdue
     expr: time() - reckon_scrub_last_pass_timestamp_seconds > 2 * 86400
     for: 5d
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} has not completed a background check of its data for a week."
-      description: See "The background check" in operations.md.
+      description: See "The background check" in docs/reference/disks.md.
   - alert: ReckonDiskAlmostFull
     expr: reckon_disk_free_bytes < 2 * reckon_disk_reserve_bytes
     for: 5m
     labels: {severity: warning}
     annotations:
       summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left."
-      description: See "Full disks" in operations.md.
+      description: See docs/operate/disks.md.
   - alert: ReckonDiskFull
     expr: reckon_disk_free_bytes < reckon_disk_reserve_bytes
     labels: {severity: critical}
     annotations:
       summary: "{{ $labels.instance }} is below its disk reserve. As leader it refuses users' writes."
-      description: See "Full disks" in operations.md.
+      description: See docs/operate/disks.md.
   - alert: ReckonSlowDisk
     expr: histogram_quantile(0.99, rate(reckon_raft_log_sync_duration_seconds_bucket[5m])) > 0.25
     for: 10m

@@ -1,4 +1,4 @@
-//! History fills all disks at once, and the operator recovers as docs/operate/operations.md says, without a larger disk.
+//! History fills all disks at once, and the operator recovers as docs/operate/disks.md says, without a larger disk.
 
 use serde_json::json;
 
