@@ -5,6 +5,7 @@ use std::io::{ErrorKind, Write};
 use anyhow::{Context, Result};
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets::NOTHING};
+use indicatif::{ProgressBar, ProgressStyle};
 use serde::Serialize;
 
 #[derive(Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -51,6 +52,12 @@ pub fn line(text: &str) {
 /// Writes a line to standard error. Unlike `eprintln!`, it does not panic when the reader is gone (`reckon up 2>&1 | grep -m1 ready:`).
 pub fn eprint_line(text: &str) {
     let _ = writeln!(std::io::stderr(), "{text}");
+}
+
+/// A bar for work on the revisions up to `last`. It is drawn only on a terminal.
+pub fn progress(last: u64) -> ProgressBar {
+    let style = ProgressStyle::with_template("{bar:30} revision {pos} of {len}, {eta} left");
+    ProgressBar::new(last).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// Block style, no line folded: what other tools' simple readers take too.

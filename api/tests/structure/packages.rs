@@ -17,6 +17,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("eventstore-disk", "eventstore seams"),
     ("types", "encoding"),
     ("protocol", "encoding eventstore"),
+    ("checkpoint", "eventstore protocol"),
     ("schema", "encoding types"),
     ("cel", "encoding schema types"),
     ("kinds", "cel encoding eventstore protocol schema types"),
@@ -42,7 +43,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "security",
-        "admission agent-protocol apiserver cel encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks types",
+        "admission agent-protocol apiserver cel checkpoint encoding eventstore kinds outbound protocol raft-grpc reconcilers replica seams tasks types",
     ),
     (
         "nodes",
@@ -69,11 +70,12 @@ const LAYERS: &[(&str, &str)] = &[
     ("prerequisites", ""),
     (
         "client",
-        "encoding eventstore kinds outbound protocol types web",
+        "checkpoint encoding eventstore kinds outbound protocol types web",
     ),
+    ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver atomic-file client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "adoption agent apiserver atomic-file checkpoint client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 
@@ -146,7 +148,7 @@ fn dependencies_point_one_way() {
 #[test]
 fn the_client_depends_on_no_agent_storage_engine_or_linux_call() {
     let packages = super::workspace_packages();
-    let (mut reached, mut next) = (BTreeSet::new(), vec!["reckon-client"]);
+    let (mut reached, mut next) = (BTreeSet::new(), vec!["kubectl-reckon"]);
     while let Some(name) = next.pop() {
         let own = packages.iter().find(|package| package["name"] == name);
         if let (true, Some(package)) = (reached.insert(short(name)), own) {
@@ -161,5 +163,43 @@ fn the_client_depends_on_no_agent_storage_engine_or_linux_call() {
     );
     for name in ["agent", "rocksdb", "nix", "libc", "rustix", "rtnetlink"] {
         assert!(!reached.contains(name), "the client depends on {name}");
+    }
+}
+
+/// Other projects' packages and build scripts included, with the features that the program has when it is built alone.
+#[test]
+fn the_client_builds_without_rocksdb_clang_or_protoc() {
+    let tree = |package: &str| {
+        let output = std::process::Command::new(env!("CARGO"))
+            .args([
+                "tree",
+                "--offline",
+                "--edges=normal,build",
+                "--prefix=none",
+                "--package",
+                package,
+            ])
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{output:?}");
+        let text = String::from_utf8(output.stdout).unwrap();
+        BTreeSet::from_iter(
+            text.lines()
+                .filter_map(|line| Some(line.split_once(' ')?.0.to_owned())),
+        )
+    };
+    let (client, full) = (tree("kubectl-reckon"), tree("reckon"));
+    assert!(client.contains("reckon-client"), "{client:?}");
+    for name in [
+        "librocksdb-sys",
+        "bindgen",
+        "clang-sys",
+        "prost-build",
+        "reckon-agent",
+        "openraft",
+        "nix",
+    ] {
+        assert!(full.contains(name), "reckon has no dependency {name}");
+        assert!(!client.contains(name), "kubectl-reckon depends on {name}");
     }
 }

@@ -1,17 +1,16 @@
 //! The command line: the list of commands, and the flags and setup that they share. One file per command.
 //!
+//! The commands that `kubectl-reckon` has too are in `client::program`; their files here have the forms that need the full program.
 //! Commands print their result to standard output, and progress and warnings to standard error.
 
 mod agent;
 mod backup;
 mod certificate;
-mod completion;
 mod config_file;
 mod demo_image;
+mod doctor;
 mod export;
 mod fork;
-mod global_flags;
-mod help;
 mod import;
 mod join;
 mod mirror;
@@ -22,31 +21,27 @@ mod progress;
 mod read_only;
 mod recover;
 mod recovery_key;
+#[cfg(test)]
+mod reference;
 mod replay;
 mod restore;
 mod secrets;
 mod server;
 mod simulate;
+mod uninstall;
 mod up;
 mod verify;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use clap::FromArgMatches;
 use clap::{CommandFactory, Parser, Subcommand};
-use client::commands::{access, get, images, logs, plan};
-use client::commands::{
-    apply, blame, checkpoint, console, diff, effects, history, hold, kubeconfig, member, retention,
-    revocation, shred, status, token, token_key, undo, usage, version, why,
-};
-use fork::{Query, WithBackup};
-
-/// Revisions that a cluster passes over where another may have given them out: far more than one writes between two looks of its archive, or
-/// while one of its servers lags.
-const REVISION_GAP: u64 = 1_000_000;
-/// The same for a move from or to Kubernetes, whose old control plane is stopped within minutes. In etcd, each costs a write.
-const MIGRATION_GAP: u64 = 100_000;
+use client::commands::backup_flags::REVISION_GAP;
+use client::commands::export::MIGRATION_GAP;
+use client::commands::secrets::Command as Secrets;
+use client::program::{Command as Shared, block_on, global_flags, help};
+use fork::query::{self, Query};
 
 const EXAMPLES: &str = "\
 Examples:
@@ -77,86 +72,28 @@ enum Command {
     Server(Box<server::Args>),
     /// Run a node agent, or simulated nodes
     Agent(Box<agent::Args>),
-    /// Show the role, term, revision and digest of each server
-    Status(status::Args),
-    /// Open the web console in a browser, with the kubeconfig's identity
-    Console(console::Args),
-    /// List, add, promote and remove servers, and transfer leadership
-    Member(member::Args),
-    /// Create, list and delete join tokens for servers and agents
-    Token(token::Args),
-    /// List, rotate and retire the keys that sign service account tokens
-    TokenKey(token_key::Args),
-    /// Print a kubeconfig with a new client certificate for a user
-    Kubeconfig(kubeconfig::Args),
-    /// Revoke certificates, and list the revocations
-    Certificate(revocation::Args),
-    /// Apply a set of manifests as one event, or not at all
-    Apply(apply::Args),
-    /// List who changed an object, a kind, a namespace or the cluster, and when
-    History(WithBackup<history::Args>),
-    /// Write history as JSON Lines, a Kubernetes audit log or Parquet, or all objects to etcd
-    Export(Box<export::Args>),
+    /// Check a host before the installation, or a cluster after it
+    Doctor(Box<doctor::Args>),
+    /// Remove Reckon's server and agent from this machine
+    Uninstall(uninstall::Args),
     /// Record a Kubernetes cluster, and serve its history read-only
     Mirror(Box<mirror::Args>),
     /// Take over the control plane of a kubeadm-style cluster
     Import(Box<import::Args>),
-    /// List objects as they were at a past moment
-    Get(get::Args),
-    /// Print a container's log, also of a deleted pod or an earlier restart
-    Logs(logs::Args),
-    /// Show a user's rights, and who granted each
-    Access(access::Args),
-    /// List the images that ran in a period
-    Images(images::Args),
-    /// Show what applying, deleting, draining or losing nodes would do
-    Plan(plan::Args),
-    /// Diagnose an object, and name the change behind its state
-    Why(why::Args),
-    /// Show all that a change caused, as a tree
-    Effects(effects::Args),
-    /// Repeat the controllers' recorded decisions, and compare them with the record
-    Replay(replay::Args),
     /// Start a throw-away local cluster from a moment of a cluster or a backup
     Fork(fork::Args),
-    /// Show how an object, a namespace or the cluster differs between two moments
-    Diff(WithBackup<diff::Args>),
-    /// Show who set each field of an object, and when
-    Blame(blame::Args),
-    /// Invert one change, one user's changes or a Helm operation, and keep all others
-    Undo(undo::Args),
-    /// Return objects or the cluster to a past state, or create a cluster from a backup
-    Restore(restore::Args),
     /// Recover a lost cluster from a backup, exactly as it was at a moment
     Recover(recover::Args),
     /// Create, list, verify and expire backups in a directory or an object store
     Backup(backup::Args),
     /// Create or replace the key that unlocks the CA, the Secrets and the settings in backups
     RecoveryKey(recovery_key::Args),
-    /// Show how Secrets are encrypted, enable that, and rotate the key
-    Secrets(secrets::Args),
-    /// Make the past versions of a Secret unreadable for good
-    Shred(shred::Args),
-    /// Show and change how much history the cluster keeps
-    Retention(retention::Args),
-    /// Show the size of history by resource, namespace and writer
-    Usage(usage::Args),
-    /// Create, list and release holds, which protect history from pruning
-    Hold(hold::Args),
-    /// Correct the cluster's time after its servers ran with wrong clocks
-    Clock(client::commands::clock::Args),
-    /// Print the revision and digest of the history, signed by a server
-    Checkpoint(checkpoint::Args),
-    /// Verify the digests of the whole history on every server, or a checkpoint
-    Verify(verify::Args),
     /// Run a simulation test: the production code on a simulated network, disk and clock
     Simulate(simulate::Args),
     /// Build a small web server image, for a first deployment without a registry
     DemoImage(demo_image::Args),
-    /// Print a shell completion script
-    Completion(completion::Args),
-    /// Print the version and commit of this program and of the server
-    Version(version::Args),
+    #[command(flatten)]
+    Shared(Box<Shared>),
 }
 
 /// The process's command line, completed from the file that `--config` names.
@@ -174,56 +111,51 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::Up(args) => up::run(*args),
         Command::Server(args) => server::run(*args),
         Command::Agent(args) => agent::run(*args),
-        Command::Status(args) => block_on(status::run(args)),
-        Command::Console(args) => block_on(console::run(args)),
-        Command::Member(args) => block_on(member::run(args)),
-        Command::Token(args) => block_on(token::run(args)),
-        Command::TokenKey(args) => block_on(token_key::run(args)),
-        Command::Kubeconfig(args) => block_on(kubeconfig::run(args)),
-        Command::Certificate(args) => block_on(revocation::run(args)),
-        Command::Apply(args) => block_on(apply::run(args)),
-        Command::History(args) => args.run(Query::History),
-        Command::Export(args) => export::run(*args),
+        Command::Doctor(args) => block_on(doctor::run(*args)),
+        Command::Uninstall(args) => uninstall::run(args),
         Command::Mirror(args) => mirror::run(*args),
         Command::Import(args) => import::run(*args),
-        Command::Get(args) => block_on(get::run(args)),
-        Command::Logs(args) => block_on(logs::run(args)),
-        Command::Access(args) => block_on(access::run(args)),
-        Command::Images(args) => block_on(images::run(args)),
-        Command::Plan(args) => block_on(plan::run(args)),
-        Command::Why(args) => block_on(why::run(args)),
-        Command::Effects(args) => block_on(effects::run(args)),
-        Command::Replay(args) => block_on(replay::run(args)),
         Command::Fork(args) => fork::run(args),
-        Command::Diff(args) => args.run(Query::Diff),
-        Command::Blame(args) => block_on(blame::run(args)),
-        Command::Undo(args) => block_on(undo::run(args)),
-        Command::Restore(args) => block_on(restore::run(args)),
         Command::Recover(args) => block_on(recover::run(args)),
         Command::Backup(args) => block_on(backup::run(args)),
         Command::RecoveryKey(args) => block_on(recovery_key::run(args)),
-        Command::Secrets(args) => block_on(secrets::run(args)),
-        Command::Shred(args) => block_on(shred::run(args)),
-        Command::Clock(args) => block_on(client::commands::clock::run(args)),
-        Command::Retention(args) => block_on(retention::run(args)),
-        Command::Usage(args) => block_on(usage::run(args)),
-        Command::Hold(args) => block_on(hold::run(args)),
-        Command::Checkpoint(args) => block_on(checkpoint::run(args)),
-        Command::Verify(args) => block_on(verify::run(args)),
         Command::Simulate(args) => simulate::run(args),
         Command::DemoImage(args) => demo_image::run(args),
-        Command::Completion(args) => completion::run(args),
-        Command::Version(args) => block_on(version::run(args)),
+        Command::Shared(command) => run_shared(*command),
     }
 }
 
-/// Clients need one thread.
-fn block_on<T>(future: impl Future<Output = Result<T>>) -> Result<T> {
-    tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .context("failed to start the async runtime")?
-        .block_on(future)
+/// Runs the forms that need a backup, etcd or a server's files, and leaves the others to the client.
+fn run_shared(command: Shared) -> Result<ExitCode> {
+    match command {
+        Shared::History(args) if let Some(url) = args.source.backup.clone() => {
+            query::run(&url, &args.source, Query::History(args.command))
+        }
+        Shared::Diff(args) if let Some(url) = args.source.backup.clone() => {
+            query::run(&url, &args.source, Query::Diff(args.command))
+        }
+        Shared::Export(args) if let Some(url) = args.history.source.backup.clone() => query::run(
+            &url,
+            &args.history.source,
+            Query::Export(args.history.command),
+        ),
+        Shared::Export(ref args) if let Some(url) = &args.to_etcd => {
+            block_on(export::run(url, args))
+        }
+        Shared::Replay(ref args) if let Some(url) = &args.backup => {
+            block_on(replay::run(url, args))
+        }
+        Shared::Restore(ref args) if let Some(url) = &args.backup.from => {
+            block_on(restore::run(url, args))
+        }
+        Shared::Verify(ref args) if let Some(url) = &args.checkpoint.from => {
+            block_on(verify::run(url, args))
+        }
+        Shared::Secrets(ref args) if let Secrets::NewKey { file } = &args.command => {
+            secrets::new_key(file)
+        }
+        other => other.run(Cli::command),
+    }
 }
 
 /// Who works on a server's directory: the user of this process.

@@ -1,218 +1,64 @@
-//! `reckon restore`: returns objects of a running cluster to a state from its history or from a backup, or creates a new cluster from a
-//! backup.
+//! `reckon restore --from`: restores a namespace or an object of a backup into a running cluster, or creates a new cluster as
+//! `reckon recover` does.
+
+mod upload;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
-use protocol::RestoreRequest;
-
-use client::commands::live_restore::{self, targets};
-use client::connection::Connection;
+use anyhow::Result;
+use client::commands::backup_flags::RestoreFlags;
+use client::commands::restore::Args;
 use client::exit_code::INTERRUPTED;
-use client::rest::Client;
+use client::output;
 use client::signal::shutdown_signal;
-use client::{input, output};
 
-mod from_backup;
-mod upload;
+use super::recover::{Request, data_dir};
+use crate::backup_keys::BackupKeyArgs;
+use crate::secret_keys::KeyArgs;
 
-#[derive(clap::Args)]
-#[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
-#[command(mut_arg("secrets_key_file", |file| file.requires("from")))]
-#[command(mut_arg("kms_endpoint", |endpoint| endpoint.requires("from")))]
-#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["delete_volume_data", "exclude", "include_live_state", "selector", "without_status"])))]
-#[command(after_help = "\
-Examples:
-  reckon restore configmap/a --at 120 --dry-run
-  reckon restore --namespace shop --at 2026-11-21T08:00:00Z --exclude secrets
-  reckon restore deployments,configmaps -l app=web --before 1042
-  reckon restore --all-namespaces --at 1042
-  reckon restore --from s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
-  reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
-
-Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required. \
-A restore discards everybody's later changes; 'reckon undo' inverts only some.
-
-Objects that changed since that moment are reverted, deleted objects return with what they owned, and newer objects are deleted. \
-An object whose immutable fields differ is replaced. On a terminal, deletions are listed and need your confirmation. \
-What the cluster itself wrote is left to it, and so are locks and autoscalers' counts. A terminating object is waited for, up to 30 s. \
-Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. If an object is skipped, or a claim \
-lacks its data, the exit code is 1.
-
-A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id. \
-Ctrl-C stops between two events and reports the progress; run the same command to resume.
-
-With --from and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
-and uploads the objects, up to 64 MiB, to the running cluster.
-
-With --from and --data-dir, the command creates the first server of a new cluster, as 'reckon recover' does. Unless you give \
---keep-workloads, that cluster starts without Nodes and without the pods of controllers.")]
-pub struct Args {
-    /// What to restore: KIND/NAME..., KIND NAME... or KIND[,KIND...] [default: all objects in the namespace, or in the cluster]
-    #[arg(value_name = "KIND[/NAME]")]
-    object: Vec<String>,
-    /// Only the objects that have these labels, now or at the moment, such as app=web
-    #[arg(short = 'l', long)]
-    selector: Option<String>,
-    /// The namespace to restore or, with KIND/NAME, the object's namespace
-    #[arg(short, long)]
-    namespace: Option<String>,
-    /// Restore the whole cluster, regardless of the namespace of the kubeconfig context
-    #[arg(short = 'A', long, conflicts_with = "namespace")]
-    all_namespaces: bool,
-    /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
-    /// --from: the end of the backup]
-    #[arg(
-        long,
-        value_name = "REVISION|TIME",
-        allow_hyphen_values = true,
-        required_unless_present_any = ["from", "before"]
-    )]
-    at: Option<String>,
-    /// Restore to the moment just before the change that has this revision
-    #[arg(long, value_name = "REVISION", conflicts_with_all = ["at", "from"])]
-    before: Option<u64>,
-    #[command(flatten)]
-    backup: from_backup::Flags,
-    /// Show what would change, without changing anything
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    live: live_restore::Flags,
-    #[command(flatten)]
-    connection: Connection,
-}
-
-pub async fn run(args: Args) -> Result<ExitCode> {
-    let is_scoped = !args.object.is_empty() || args.namespace.is_some();
-    if let Some(url) = args.backup.from.as_ref().filter(|_| !is_scoped) {
-        let (at, format) = (args.moment(None).await?, args.connection.output);
-        let pki = args.connection.pki_directories();
-        return from_backup::run(url, &args.backup, at, args.dry_run, format, pki).await;
+pub async fn run(url: &str, args: &Args) -> Result<ExitCode> {
+    if !args.is_scoped() {
+        return new_cluster(url, args).await;
     }
     let client = args.connection.client()?;
-    let clock = args.backup.from.is_none().then_some(&client);
-    let mut asked = RestoreRequest {
-        at: args.moment(clock).await?.unwrap_or_default(),
-        before: args.before,
-        label_selector: args.selector.clone(),
-        dry_run: args.dry_run,
-        ..RestoreRequest::default()
+    let mut request = args.request(&client).await?;
+    // The loaded history contains Secrets, so an interruption must remove it too.
+    let (stop, pki) = (shutdown_signal()?, args.connection.pki_directories());
+    let keys = keys(&args.backup);
+    tokio::select! {
+        added = upload::add_objects(&mut request, url, &args.backup, &keys, &client, &pki) => added?,
+        () = stop => {
+            output::eprint_line("Interrupted: nothing was changed.");
+            return Ok(ExitCode::from(INTERRUPTED));
+        }
+    }
+    args.send(&client, request).await
+}
+
+async fn new_cluster(url: &str, args: &Args) -> Result<ExitCode> {
+    let flags = &args.backup;
+    let request = Request {
+        url: url.to_owned(),
+        cluster: flags.cluster,
+        at: args.moment(None).await?,
+        data_dir: flags.data_dir.clone(),
+        revision_gap: flags.revision_gap,
+        keep_workloads: flags.keep_workloads,
+        full_history: flags.full_history,
+        passphrase_file: flags.passphrase_file.clone(),
+        keys: keys(flags),
+        without_secrets: flags.without_secrets,
+        pki: args.connection.pki_directories(),
     };
-    targets::include(&client, &mut asked, &args.object, args.namespace.as_deref()).await?;
-    if args.object.is_empty() || args.all_namespaces {
-        asked.namespace = args
-            .whole_namespace(client.namespace.as_deref())?
-            .map(str::to_owned);
-    }
-    if let Some(url) = &args.backup.from {
-        // The loaded history contains Secrets, so an interruption must remove it too.
-        let (stop, pki) = (shutdown_signal()?, args.connection.pki_directories());
-        tokio::select! {
-            added = upload::add_objects(&mut asked, url, &args.backup, &client, &pki) => added?,
-            () = stop => {
-                output::eprint_line("Interrupted: nothing was changed.");
-                return Ok(ExitCode::from(INTERRUPTED));
-            }
-        }
-    }
-    live_restore::run(&client, asked, &args.live, args.connection.output).await
+    data_dir::run(&request, args.dry_run, args.connection.output).await
 }
 
-impl Args {
-    /// `--at` as a revision or an RFC 3339 time.
-    async fn moment(&self, client: Option<&Client>) -> Result<Option<String>> {
-        match &self.at {
-            Some(at) => input::time::for_writing(at, client).await.map(Some),
-            None => Ok(None),
-        }
-    }
-
-    /// What to restore where no object is named; None: the cluster. Whoever has chosen a namespace for all commands does not expect this
-    /// one to go beyond it, and to delete what is new there.
-    fn whole_namespace(&self, of_context: Option<&str>) -> Result<Option<&str>> {
-        if let Some(named) = targets::words(&self.object)?
-            .iter()
-            .find(|word| word.contains('/'))
-        {
-            bail!("'--all-namespaces' cannot be used with the object {named}");
-        }
-        match (self.namespace.as_deref(), of_context) {
-            (None, Some(namespace)) if !self.all_namespaces => bail!(
-                "the kubeconfig context sets the namespace {namespace}: use '-n {namespace}' to restore that namespace, or \
-                 '--all-namespaces' to restore the whole cluster"
-            ),
-            (asked, _) => Ok(asked),
-        }
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_is_restored_whole() {
-        #[derive(clap::Parser)]
-        struct Restore {
-            #[command(flatten)]
-            args: Args,
-        }
-        // Flags; the context's namespace; the namespace that is restored, `*` for all, or a part of why none is.
-        for (flags, of_context, expected) in [
-            ("--at 1", None, Ok("*")),
-            ("--at 1 -A", None, Ok("*")),
-            ("--before 9 -A cm,deploy", Some("shop"), Ok("*")),
-            ("--before 9 --at 1", None, Err("cannot be used with")),
-            ("--at 1 -A cm/a b", None, Err("mixes two forms")),
-            (
-                "--from file:///b --data-dir d --exclude secrets",
-                None,
-                Err("cannot be used with"),
-            ),
-            ("--at 1 -n shop", None, Ok("shop")),
-            ("--at 1 -n shop", Some("other"), Ok("shop")),
-            ("--at 1 --all-namespaces", Some("shop"), Ok("*")),
-            (
-                "--at 1",
-                Some("shop"),
-                Err("'-n shop' to restore that namespace"),
-            ),
-            ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
-            ("--at 1 -A -n shop", None, Err("cannot be used with")),
-            ("--at 1 -A cm/a", None, Err("cannot be used with")),
-            ("--from file:///b", None, Err("--data-dir")),
-            ("--from file:///b --dry-run", None, Ok("*")),
-            ("--from file:///b -n shop", None, Ok("shop")),
-            (
-                "--from file:///b -n shop --data-dir d",
-                None,
-                Err("cannot be used with"),
-            ),
-            (
-                "--from file:///b cm/a --keep-workloads",
-                None,
-                Err("cannot be used with"),
-            ),
-            ("--at 1 --keep-workloads", None, Err("--from")),
-            (
-                "-A --from file:///b --data-dir d",
-                None,
-                Err("cannot be used with"),
-            ),
-        ] {
-            let words = ["restore"].into_iter().chain(flags.split(' '));
-            let parsed = <Restore as clap::Parser>::try_parse_from(words);
-            let whole = parsed.map_err(|error| error.to_string()).and_then(|it| {
-                let whole = it.args.whole_namespace(of_context);
-                let whole = whole.map(|namespace| namespace.unwrap_or("*").to_owned());
-                whole.map_err(|error| error.to_string())
-            });
-            match (whole, expected) {
-                (Ok(found), Ok(expected)) => assert_eq!(found, expected, "{flags}"),
-                (Err(found), Err(part)) => assert!(found.contains(part), "{flags}: {found}"),
-                (found, expected) => panic!("{flags}: {found:?}, expected {expected:?}"),
-            }
-        }
+fn keys(flags: &RestoreFlags) -> BackupKeyArgs {
+    BackupKeyArgs {
+        recovery_key_file: flags.recovery_key_file.clone(),
+        secrets: KeyArgs {
+            secrets_key_file: flags.secrets_key_file.clone(),
+            kms_endpoint: flags.kms_endpoint.clone(),
+        },
     }
 }

@@ -1,93 +1,19 @@
-//! `reckon secrets`: shows how Secrets are encrypted, enables that, and rotates the key.
+//! `reckon secrets new-key`: adds a key to a server's key file.
 
-use client::commands::encryption;
-use std::path::PathBuf;
+use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::Result;
-use serde_json::json;
-
-use crate::secret_keys;
-use client::connection::Connection;
 use client::output;
 
-#[derive(clap::Args)]
-#[command(after_help = "\
-Examples:
-  reckon secrets status
+use crate::secret_keys;
 
-  # Encrypt the Secrets of an upgraded cluster
-  reckon secrets new-key /var/lib/reckon/pki/secrets.key    then copy the file to every server
-  reckon secrets enable
-
-  # Rotate the key
-  reckon secrets new-key /var/lib/reckon/pki/secrets.key    then copy the file to every server
-  reckon secrets rotate
-
-No server needs a restart. A backup's Secrets need the recovery key, or else a copy of the key file.")]
-pub struct Args {
-    #[command(subcommand)]
-    command: Command,
-}
-
-#[derive(clap::Subcommand)]
-enum Command {
-    /// Show whether Secrets are encrypted, and which keys each server has
-    #[command(after_help = "\
-Examples:
-  reckon secrets status
-
-The exit code is 1 if a member does not answer or lacks the key.")]
-    Status(Connection),
-    /// Add a key to a key file on this machine, or create the file
-    #[command(after_help = "\
-Examples:
-  reckon secrets new-key /var/lib/reckon/pki/secrets.key")]
-    NewKey {
-        /// The key file, by default pki/secrets.key in a server's data directory
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
-    },
-    /// Encrypt all current and future Secrets, once every member has the same key
-    #[command(after_help = "\
-Examples:
-  reckon secrets enable
-
-Versions that were written before stay unencrypted in history and in backups, so change those values.")]
-    Enable(Connection),
-    /// Switch to the newest key of the key file or the KMS, once every member has it
-    #[command(after_help = "\
-Examples:
-  reckon secrets rotate
-
-History is not rewritten, and stays readable without the old key. Backups need the old key until they are written to again.")]
-    Rotate(Connection),
-}
-
-pub async fn run(args: Args) -> Result<ExitCode> {
-    let (connection, action, advice) = match args.command {
-        Command::NewKey { file } => {
-            let id = secret_keys::add_key(&file)?;
-            output::print(None, &json!({}), || {
-                format!(
-                    "Added the key {id} to {}. Copy the file to every server. If the cluster has no recovery key, also keep a copy apart from your backups.\nThen run 'reckon \
-                     secrets enable', or 'reckon secrets rotate' if Secrets are encrypted already.\n",
-                    file.display()
-                )
-            })?;
-            return Ok(ExitCode::SUCCESS);
-        }
-        Command::Status(connection) => (connection, None, ""),
-        Command::Enable(connection) => (
-            connection,
-            Some("enable"),
-            "\nVersions that were written before stay unencrypted in history and in backups, so change those values.\n",
-        ),
-        Command::Rotate(connection) => (
-            connection,
-            Some("rotate"),
-            "\nOnce every member uses this key and each backup has been written to again, delete the older keys.\n",
-        ),
-    };
-    encryption::run(&connection, action, advice).await
+pub fn new_key(file: &Path) -> Result<ExitCode> {
+    let id = secret_keys::add_key(file)?;
+    output::write(&format!(
+        "Added the key {id} to {}. Copy the file to every server. If the cluster has no recovery key, also keep a copy apart from your \
+         backups.\nThen run 'reckon secrets enable', or 'reckon secrets rotate' if Secrets are encrypted already.\n",
+        file.display()
+    ))?;
+    Ok(ExitCode::SUCCESS)
 }

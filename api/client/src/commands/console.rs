@@ -100,12 +100,19 @@ async fn listen(port: Option<u16>) -> Result<TcpListener> {
 }
 
 async fn open_browser(link: String) {
-    let mut command = tokio::process::Command::new("xdg-open");
+    let opener = if cfg!(target_os = "macos") {
+        "open"
+    } else {
+        "xdg-open"
+    };
+    let mut command = tokio::process::Command::new(opener);
     // In a process group of its own, so that Ctrl-C does not close the browser.
     command.arg(link).process_group(0).stdin(Stdio::null());
     command.stdout(Stdio::null()).stderr(Stdio::null());
     if !command.status().await.is_ok_and(|status| status.success()) {
-        output::eprint_line("failed to open a browser with xdg-open; open the link yourself");
+        output::eprint_line(&format!(
+            "failed to open a browser with {opener}; open the link yourself"
+        ));
     }
 }
 

@@ -1,8 +1,11 @@
 //! `reckon export`: writes changes to standard output, oldest first. It holds one page, and for Parquet one row group, at a time.
 
 mod audit;
+mod flags;
 mod parquet;
 mod writer;
+
+pub use flags::{Flags, MIGRATION_GAP};
 
 use std::io::{self, BufWriter, ErrorKind, IsTerminal};
 use std::process::ExitCode;

@@ -2,6 +2,7 @@
 
 pub mod access;
 pub mod apply;
+pub mod backup_flags;
 pub mod blame;
 pub mod checkpoint;
 pub mod clock;
@@ -20,17 +21,22 @@ pub mod live_restore;
 pub mod logs;
 pub mod member;
 pub mod plan;
+pub mod replay;
 pub mod resource;
+pub mod restore;
 pub mod retention;
 pub mod revocation;
 mod scrub_note;
 pub mod search;
+pub mod secrets;
 pub mod shred;
 pub mod status;
 pub mod token;
 pub mod token_key;
 pub mod undo;
+pub mod upgrade;
 pub mod usage;
+pub mod verify;
 pub mod version;
 pub mod why;
 

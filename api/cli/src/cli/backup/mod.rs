@@ -6,13 +6,13 @@ mod list;
 mod source;
 mod verify;
 
+pub use client::commands::backup_flags::URLS;
 pub use source::ApiSource;
 
 use std::process::ExitCode;
 
 use anyhow::Result;
 use clap::Subcommand;
-use indicatif::{ProgressBar, ProgressStyle};
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -39,19 +39,6 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Command::List(args) => list::run(args).await,
         Command::Verify(args) => verify::run(args).await,
     }
-}
-
-/// What a URL of an archive may be.
-pub const URLS: &str = "\
-A URL is file:///DIR or s3://BUCKET/PREFIX. Credentials and endpoint come from the environment: AWS_ACCESS_KEY_ID, \
-AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT (with AWS_ALLOW_HTTP=true for an endpoint without TLS). gs://BUCKET/PREFIX \
-(GOOGLE_SERVICE_ACCOUNT) and az://CONTAINER/PREFIX (AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY) are also accepted, but are \
-untested.";
-
-/// How far a file-by-file work on a history has come; shown where a person looks.
-pub fn progress(last: u64) -> ProgressBar {
-    let style = ProgressStyle::with_template("{bar:30} revision {pos} of {len}, {eta} left");
-    ProgressBar::new(last).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }
 
 /// `12.3 MiB`

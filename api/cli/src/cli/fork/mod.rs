@@ -3,10 +3,8 @@
 //! `directory` holds its files, and `serve` runs its server and its simulated nodes in this process. `query` asks a fork about a backup.
 
 mod directory;
-mod query;
+pub mod query;
 mod serve;
-
-pub use query::{Query, WithBackup};
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;

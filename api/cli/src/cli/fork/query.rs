@@ -2,7 +2,6 @@
 //!
 //! The fork appends events of its own, so each command is limited to the last revision that came from the backup.
 
-use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
@@ -14,10 +13,11 @@ use uuid::Uuid;
 use super::directory::Directory;
 use super::{on_server_runtime, serve};
 use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::cli::operator;
 use crate::cli::progress::Progress;
-use crate::cli::{block_on, operator};
 use crate::secret_keys::{self, KeyArgs};
 use crate::up::Interrupts;
+use client::commands::backup_flags::SourceArgs;
 use client::commands::{self, diff, export, search};
 use client::connection::Connection;
 use client::exit_code::INTERRUPTED;
@@ -25,50 +25,16 @@ use client::input::time::for_reading;
 use client::kubeconfig::ADMIN_FILE;
 use client::output::eprint_line;
 
-#[derive(clap::Args)]
-#[group(skip)]
-pub struct WithBackup<A: clap::Args> {
-    #[command(flatten)]
-    pub command: A,
-    #[command(flatten)]
-    source: SourceArgs,
-}
-
-#[derive(clap::Args)]
-#[group(skip)]
-struct SourceArgs {
-    /// Read the backup at this URL, without a cluster. Needs space in $TMPDIR for the history that is asked for
-    #[arg(long, value_name = "URL")]
-    backup: Option<String>,
-    /// With --backup: the id of the cluster, if the URL has backups of several [default: the newest descendant]
-    #[arg(long, value_name = "ID", requires = "backup")]
-    cluster: Option<Uuid>,
-    /// With --backup: the recovery key, which unlocks the Secrets
-    #[arg(long, value_name = "FILE", requires = "backup")]
-    recovery_key_file: Option<PathBuf>,
-    /// With --backup: the key file of the Secrets [default: pki/secrets.key beside the kubeconfig]
-    #[arg(long, value_name = "FILE", requires = "backup")]
-    secrets_key_file: Option<PathBuf>,
-    /// With --backup: the socket of the KMS v2 plugin that protects the Secrets
-    #[arg(long, value_name = "unix:///PATH", requires = "backup")]
-    kms_endpoint: Option<String>,
-}
-
 pub enum Query {
     History(commands::history::Args),
     Diff(diff::Args),
     Export(export::Args),
 }
 
-impl<A: clap::Args> WithBackup<A> {
-    pub fn run(self, query: impl FnOnce(A) -> Query) -> Result<ExitCode> {
-        let query = query(self.command);
-        let Some(url) = &self.source.backup else {
-            return block_on(query.run());
-        };
-        let mut directory = Directory::open(None)?;
-        on_server_runtime(read(url, &self.source, query, &mut directory))
-    }
+/// Runs `query` on the backup at `url`.
+pub fn run(url: &str, source: &SourceArgs, query: Query) -> Result<ExitCode> {
+    let mut directory = Directory::open(None)?;
+    on_server_runtime(read(url, source, query, &mut directory))
 }
 
 async fn read(

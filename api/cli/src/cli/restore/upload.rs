@@ -13,10 +13,10 @@ use history::restore::upload::{MAX_BYTES, MAX_OBJECTS};
 use protocol::{Encryption, RestoreRequest, UploadSource, UploadedObject};
 use serde_json::value::to_raw_value;
 
-use super::from_backup::Flags;
-use crate::backup_keys::choose_cluster;
+use crate::backup_keys::{BackupKeyArgs, choose_cluster};
 use crate::cli::backup::size;
 use crate::cli::progress::Progress;
+use client::commands::backup_flags::RestoreFlags;
 use client::rest::Client;
 
 /// The request's other fields, and the JSON around each object.
@@ -27,7 +27,8 @@ const ENTRY_BYTES: usize = 32;
 pub async fn add_objects(
     request: &mut RestoreRequest,
     url: &str,
-    flags: &Flags,
+    flags: &RestoreFlags,
+    keys: &BackupKeyArgs,
     client: &Client,
     pki: &[PathBuf],
 ) -> Result<()> {
@@ -59,9 +60,7 @@ pub async fn add_objects(
     );
     let (cluster, revision, mut objects) = reading.await?;
     if has_foreign_secrets(client, &objects).await? {
-        let unlocking = flags
-            .keys
-            .unlock(&archive, cluster, pki, flags.without_secrets);
+        let unlocking = keys.unlock(&archive, cluster, pki, flags.without_secrets);
         let secrets = unlocking.await?.0.keys.secrets(&View::default());
         // One that stays sealed is uploaded all the same, so that the server skips it and does not delete its own.
         for object in &mut objects {

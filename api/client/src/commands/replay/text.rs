@@ -8,8 +8,8 @@ use protocol::{
 use serde_json::Value;
 use types::json::text;
 
-use client::commands::event_text::{actor, intent, key, subject};
-use client::output::{self, escape, escape_lines};
+use crate::commands::event_text::{actor, intent, key, subject};
+use crate::output::{self, escape, escape_lines};
 
 /// A line of an unknown type gives no text.
 pub fn line(line: &ReplayLine) -> Result<String> {

@@ -1,28 +1,22 @@
-//! `reckon replay`: decides the controllers' recorded rounds again, on a server or from a backup, and compares the results.
+//! `reckon replay`: decides the controllers' recorded rounds again, and compares the results. A server does that, or the
+//! full program from a backup.
 
 mod text;
 
 use std::process::ExitCode;
 
-use anyhow::{Context, Result, bail};
-use history::archive::Archive;
-use history::replay::{Replay, Request, of_backup};
+use anyhow::{Result, bail};
 use indicatif::ProgressBar;
 use protocol::{Received, ReplayLine, to_line};
-use seams::{Runtime, ThreadRuntime};
 use serde::Serialize;
-use tokio::sync::mpsc;
 use uuid::Uuid;
 
-use super::backup::{URLS, progress};
-use super::progress::Progress;
-use client::commands::resource::escape;
-use client::connection::Connection;
-use client::exit_code::INTERRUPTED;
-use client::input;
-use client::output::{self, Format};
-use client::rest::Client;
-use client::signal::shutdown_signal;
+use super::backup_flags::URLS;
+use crate::commands::resource::escape;
+use crate::connection::Connection;
+use crate::input;
+use crate::output::{self, Format};
+use crate::rest::Client;
 
 #[derive(clap::Args)]
 #[command(after_help = format!("\
@@ -61,46 +55,42 @@ pub struct Args {
     show_secrets: bool,
     /// Replay the backup at this URL, without a cluster. Needs space for its history in $TMPDIR
     #[arg(long, value_name = "URL")]
-    backup: Option<String>,
+    pub backup: Option<String>,
     /// The id of the cluster to replay, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "backup")]
-    cluster: Option<Uuid>,
+    pub cluster: Option<Uuid>,
     /// With --backup: load the history before the newest base that precedes --from too. It has the agents' earlier sessions
     #[arg(long, requires = "backup")]
-    full_history: bool,
+    pub full_history: bool,
     #[command(flatten)]
     connection: Connection,
 }
 
-pub async fn run(args: Args) -> Result<ExitCode> {
-    if args.from.as_ref().is_some_and(|from| from.contains("://")) {
-        bail!("--from takes a revision or a time; to replay a backup, use --backup URL");
-    }
-    let mut printer = Printer {
-        format: args.connection.output,
-        bar: progress(0),
-        has_difference: None,
-    };
-    match &args.backup {
-        None => live(&args, &mut printer).await?,
-        Some(url) => {
-            // The loaded history contains Secrets, so an interruption must remove it too.
-            let stop = shutdown_signal()?;
-            tokio::select! {
-                replayed = offline(url, &args, &mut printer) => replayed?,
-                () = stop => return Ok(ExitCode::from(INTERRUPTED)),
-            }
-        }
-    }
-    match printer.has_difference {
-        Some(false) => Ok(ExitCode::SUCCESS),
-        Some(true) => Ok(ExitCode::FAILURE),
-        None => bail!("the replay ended without a summary; the server may have stopped"),
-    }
+/// The flags, with the moments as revisions or RFC 3339 times.
+pub struct Request {
+    pub from: Option<String>,
+    pub to: Option<String>,
+    pub controller: Option<String>,
+    pub break_on: Option<String>,
+    pub namespace: Option<String>,
+    pub verbose: bool,
+    pub show_secrets: bool,
 }
 
 impl Args {
-    async fn request(&self, client: Option<&Client>) -> Result<Request> {
+    /// Fails if `--from` is a URL, as it is for other commands.
+    pub fn printer(&self) -> Result<Printer> {
+        if self.from.as_ref().is_some_and(|from| from.contains("://")) {
+            bail!("--from takes a revision or a time; to replay a backup, use --backup URL");
+        }
+        Ok(Printer {
+            format: self.connection.output,
+            bar: output::progress(0),
+            has_difference: None,
+        })
+    }
+
+    pub async fn request(&self, client: Option<&Client>) -> Result<Request> {
         let moment = async |text: &Option<String>| match text {
             Some(text) => input::time::for_reading(text, client).await.map(Some),
             None => Ok(None),
@@ -122,7 +112,9 @@ impl Args {
     }
 }
 
-async fn live(args: &Args, printer: &mut Printer) -> Result<()> {
+/// Replays on a server.
+pub async fn run(args: Args) -> Result<ExitCode> {
+    let mut printer = args.printer()?;
     let client = args.connection.client()?;
     let request = args.request(Some(&client)).await?;
     let mut path = format!(
@@ -142,43 +134,10 @@ async fn live(args: &Args, printer: &mut Printer) -> Result<()> {
     while let Some(line) = lines.next::<Received<ReplayLine>>().await? {
         printer.print(&line, &line)?;
     }
-    Ok(())
+    printer.exit_code()
 }
 
-async fn offline(url: &str, args: &Args, printer: &mut Printer) -> Result<()> {
-    let (archive, request) = (Archive::open(url)?, args.request(None).await?);
-    let folder = tempfile::Builder::new()
-        .prefix("reckon-replay-")
-        .permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700))
-        .tempdir()
-        .context("failed to create a temporary directory; check $TMPDIR")?;
-    let loading = Progress::start("Scanning the backup");
-    let (on_progress, full) = (|step| loading.of_archive(step), args.full_history);
-    let replay = of_backup(
-        &archive,
-        args.cluster,
-        &request,
-        full,
-        folder.path(),
-        on_progress,
-    );
-    let replay = replay.await?;
-    drop(loading);
-    let (sender, mut lines) = mpsc::channel(Replay::MAX_QUEUED_LINES);
-    let printing = async move {
-        while let Some(line) = lines.recv().await {
-            printer.print(&line, &line)?;
-        }
-        Ok(())
-    };
-    let ((), printed) = tokio::join!(
-        replay.run(ThreadRuntime.worker("replay")?, sender),
-        printing
-    );
-    printed
-}
-
-struct Printer {
+pub struct Printer {
     format: Option<Format>,
     bar: ProgressBar,
     /// Known once the summary has come.
@@ -187,7 +146,7 @@ struct Printer {
 
 impl Printer {
     /// `original` is the line as it was received.
-    fn print(&mut self, line: &ReplayLine, original: &impl Serialize) -> Result<()> {
+    pub fn print(&mut self, line: &ReplayLine, original: &impl Serialize) -> Result<()> {
         match line {
             ReplayLine::Progress(progress) => {
                 self.show_progress(progress.revision, progress.to);
@@ -206,6 +165,15 @@ impl Printer {
             None => text::line(line)?,
         };
         self.bar.suspend(|| output::write(&text))
+    }
+
+    /// Call it after the last line.
+    pub fn exit_code(&self) -> Result<ExitCode> {
+        match self.has_difference {
+            Some(false) => Ok(ExitCode::SUCCESS),
+            Some(true) => Ok(ExitCode::FAILURE),
+            None => bail!("the replay ended without a summary; the server may have stopped"),
+        }
     }
 
     fn show_progress(&self, revision: u64, last: u64) {

@@ -1,23 +1,19 @@
-//! `reckon verify --checkpoint`: checks a checkpoint's signature, and recomputes its digest here, from a server's events or from a backup.
+//! `reckon verify --checkpoint`: checks a checkpoint's signature, and recomputes its digest here, from a server's events.
+//! The full program can also take the events from a backup.
 
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, anyhow, bail};
 use base64::{Engine, engine::general_purpose::STANDARD};
-use history::archive::{Archive, Chains, select_cluster};
+use checkpoint::{Proof, Recomputed, verify};
 use protocol::{ChainPage, Checkpoint};
-use security::checkpoint::{Proof, Recomputed, verify};
 use serde::Serialize;
 use uuid::Uuid;
 
-use crate::cli::progress::Progress;
-use client::connection::Connection;
-use client::exit_code::INTERRUPTED;
-use client::rest::{RequestError, Server};
-use client::signal::shutdown_signal;
-use client::{kubeconfig, output};
+use crate::connection::Connection;
+use crate::rest::{RequestError, Server};
+use crate::{kubeconfig, output};
 
 #[derive(clap::Args)]
 #[group(id = "checkpoint-flags")]
@@ -36,12 +32,12 @@ pub struct Flags {
     pub from: Option<String>,
     /// The id of the cluster whose backup is read [default: the checkpoint's]
     #[arg(long, value_name = "ID", requires = "from")]
-    cluster: Option<Uuid>,
+    pub cluster: Option<Uuid>,
 }
 
 /// A checkpoint whose signature is good.
 pub struct Trusted {
-    checkpoint: Checkpoint,
+    pub checkpoint: Checkpoint,
     signer: String,
     incremental: bool,
 }
@@ -127,18 +123,15 @@ impl Trusted {
         Ok(self.report(proof))
     }
 
-    pub async fn against_backup(
+    /// Prints what a backup has proven. `without`: the resources whose contents were pruned.
+    pub fn print_for_backup(
         &self,
-        url: &str,
-        flags: &Flags,
+        proof: Result<Proof, String>,
+        without: Vec<String>,
         connection: &Connection,
     ) -> Result<ExitCode> {
-        // The loaded history contains Secrets, so an interruption must remove it too.
-        let stop = shutdown_signal()?;
-        let report = tokio::select! {
-            report = self.load(url, flags.cluster.unwrap_or(self.checkpoint.cluster)) => report?,
-            () = stop => return Ok(ExitCode::from(INTERRUPTED)),
-        };
+        let mut report = self.report(proof);
+        report.without_objects = Some(without);
         if let Finding::Failed { error } = &report.finding
             && connection.output.is_none()
         {
@@ -146,28 +139,6 @@ impl Trusted {
         }
         output::print(connection.output, &report, || text("backup", &report))?;
         Ok(ExitCode::from(u8::from(!report.ok)))
-    }
-
-    /// Loading recomputes the chain, and checks each object against the hash in its event.
-    async fn load(&self, url: &str, cluster: Uuid) -> Result<Report> {
-        let (archive, progress) = (Archive::open(url)?, Progress::start("Scanning the backup"));
-        let chains = Chains::of(&archive, select_cluster(&archive, Some(cluster)).await?).await?;
-        let folder = tempfile::Builder::new()
-            .prefix("reckon-verify-")
-            .permissions(PermissionsExt::from_mode(0o700))
-            .tempdir()
-            .context("failed to create a temporary directory; check $TMPDIR")?;
-        let (revision, on_progress) = (self.checkpoint.revision, |step| progress.of_archive(step));
-        let loading = chains.recompute(&archive, revision, folder.path(), on_progress);
-        let (loaded, without) = loading.await?;
-        let proof = Proof {
-            first: loaded.begins.map_or(0, |base| base.revision) + 1,
-            events: loaded.events,
-        };
-        let proof = proof.check(&self.checkpoint, loaded.view.revision, loaded.view.digest);
-        let mut report = self.report(proof);
-        report.without_objects = Some(without.iter().map(ToString::to_string).collect());
-        Ok(report)
     }
 
     fn report(&self, proof: Result<Proof, String>) -> Report {

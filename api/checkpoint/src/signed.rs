@@ -1,7 +1,5 @@
 //! A checkpoint, signed with a server's TLS key. It carries the certificate, which is checked as of the time of signing.
 
-use crate::authority::SERVERS_GROUP;
-use crate::tls::client_certificate;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use eventstore::{Digest, Time};
 use protocol::Checkpoint;
@@ -15,6 +13,8 @@ use std::time::Duration;
 use uuid::Uuid;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
+/// The organization in the certificate of every server.
+pub const SERVERS_GROUP: &str = "system:reckon:servers";
 /// Starts the signed text. Nothing that TLS signs with the same key has this form.
 const FORMAT: &str = "reckon checkpoint 1";
 const SCHEMES: [(&str, SignatureScheme); 5] = [
@@ -25,7 +25,8 @@ const SCHEMES: [(&str, SignatureScheme); 5] = [
     ("PS256", SignatureScheme::RSA_PSS_SHA256),
 ];
 
-pub(super) fn sign(
+/// Signs the state of a cluster with the first key of `key_pem`.
+pub fn sign(
     (cluster, revision, digest): (Uuid, u64, Digest),
     time: Time,
     certificate_pem: &[u8],
@@ -69,10 +70,8 @@ pub fn verify(checkpoint: &Checkpoint, ca_pem: &[u8]) -> Result<String, String> 
     let parsed = ParsedCertificate::try_from(leaf).map_err(text)?;
     verify_server_cert_signed_by_trust_anchor(&parsed, &roots, intermediates, time, algorithms.all)
         .map_err(|error| format!("the CA does not vouch for its certificate: {error}"))?;
-    let signer = client_certificate(leaf)
-        .filter(|it| it.organizations.iter().any(|group| group == SERVERS_GROUP))
-        .ok_or("its certificate is not a server's")?;
     let (_, certificate) = X509Certificate::from_der(leaf).map_err(text)?;
+    let signer = server_name(&certificate).ok_or("its certificate is not a server's")?;
     let key = &certificate.public_key().subject_public_key.data;
     let signature = STANDARD.decode(&checkpoint.signature).map_err(text)?;
     let message = signed_text(checkpoint);
@@ -83,9 +82,20 @@ pub fn verify(checkpoint: &Checkpoint, ca_pem: &[u8]) -> Result<String, String> 
         it.verify_signature(key, message.as_bytes(), &signature)
             .is_ok()
     }) {
-        true => Ok(signer.common_name),
+        true => Ok(signer),
         false => Err("its signature does not match its content".to_owned()),
     }
+}
+
+fn server_name(certificate: &X509Certificate) -> Option<String> {
+    let subject = certificate.subject();
+    let name = subject.iter_common_name().next()?.as_str().ok()?;
+    let mut groups = subject
+        .iter_organization()
+        .filter_map(|it| it.as_str().ok());
+    groups
+        .any(|it| it == SERVERS_GROUP)
+        .then(|| name.to_owned())
 }
 
 /// Users keep checkpoints for years, so this text is frozen.

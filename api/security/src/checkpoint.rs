@@ -1,6 +1,5 @@
 //! `GET /reckon/v1/checkpoint` signs the present revision and digest. `GET /reckon/v1/chain?after=` lists events as the digest covers them.
 
-use super::signed;
 use crate::tls::{Identity, IdentityFiles};
 use apiserver::Routes;
 use apiserver::request::RequestContext;
@@ -49,8 +48,8 @@ fn sign(
     now: Time,
 ) -> Result<Checkpoint, String> {
     let identity = Identity::read(files).map_err(|error| error.to_string())?;
-    let checkpoint = signed::sign(state, now, &identity.cert_pem, &identity.key_pem)?;
-    signed::verify(&checkpoint, &identity.ca_pem)?;
+    let checkpoint = checkpoint::sign(state, now, &identity.cert_pem, &identity.key_pem)?;
+    checkpoint::verify(&checkpoint, &identity.ca_pem)?;
     Ok(checkpoint)
 }
 

@@ -1,9 +1,13 @@
-//! `reckon --help`, with the commands grouped by task. clap itself has only one list of commands.
+//! The help of both programs, with the commands grouped by task. clap itself has only one list of commands.
 
 use clap::Command;
 
+/// The titles of the groups, and all commands of the full program.
 pub const GROUPS: [(&str, &str); 8] = [
-    ("Run a cluster", "up server agent status member token clock"),
+    (
+        "Run a cluster",
+        "up server agent status doctor member token upgrade clock uninstall",
+    ),
     ("Adopt a Kubernetes cluster", "mirror import"),
     (
         "Investigate",
@@ -28,14 +32,20 @@ kubectl's global flags work before or after a command:
   --certificate-authority --client-certificate --client-key --tls-server-name
   --insecure-skip-tls-verify --request-timeout";
 
+/// Leaves out the commands that `program` lacks, and groups without any.
 pub fn grouped(program: Command) -> Command {
     let (header, mut commands) = (program.get_styles().get_header(), String::new());
     for (title, names) in GROUPS {
+        let group = Vec::from_iter(
+            names
+                .split(' ')
+                .filter_map(|name| program.find_subcommand(name)),
+        );
+        if group.is_empty() {
+            continue;
+        }
         commands += &format!("{header}{title}:{header:#}\n");
-        for command in names
-            .split(' ')
-            .filter_map(|name| program.find_subcommand(name))
-        {
+        for command in group {
             commands += &format!(
                 "  {:<14}{}\n",
                 command.get_name(),

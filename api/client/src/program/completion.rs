@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use clap::{CommandFactory, ValueEnum};
+use clap::{Command, ValueEnum};
 use clap_complete::Shell;
 
 #[derive(clap::Args)]
@@ -24,14 +24,21 @@ enum Supported {
     Fish,
 }
 
-pub fn run(args: Args) -> Result<ExitCode> {
+pub fn run(args: Args, mut program: Command) -> Result<ExitCode> {
     let shell = match args.shell {
         Supported::Bash => Shell::Bash,
         Supported::Zsh => Shell::Zsh,
         Supported::Fish => Shell::Fish,
     };
     let mut script = Vec::new();
-    clap_complete::generate(shell, &mut super::Cli::command(), "reckon", &mut script);
-    client::output::write(&String::from_utf8_lossy(&script))?;
+    let name = program.get_name().to_owned();
+    // clap's script for Bash completes no flags if the program's name has a hyphen, so only its registration gets the real name.
+    let alias = match shell {
+        Shell::Bash => name.replace('-', "_"),
+        _ => name.clone(),
+    };
+    clap_complete::generate(shell, &mut program, &alias, &mut script);
+    let script = String::from_utf8_lossy(&script);
+    crate::output::write(&script.replace(&format!(" {alias}\n"), &format!(" {name}\n")))?;
     Ok(ExitCode::SUCCESS)
 }
