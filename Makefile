@@ -4,7 +4,9 @@
 # built as the calling user; agents and the tests' network namespaces take root, through sudo. docs/internals/development.md has the details.
 
 ifneq ($(shell uname -s),Linux)
-$(error Reckon runs on Linux only, for its nodes are Linux containers; this is $(shell uname -s))
+ifneq ($(filter-out client package-client,$(or $(MAKECMDGOALS),help)),)
+$(error Reckon's servers and agents run on Linux only; on $(shell uname -s), build the client with 'make client')
+endif
 endif
 
 SHELL := /bin/bash
@@ -42,13 +44,14 @@ END_TO_END := .ci/tests $(PACKAGES) --locked --test e2e
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 RELEASE := $(CARGO_TARGET_DIR)/release/reckon
 RELEASE_PGO := $(CARGO_TARGET_DIR)/optimized/reckon
+CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 # Flags for `reckon up`: make up ARGS='--agents 0 --simulated-nodes 100'
 ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
-	compatibility conformance release release-pgo package bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
+	compatibility conformance release release-pgo package client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
 help:
@@ -59,8 +62,12 @@ help:
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
 	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter)"
-	@echo "make build             build the program, target/debug/reckon"
-	@echo "make lint              formatting, clippy, and the linters of the scripts, the console and the dependencies"
+	@echo "make build             build the programs, target/debug/reckon and kubectl-reckon"
+	@echo "make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or clang"
+	@echo "make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
+	@echo "make docs              build the manual as a book, target/book/index.html"
+	@echo "make reference         regenerate the manual's pages of commands and routes"
+	@echo "make lint              formatting, clippy, and the linters of the scripts, the console, the dependencies, the workflows and the docs"
 	@echo "make audit             check the dependencies against the security advisories; needs the internet"
 	@echo "make fuzz              fuzz each parser for five minutes (ARGS='yaml cel': only these)"
 	@echo "make compatibility     only the checks against Kubernetes' answers, real manifests and released data"
@@ -69,6 +76,7 @@ help:
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
+	@echo "make package-client    build only the client's tarball, which is a part of that"
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
 	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
@@ -79,6 +87,7 @@ help:
 	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
 	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
+	@echo "make bench-failover    measure how long the virtual IP is away after a leader fails"
 	@echo "make bench-isolation   measure how much one team's costliest input slows another"
 	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
@@ -93,7 +102,7 @@ test: build-tests
 	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus patroni argocd kubelet
+	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
@@ -113,14 +122,15 @@ test-console: build tools
 compatibility: build tools
 	@$(WITH_ROCKSDB) $(END_TO_END) --success-output immediate compatibility::
 
-# With the package `reckon` selected too, the dependencies have the same features as in `make test`.
-quick: tools target
+# With the package `reckon` selected too, the dependencies have the same features as in `make test`. Its end-to-end tests run
+# kubectl-reckon, which cargo builds only for that package's own tests.
+quick: tools target $(if $(filter reckon api/cli api/cli/,$(P)),build)
 	@selection=$$(cargo metadata --no-deps --format-version 1 | python3 api/tests/quick_targets.py '$(P)' $(ARGS)) && \
 	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $$selection $(ARGS)
 
 # --examples makes cargo resolve the features of the tests, so that `make test` compiles nothing again.
 build: packages-build target
-	@$(WITH_ROCKSDB) cargo build $(PACKAGES) --bin reckon --examples --locked
+	@$(WITH_ROCKSDB) cargo build $(PACKAGES) --bin reckon --bin kubectl-reckon --examples --locked
 
 # The tools are downloaded during the build.
 build-tests: sudo packages-build target
@@ -128,12 +138,22 @@ build-tests: sudo packages-build target
 	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run $(PACKAGES) --locked --no-run && wait $$!
 
 tools: sudo packages-build packages-run packages-test packages-browser
-	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny
+	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
 	@api/tests/console install
 
 lint: packages-build packages-test target
 	@.ci/lint
 	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
+
+docs: target
+	@.ci/docs build $(CARGO_TARGET_DIR)/book
+	@echo $(CARGO_TARGET_DIR)/book/index.html
+
+reference:
+	@UPDATE_GOLDEN=1 make quick P=reckon ARGS='--bins reference::'
+
+check-platforms: packages-build
+	@.ci/check-platforms $(ARGS)
 
 audit: packages-build
 	@$(FETCH) cargo-deny && cargo-deny --locked check advisories
@@ -163,14 +183,22 @@ release: packages-build target
 release-pgo: packages-build packages-release target
 	@$(WITH_RELEASE_ROCKSDB) packaging/release-pgo
 
-package: release
+# With only this package selected, cargo builds none of the server's dependencies. These two targets need nothing that macOS lacks.
+client: $(if $(filter Linux,$(shell uname -s)),target)
+	@cargo build --release --locked --package kubectl-reckon
+	@echo $(CLIENT)
+
+package-client: client
+	@packaging/build-client $(CLIENT) $(CARGO_TARGET_DIR)/packages
+
+package: release package-client
 	@packaging/build $(RELEASE) $(CARGO_TARGET_DIR)/packages
 	@packaging/build-image $(RELEASE) $(CARGO_TARGET_DIR)/packages
 
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
-test-release test-release-pgo: test-%: % tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) $(END_TO_END)
+test-release test-release-pgo: test-%: % client tools
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END)
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 bench bench-kubernetes: release kubebench packages-run packages-test sudo
@@ -192,7 +220,7 @@ bench-log: release-pgo
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools
 	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --profile bench --no-capture
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation --skip full_bench_failover
 
 bench-node: release tools
 	@$(FETCH) kubelet
@@ -200,6 +228,9 @@ bench-node: release tools
 
 bench-recovery: release tools
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
+
+bench-failover: release tools
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_failover
 
 bench-isolation: release tools
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_isolation

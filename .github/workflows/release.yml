@@ -1,0 +1,85 @@
+# A tag such as v0.3.0 builds the packages of every platform, and attaches them to a draft release, which a maintainer publishes.
+name: Release
+
+on:
+  push:
+    tags: ["v[0-9]+.[0-9]+.[0-9]+*"]
+
+permissions:
+  contents: read
+
+env:
+  CARGO_INCREMENTAL: "0"
+
+jobs:
+  version:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 5
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - name: Compare the tag with the version in Cargo.toml
+        run: |
+          grep -qxF "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml ||
+            { echo "the tag $GITHUB_REF_NAME is not the version in Cargo.toml" >&2; exit 1; }
+
+  test:
+    needs: version
+    runs-on: ubuntu-24.04
+    timeout-minutes: 240
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: make test-release RECKON_SKIP=reference
+
+  package:
+    name: make ${{ matrix.target }} on ${{ matrix.runner }}
+    needs: version
+    strategy:
+      matrix:
+        include:
+          - { runner: ubuntu-24.04, target: packages-run package }
+          - { runner: ubuntu-24.04-arm, target: packages-run package }
+          - { runner: macos-15, target: package-client }
+          - { runner: macos-15-intel, target: package-client }
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 180
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - run: rustup toolchain install
+      - run: make ${{ matrix.target }}
+        env:
+          MAINTAINER: ${{ vars.MAINTAINER }}
+      - uses: actions/upload-artifact@v4
+        with:
+          name: packages-${{ matrix.runner }}
+          path: ~/.cache/reckon/target/*/packages/*
+          if-no-files-found: error
+
+  draft:
+    needs: [test, package]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    permissions:
+      contents: write
+    steps:
+      - uses: actions/download-artifact@v4
+        with:
+          path: artifacts
+      # Both Linux jobs build the chart, under one name.
+      - name: Collect the packages and their checksums
+        run: |
+          mkdir packages
+          find artifacts -type f -exec cp {} packages \;
+          cd packages
+          sha256sum -- * >../SHA256SUMS
+      - name: Create the draft
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Reckon ${GITHUB_REF_NAME#v}" --notes "" packages/* SHA256SUMS
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
