@@ -6,6 +6,7 @@ mod address;
 mod backup_keys;
 mod cli;
 mod files;
+mod installation;
 mod logging;
 mod owner;
 mod pki;

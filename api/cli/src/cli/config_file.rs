@@ -54,12 +54,7 @@ fn arguments_of(command: &Command, text: &str, given: &[OsString]) -> Result<Vec
             by_long(command, argument.strip_prefix("--")?.split('=').next()?)
         })
         .collect();
-    // The parser's own message would quote the line, which may hold a token.
-    let table = text.parse::<toml::Table>().map_err(|error| {
-        let before = text.bytes().take(error.span().map_or(0, |span| span.start));
-        let line = before.filter(|byte| *byte == b'\n').count() + 1;
-        anyhow::anyhow!("line {line}: {}", error.message())
-    })?;
+    let table = crate::installation::parse(text)?;
     let mut arguments = Vec::new();
     for (key, value) in &table {
         let Some(flag) = by_long(command, key).filter(|_| key != FLAG) else {

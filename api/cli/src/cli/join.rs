@@ -5,7 +5,7 @@
 //! renew the certificate. The private key never leaves this machine.
 
 pub mod node;
-mod pin;
+pub mod pin;
 mod token;
 
 use std::fs;

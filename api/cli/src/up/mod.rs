@@ -8,7 +8,7 @@ mod directory;
 mod member;
 mod orphans;
 mod pod_range;
-mod ports;
+pub mod ports;
 mod preflight;
 mod progress;
 mod ready;

@@ -6,13 +6,15 @@ use std::net::{IpAddr, SocketAddr, TcpListener};
 
 use anyhow::{Context, Result, bail};
 
+use crate::installation::process_with_open;
+
 pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()> {
     for port in ports {
         let address = SocketAddr::new(listen, port);
         match TcpListener::bind(address) {
             Ok(_) => {}
             Err(error) if error.kind() == ErrorKind::AddrInUse => {
-                let by = holder(port)
+                let by = holder("tcp", port)
                     .map(|who| format!(" by {who}"))
                     .unwrap_or_default();
                 bail!(
@@ -30,39 +32,24 @@ pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()
     Ok(())
 }
 
-/// `nginx (process 812)`, so far as we may look into /proc: other users' processes only as root.
-fn holder(port: u16) -> Option<String> {
-    let inode = ["/proc/net/tcp", "/proc/net/tcp6"]
-        .iter()
-        .find_map(|table| listening_inode(&fs::read_to_string(table).ok()?, port))?;
+/// The process that listens on a `tcp` or `udp` port.
+pub fn holder(protocol: &str, port: u16) -> Option<String> {
+    // LISTEN, or for UDP a socket that is not connected.
+    let state = if protocol == "tcp" { "0A" } else { "07" };
+    let inode = ["", "6"].iter().find_map(|family| {
+        let table = fs::read_to_string(format!("/proc/net/{protocol}{family}")).ok()?;
+        inode(&table, port, state)
+    })?;
     let wanted = format!("socket:[{inode}]");
-    for process in fs::read_dir("/proc").ok()?.flatten() {
-        let Some(pid) = process
-            .file_name()
-            .to_str()
-            .and_then(|name| name.parse::<u32>().ok())
-        else {
-            continue;
-        };
-        let Ok(descriptors) = fs::read_dir(process.path().join("fd")) else {
-            continue;
-        };
-        if descriptors.flatten().any(|entry| {
-            fs::read_link(entry.path()).is_ok_and(|target| target.as_os_str() == wanted.as_str())
-        }) {
-            let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
-            return Some(format!("{} (process {pid})", name.trim()));
-        }
-    }
-    None
+    process_with_open(|file| file.as_os_str() == wanted.as_str())
 }
 
-/// The inode of the socket in state LISTEN on `port` (proc_pid_net(5): address and state in hexadecimal, the inode tenth).
-fn listening_inode(table: &str, port: u16) -> Option<String> {
+/// The inode of the socket in `state` on `port` (proc_pid_net(5): address and state in hexadecimal, the inode tenth).
+fn inode(table: &str, port: u16, state: &str) -> Option<String> {
     table.lines().skip(1).find_map(|line| {
         let fields: Vec<&str> = line.split_ascii_whitespace().collect();
         let local_port = u16::from_str_radix(fields.get(1)?.rsplit_once(':')?.1, 16).ok()?;
-        (local_port == port && *fields.get(3)? == "0A")
+        (local_port == port && *fields.get(3)? == state)
             .then(|| fields.get(9).map(|inode| inode.to_string()))?
     })
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
-use http::Request;
+use http::{HeaderMap, Request};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper_rustls::HttpsConnectorBuilder;
 use hyper_util::client::legacy;
@@ -22,7 +22,7 @@ const AUTHORITY_BYTES_MAX: usize = 1 << 20;
 /// The authority's certificate, if it is the one that the token names.
 pub(super) async fn fetch_authority(server: &str, token: &Token) -> Result<String, JoinError> {
     let fetched = match timeout(FETCH_LIMIT, fetch(server)).await {
-        Ok(Ok(fetched)) => fetched,
+        Ok(Ok((fetched, _))) => fetched,
         Ok(Err(error)) => return Err(JoinError::Retryable(error)),
         Err(_) => {
             return Err(JoinError::Retryable(anyhow::anyhow!(
@@ -43,7 +43,7 @@ pub(super) async fn fetch_authority(server: &str, token: &Token) -> Result<Strin
 }
 
 /// The connection is unverified: the request contains no secret, and the caller checks the response against the token's digest.
-async fn fetch(server: &str) -> Result<String> {
+pub async fn fetch(server: &str) -> Result<(String, HeaderMap)> {
     let tls = agent::unverified_tls::client_config().context("failed to configure TLS")?;
     let connector = HttpsConnectorBuilder::new()
         .with_tls_config(tls)
@@ -59,12 +59,13 @@ async fn fetch(server: &str) -> Result<String> {
         .request(request)
         .await
         .with_context(|| format!("{server} is unreachable"))?;
-    let body = Limited::new(answer.into_body(), AUTHORITY_BYTES_MAX)
+    let (head, body) = answer.into_parts();
+    let body = Limited::new(body, AUTHORITY_BYTES_MAX)
         .collect()
         .await
         .map_err(|error| anyhow::anyhow!("failed to read the response from {server}: {error}"))?
         .to_bytes();
     let answer: Authority = serde_json::from_slice(&body)
         .with_context(|| format!("the response from {server} contains no CA certificate"))?;
-    Ok(answer.certificate)
+    Ok((answer.certificate, head.headers))
 }

@@ -1,0 +1,90 @@
+//! The checks of a running cluster, from each server's status and metrics and from the Nodes.
+
+mod disks;
+mod members;
+mod metrics;
+mod nodes;
+mod survey;
+mod warnings;
+
+use anyhow::Result;
+use client::connection::Connection;
+use eventstore::Time;
+
+use super::limits::{CERTIFICATE_WARNING_S, Limits, offset_text};
+use super::report::{Check, Row};
+pub use survey::{Survey, within_timeout};
+
+/// The checks that need a server's answer.
+const FROM_STATUS: [Check; 9] = [
+    Check::Majority,
+    Check::Health,
+    Check::Clock,
+    Check::DiskSpace,
+    Check::DiskLatency,
+    Check::History,
+    Check::Certificates,
+    Check::Recovery,
+    Check::Nodes,
+];
+
+pub fn check(survey: &Result<Survey>, connection: &Connection, limits: &Limits) -> Vec<Row> {
+    let unanswered = || FROM_STATUS.map(|check| check.skipped("no server gave its status"));
+    let survey = match survey {
+        Ok(survey) => survey,
+        Err(error) => {
+            let remedy = "name an administrator's kubeconfig with --kubeconfig, or check only this host with --role";
+            let mut rows = vec![Check::Configuration.finding(format!("{error:#}"), remedy)];
+            rows.extend(unanswered());
+            return rows;
+        }
+    };
+    let mut rows = members::reachability(survey);
+    rows.extend(authority(connection));
+    if survey.statuses().next().is_none() {
+        rows.extend(unanswered());
+        return rows;
+    }
+    rows.extend(members::majority(survey));
+    rows.extend(members::versions(survey));
+    rows.extend(warnings::check(survey));
+    rows.extend(clocks(survey, limits));
+    rows.extend(disks::check(survey, limits));
+    rows.extend(nodes::check(&survey.nodes));
+    rows
+}
+
+fn clocks(survey: &Survey, limits: &Limits) -> Vec<Row> {
+    let limit = limits.max_clock_offset;
+    let row = |server: &survey::Server| {
+        let name = server.name();
+        match server.metric(warnings::CLOCK_OFFSET) {
+            Ok(offset_s) if offset_s.abs() > limit as f64 => Check::Clock.finding(
+                format!("{name}'s clock is {} the cluster's", offset_text(offset_s)),
+                "run a time service on that server. If all servers have the same offset and their clocks are right, run 'reckon clock correct'",
+            ),
+            Ok(_) => Check::Clock.ok(format!("{name}'s clock is within {limit} s of the cluster's")),
+            Err(why) => Check::Clock.skipped(why),
+        }
+    };
+    survey.servers.iter().map(row).collect()
+}
+
+/// The CA that lasts longest counts, because a bundle holds the old and the new one while the CA is replaced.
+fn authority(connection: &Connection) -> Option<Row> {
+    let end_s = |der: &Vec<u8>| {
+        let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
+        Some(certificate.validity().not_after.timestamp())
+    };
+    let bundle = connection.config().ok()?.root_cert?;
+    let end_s = bundle.iter().filter_map(end_s).max()?;
+    let end = Time::from_s(end_s);
+    let expires_soon = end_s - chrono::Utc::now().timestamp() < CERTIFICATE_WARNING_S;
+    Some(match expires_soon {
+        true => Check::Certificates.finding(
+            format!("the kubeconfig's CA expires at {end}"),
+            "replace the CA as security/certificates.md in the manual describes",
+        ),
+        false => Check::Certificates.ok(format!("the kubeconfig's CA is valid until {end}")),
+    })
+}
