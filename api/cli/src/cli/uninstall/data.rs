@@ -1,0 +1,68 @@
+//! Deletes a server's or an agent's data. Only the entries that Reckon creates go, because the directory may be a disk with other uses.
+
+use std::fs;
+
+use anyhow::{Context, Result, bail};
+
+use super::tree;
+use crate::installation::{Part, Role, process_with_open};
+
+/// `*` stands for a number or an id.
+const OF_SERVER: &str = "access-unwritten admin.kubeconfig agent-token ballast damaged deciding fenced front-proxy.json living lock log \
+    manifests node pki received-* received-snapshot-* recovery-bundles restored scrub secret-keyring server-token settings snapshot \
+    snapshot-* snapshot-copy-* state state.current token-signing.key";
+const OF_AGENT: &str = "agent.lock cluster-name.json cni containerd containerd.d csi.json defaults.json devices.json images \
+    imported.json kept-logs kubelet logs pause.tar pki pods registries seccomp serving.pem session.json set-aside.json setting-up volumes";
+
+fn is_own(role: Role, name: &str) -> bool {
+    let known = match role {
+        Role::Server => OF_SERVER,
+        Role::Agent => OF_AGENT,
+    };
+    let suffixes = [".removed", atomic_file::TEMPORARY_SUFFIX];
+    let name = suffixes
+        .iter()
+        .fold(name, |name, it| name.trim_end_matches(it));
+    let is_id = |id: &str| id.chars().all(|c| c.is_ascii_hexdigit() || c == '-');
+    known
+        .split_whitespace()
+        .any(|it| match it.strip_suffix('*') {
+            Some(prefix) => name.strip_prefix(prefix).is_some_and(is_id),
+            None => it == name,
+        })
+}
+
+/// Returns a line for each thing that stays.
+pub fn delete(part: &Part) -> Result<Vec<String>> {
+    let shown = part.data_dir.display();
+    let directory = part.data_dir.canonicalize();
+    let directory = directory.with_context(|| format!("failed to read {shown}"))?;
+    let (mut own, other): (Vec<_>, Vec<_>) = tree::names(&directory)
+        .into_iter()
+        .partition(|name| is_own(part.role, name));
+    let is_inside =
+        |file: &std::path::Path| own.iter().any(|it| file.starts_with(directory.join(it)));
+    if let Some(process) = process_with_open(is_inside) {
+        bail!("{process} has files in {shown} open: stop it, and run this command again");
+    }
+    // So that a second run still recognizes the directory after an interruption.
+    own.sort_by_key(|name| part.role.markers().contains(&name.as_str()));
+    let mut stays = Vec::new();
+    for name in &own {
+        let mounts = tree::delete(&directory.join(name))?;
+        stays.extend(
+            mounts
+                .iter()
+                .map(|it| format!("{} is a mount, and was not entered", it.display())),
+        );
+    }
+    if !other.is_empty() {
+        stays.push(format!(
+            "{shown} has entries that are not Reckon's: {}",
+            other.join(", ")
+        ));
+    }
+    // It fails for a directory that is not empty or is a mount point, and for a link to one.
+    let _ = fs::remove_dir(&part.data_dir);
+    Ok(stays)
+}
