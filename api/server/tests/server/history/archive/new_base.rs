@@ -77,7 +77,14 @@ async fn a_restore_reads_no_event_file_before_the_newest_base() {
     for path in &earlier {
         fs::write(path, "unreadable").unwrap();
     }
-    assert_eq!(scene.chains().await.wrong.len(), earlier.len());
+    // The last one is redundant if it has only the base's own event, which depends on the events' sizes.
+    let whole = scene.chains().await;
+    let in_base = |path: &&std::path::PathBuf| first(path) >= whole.all[0].first();
+    let redundant = earlier.iter().filter(in_base).count();
+    assert_eq!(
+        (whole.wrong.len(), whole.needless.len()),
+        (earlier.len() - redundant, redundant)
+    );
     let chains = Chains::from_latest_base(&scene.archive, full.before, Moment::End).await;
     assert_eq!(chains.unwrap().wrong.len(), 0);
     options.full_history = false;
