@@ -103,7 +103,7 @@ impl Recoverability {
             "there is no continuous archive; start every server with --archive URL, or check your own backups with 'reckon backup verify'",
         )?;
         let record = record.ok_or(match view.level < VERSION_RECOVERY {
-            true => "the cluster has no recovery key; upgrade every server, and run 'reckon recovery-key create FILE'",
+            true => "the cluster has no recovery key; upgrade every server, run 'reckon upgrade finish', and then 'reckon recovery-key create FILE'",
             false => "the cluster has no recovery key; run 'reckon recovery-key create FILE'",
         })?;
         if let Some(error) = archive.error {

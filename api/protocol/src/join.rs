@@ -146,7 +146,7 @@ pub struct JoinedServer {
     /// With a token: the key file of the Secrets. Null if the answering server has none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub secrets_key: Option<Option<String>>,
-    /// With a reusable token: the answering server's cluster-wide flags.
+    /// The answering server's cluster-wide flags.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub flags: Option<Vec<String>>,
 }

@@ -33,6 +33,7 @@ pub mod routes;
 mod status;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod verify;
 
 pub use access::*;
@@ -57,4 +58,5 @@ pub use restore::*;
 pub use retention::*;
 pub use retention_policy::*;
 pub use status::*;
+pub use upgrade::*;
 pub use verify::*;

@@ -126,6 +126,8 @@ pub const ROUTES: &[Route] = &[
     route("GET", "members/{name}/history", "List a member's changes", &[Json(of::<HistoryPage>)]).query(&[LIMIT, BEFORE]),
     route("POST", "members/{name}/promote", "Make a learner a voter", &[Json(of::<MemberList>)]),
     route("POST", "members/{name}/remove", "Remove a server", &[Json(of::<MemberList>)]),
+    route("GET", "upgrade", "Get the log level and what each member supports", &[Json(of::<UpgradeStatus>)]),
+    route("POST", "upgrade/finish", "Raise the log level, which rules out a rollback", &[Json(of::<FinishedUpgrade>)]),
     route("GET", "tokens", "List the join tokens", &[Json(of::<TokenList>)]),
     route("POST", "tokens", "Create a join token", &[Json(of::<NewToken>)]).body(of::<TokenRequest>).creates(),
     route("DELETE", "tokens/{name}", "Delete a join token", &[Json(of::<Deleted>)]),

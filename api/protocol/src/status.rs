@@ -32,6 +32,9 @@ pub struct Status {
     pub fault: Option<String>,
     /// Whether its history has diverged from the majority's.
     pub fenced: bool,
+    /// Whether no leader with a majority has answered it for 5 s. Absent if false, and before 0.3.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub majority_lost: bool,
     /// Problems that do not keep it from serving.
     pub warnings: Vec<String>,
     /// The members that it knows.
@@ -50,6 +53,9 @@ pub struct Status {
     pub retention_flags: Vec<String>,
     /// The log format version.
     pub level: u32,
+    /// The highest log format version that it reads. Absent before 0.3.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub supported_level: Option<u32>,
     /// The cluster's id.
     #[serde(skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]

@@ -1,17 +1,22 @@
 //! The log format version (`level` in the log): the leader raises it to the highest version that every member supports.
 //!
 //! Learners count too. While a member does not answer, the version stays, because that member may run an older release. A new cluster with
-//! such a member starts at version 1.
+//! such a member starts at version 1. While any member has `--manual-upgrade`, only an administrator's request raises the version.
 
 use crate::{Draft, Replica};
 use bytes::Bytes;
 use eventstore::{Actor, Cause, Command, Intent};
+use futures::future::join_all;
 use seams::{NetworkError, Peer, RefusalCode};
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 
 /// The peer RPC that returns the highest level that a server supports: four bytes, little endian.
 pub const METHOD_LOG_VERSION: &str = "level";
+/// With this request body, the reply has a fifth byte, which is 1 for `--manual-upgrade`. Releases before 0.3 send no body, ignore it, and
+/// accept only four bytes. One call returns both facts, so that they cannot come from two runs of a server that is being replaced.
+const WITH_MODE: &[u8] = &[1];
 
 /// The intent of a bootstrap at the first level because a member was unreachable. It tells such a cluster from one that an earlier release
 /// created, and is a text so that every release can decode it. Frozen.
@@ -26,8 +31,24 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// Every release supports this level, including those without the RPC.
 const FIRST_LEVEL: u32 = 1;
 
-/// Raises the level when possible, while this server leads. Never returns.
-pub async fn run(replica: Replica) {
+/// What a member reports of itself.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Support {
+    /// The highest level that it reads.
+    pub level: u32,
+    /// Whether it has `--manual-upgrade`.
+    pub is_manual: bool,
+}
+
+/// Raises the level when possible, while this server leads. The future never ends. `manual_upgrade` takes effect with the call, which must
+/// therefore precede the first peer RPC that this server answers.
+pub fn run(replica: Replica, manual_upgrade: bool) -> impl Future<Output = ()> {
+    let flag = &replica.0.manual_upgrade;
+    flag.store(manual_upgrade, Ordering::SeqCst);
+    raise_when_possible(replica)
+}
+
+async fn raise_when_possible(replica: Replica) {
     loop {
         sleep(CHECK_INTERVAL).await;
         let level = replica.view().level;
@@ -37,10 +58,26 @@ pub async fn run(replica: Replica) {
         {
             continue;
         }
-        if let Some(level) = next_level(level, supported_levels(&replica).await) {
+        let members = supported_levels(&replica).await;
+        if let Some(level) = next_level(level, &members, may_be_held(&replica)) {
             raise(&replica, level).await;
         }
     }
+}
+
+/// False for a new cluster that began at the first level because a member was late: it has no previous release to return to.
+pub fn may_be_held(replica: &Replica) -> bool {
+    if replica.view().level > FIRST_LEVEL {
+        return true;
+    }
+    let Ok(Some(first)) = replica.store().recorded_at(1) else {
+        return true;
+    };
+    !is_partial_bootstrap(&first.envelope.intent)
+}
+
+pub(crate) fn is_partial_bootstrap(intent: &Intent) -> bool {
+    matches!(intent, Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP)
 }
 
 /// The first event of a cluster that this server, as the leader, creates.
@@ -48,7 +85,7 @@ pub async fn bootstrap(replica: &Replica) -> Draft {
     let cluster = replica.ids().uuid();
     let all_reported = async {
         loop {
-            if let Some(level) = common(supported_levels(replica).await) {
+            if let Some(level) = common(&supported_levels(replica).await) {
                 return level;
             }
             sleep(RETRY_INTERVAL).await;
@@ -73,26 +110,55 @@ pub async fn bootstrap(replica: &Replica) -> Draft {
 }
 
 /// Handles the level RPC.
-pub fn answer(replica: &Replica) -> Bytes {
-    Bytes::copy_from_slice(&replica.max_supported_version().to_le_bytes())
+pub fn answer(replica: &Replica, request: &[u8]) -> Bytes {
+    reply(own_support(replica), request)
+}
+
+fn reply(support: Support, request: &[u8]) -> Bytes {
+    let mode = (request == WITH_MODE).then_some(u8::from(support.is_manual));
+    Bytes::from_iter(support.level.to_le_bytes().into_iter().chain(mode))
+}
+
+fn own_support(replica: &Replica) -> Support {
+    Support {
+        level: replica.max_supported_version(),
+        is_manual: replica.0.manual_upgrade.load(Ordering::SeqCst),
+    }
 }
 
 /// The highest level that every member supports; `None` if any member's level is unknown.
-fn common(levels: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
-    let levels: Option<Vec<u32>> = levels.into_iter().collect();
+fn common(members: &[Option<Support>]) -> Option<u32> {
+    let levels: Option<Vec<u32>> = members.iter().map(|it| Some((*it)?.level)).collect();
     levels?.into_iter().min()
 }
 
-/// The level to raise the log to, if all members support a higher one.
-fn next_level(level: u32, levels: impl IntoIterator<Item = Option<u32>>) -> Option<u32> {
-    common(levels).filter(|common| *common > level)
+/// The level to raise the log to, if all members support a higher one and none holds it.
+fn next_level(level: u32, members: &[Option<Support>], may_be_held: bool) -> Option<u32> {
+    let is_held = may_be_held && members.iter().flatten().any(|it| it.is_manual);
+    common(members).filter(|common| *common > level && !is_held)
+}
+
+/// Asks all members at once, this server included. `None` for a member without a valid answer.
+pub async fn survey(replica: &Replica) -> Vec<(Peer, Option<Support>)> {
+    let mut calls = Vec::new();
+    for member in &replica.node().status().members {
+        let peer = member.peer.clone();
+        calls.push(async move {
+            let support = match peer.id == replica.node().id() {
+                true => Some(own_support(replica)),
+                false => ask(replica, &peer).await,
+            };
+            (peer, support)
+        });
+    }
+    join_all(calls).await
 }
 
 /// Checks that a member supports the log's current level; the error gives the next step. A voter that does not would stop, which
 /// could cost the cluster its majority.
 pub async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), String> {
     let level = replica.view().level;
-    match supported_level(replica, member).await {
+    match ask(replica, member).await.map(|it| it.level) {
         Some(supported) if supported >= level => Ok(()),
         Some(supported) => Err(upgrade_first(member, level, supported)),
         None => Err(format!(
@@ -105,7 +171,7 @@ pub async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), Str
 /// The advice to upgrade a member, if it reports that it cannot read the log.
 pub async fn outdated(replica: &Replica, member: &Peer) -> Option<String> {
     let level = replica.view().level;
-    let supported = supported_level(replica, member).await?;
+    let supported = ask(replica, member).await?.level;
     (supported < level).then(|| upgrade_first(member, level, supported))
 }
 
@@ -116,13 +182,14 @@ fn upgrade_first(member: &Peer, level: u32, supported: u32) -> String {
     )
 }
 
-/// The highest level that a member supports; `None` without a valid answer.
-async fn supported_level(replica: &Replica, member: &Peer) -> Option<u32> {
+/// `None` without a valid answer.
+async fn ask(replica: &Replica, member: &Peer) -> Option<Support> {
+    let request = Bytes::from_static(WITH_MODE);
     let reply = replica
         .node()
-        .call(member, METHOD_LOG_VERSION, Bytes::new(), RPC_TIMEOUT)
+        .call(member, METHOD_LOG_VERSION, request, RPC_TIMEOUT)
         .await;
-    let reported = level_from_reply(&reply);
+    let reported = support_from_reply(&reply);
     if reported.is_none() {
         let member = &member.name;
         tracing::debug!(
@@ -135,14 +202,14 @@ async fn supported_level(replica: &Replica, member: &Peer) -> Option<u32> {
 }
 
 /// The supported level of each member, this server first. Stops at the first unknown one, which already decides the result.
-async fn supported_levels(replica: &Replica) -> Vec<Option<u32>> {
+async fn supported_levels(replica: &Replica) -> Vec<Option<Support>> {
     let status = replica.node().status();
-    let mut levels = vec![Some(replica.max_supported_version())];
+    let mut levels = vec![Some(own_support(replica))];
     for member in &status.members {
         if member.peer.id == status.id {
             continue;
         }
-        let reported = supported_level(replica, &member.peer).await;
+        let reported = ask(replica, &member.peer).await;
         levels.push(reported);
         if reported.is_none() {
             break;
@@ -151,15 +218,32 @@ async fn supported_levels(replica: &Replica) -> Vec<Option<u32>> {
     levels
 }
 
-/// The level that a reply implies, if any.
-fn level_from_reply(reply: &Result<Bytes, NetworkError>) -> Option<u32> {
-    match reply {
-        Ok(bytes) => Some(u32::from_le_bytes(bytes.as_ref().try_into().ok()?)),
+/// What a reply implies, if anything.
+fn support_from_reply(reply: &Result<Bytes, NetworkError>) -> Option<Support> {
+    let (level, is_manual) = match reply {
+        Ok(bytes) => match bytes.split_first_chunk::<4>()? {
+            (level, [] | [0]) => (u32::from_le_bytes(*level), false),
+            (level, [1]) => (u32::from_le_bytes(*level), true),
+            _ => return None,
+        },
         Err(NetworkError::Refused {
             code: RefusalCode::UnknownMethod,
             ..
-        }) => Some(FIRST_LEVEL),
-        Err(_) => None,
+        }) => (FIRST_LEVEL, false),
+        Err(_) => return None,
+    };
+    Some(Support { level, is_manual })
+}
+
+/// The proposal that raises the level. Every member must support that level.
+pub fn draft(level: u32) -> Draft {
+    Draft {
+        // Uses an intent that servers of the previous level can decode.
+        intent: Intent::Reconcile {
+            what: format!("raise the log's level to {level}").into(),
+        },
+        expectations: Vec::new(),
+        command: Command::RaiseVersion { level },
     }
 }
 
@@ -167,17 +251,9 @@ async fn raise(replica: &Replica, level: u32) {
     let actor = Actor::Server {
         name: replica.name().into(),
     };
-    let draft = Draft {
-        // Uses an intent that servers of the previous level can decode.
-        intent: Intent::Reconcile {
-            what: format!("raise the log's level to {level}").into(),
-        },
-        expectations: Vec::new(),
-        command: Command::RaiseVersion { level },
-    };
     let mut request = replica.request(actor, Cause::default());
     match replica
-        .propose(&mut request, draft, Instant::now() + PROPOSE_TIMEOUT)
+        .propose(&mut request, draft(level), Instant::now() + PROPOSE_TIMEOUT)
         .await
     {
         Ok(_) => tracing::info!(level, "raised the log format version"),
@@ -209,9 +285,30 @@ mod tests {
             (1, &[], None),
         ];
         for (level, levels, next) in rows {
-            let got = next_level(*level, levels.iter().copied());
+            let members = Vec::from_iter(levels.iter().map(|it| support((*it)?, false)));
+            let got = next_level(*level, &members, true);
             assert_eq!(got, *next, "{level}, {levels:?}");
         }
+    }
+
+    fn support(level: u32, is_manual: bool) -> Option<Support> {
+        Some(Support { level, is_manual })
+    }
+
+    #[test]
+    fn any_manual_member_holds_the_level_except_in_a_new_cluster() {
+        for manual in 0..3 {
+            let members = [0, 1, 2].map(|member| support(7, member == manual));
+            assert_eq!(next_level(5, &members, true), None);
+            assert_eq!(next_level(1, &members, false), Some(7));
+        }
+    }
+
+    #[test]
+    fn a_released_peer_gets_four_bytes() {
+        let own = support(7, true).unwrap();
+        assert_eq!(reply(own, &[])[..], [7, 0, 0, 0]);
+        assert_eq!(reply(own, WITH_MODE)[..], [7, 0, 0, 0, 1]);
     }
 
     #[test]
@@ -225,12 +322,15 @@ mod tests {
         };
         let bytes = |bytes: &'static [u8]| Ok(Bytes::from_static(bytes));
         for (reply, reported) in [
-            (bytes(&[2, 0, 0, 0]), Some(2)),
+            (bytes(&[2, 0, 0, 0]), support(2, false)),
             (bytes(&[]), None),
             (bytes(&[2]), None),
-            (bytes(&[2, 0, 0, 0, 0]), None),
+            (bytes(&[7, 0, 0, 0, 0]), support(7, false)),
+            (bytes(&[7, 0, 0, 0, 1]), support(7, true)),
+            (bytes(&[7, 0, 0, 0, 2]), None),
+            (bytes(&[7, 0, 0, 0, 0, 0]), None),
             // A release that supports only level 1 does not have this RPC.
-            (refused(RefusalCode::UnknownMethod), Some(1)),
+            (refused(RefusalCode::UnknownMethod), support(1, false)),
             (refused(RefusalCode::Unavailable), None),
             (
                 Err(NetworkError::TimedOut {
@@ -240,7 +340,7 @@ mod tests {
                 None,
             ),
         ] {
-            assert_eq!(level_from_reply(&reply), reported, "{reply:?}");
+            assert_eq!(support_from_reply(&reply), reported, "{reply:?}");
         }
     }
 }

@@ -74,7 +74,7 @@ impl Handler for Peers {
             METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
                 hub.replica().forwarded(&from.name, method, body).await
             }
-            METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica())),
+            METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica(), &body)),
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
             METHOD_CALL_BACK => reachability::answer(hub.replica(), &from.name).await,
             METHOD_BUILD => Ok(builds::answer()),

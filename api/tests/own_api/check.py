@@ -21,7 +21,7 @@ API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
 ANSWERS = API / "tests/data/released/242065c4.answers.jsonl"
 # What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access"}
+NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"}
 NEW_ROUTES = {
     "GET /reckon/v1/openapi.json",
     "GET /reckon/v1/backup/recovery",
@@ -34,6 +34,8 @@ NEW_ROUTES = {
     "GET /reckon/v1/rights",
     "POST /reckon/v1/plan",
     "POST /reckon/v1/source-audit",
+    "GET /reckon/v1/upgrade",
+    "POST /reckon/v1/upgrade/finish",
 }
 
 

@@ -93,6 +93,9 @@ pub const ROUTES: &[Route] = &[
     route("GET", "members/*/history", Cluster("get", "members/history")),
     route("POST", "members/*/promote", Cluster("update", "members")),
     route("POST", "members/*/remove", Cluster("delete", "members")),
+    route("GET", "upgrade", Cluster("get", "status")),
+    // It cannot be undone.
+    route("POST", "upgrade/finish", Administrator),
     route("GET", "tokens", Cluster("list", "tokens")),
     route("POST", "tokens", Cluster("create", "tokens")),
     route("DELETE", "tokens/*", Cluster("delete", "tokens")),

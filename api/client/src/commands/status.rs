@@ -1,6 +1,6 @@
 //! `reckon status`: asks each server for its own status, so that a partition between servers does not hide any of them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -16,6 +16,10 @@ use crate::rest::{RequestError, members};
 const COLUMNS: [&str; 8] = [
     "NAME", "ROLE", "TERM", "REVISION", "APPLIED", "DIGEST", "VERSION", "COMMIT",
 ];
+const RECOVERY_ADVICE: &str = "\
+Start the missing servers, or repair the network between them. If a majority is lost for good, stop the remaining servers and run \
+'reckon server --inspect --data-dir DIR' on each.
+Then follow docs/operate/recovery.md, which is installed as /usr/share/doc/reckon/operate/recovery.md.";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -116,6 +120,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 fn summary(members: Vec<Report>) -> Summary {
     let statuses = members.iter().filter_map(Report::status);
     let term = statuses.clone().map(|status| status.term).max();
+    // A follower goes on naming a dead leader, and this command may be unable to reach the other members by design.
+    let is_majority_lost = statuses.clone().all(|status| status.majority_lost);
     let latest = statuses.filter(|status| Some(status.term) == term);
     let leader = latest.clone().find_map(|status| status.leader.clone());
     let known = latest
@@ -132,7 +138,7 @@ fn summary(members: Vec<Report>) -> Summary {
         recovery: recovery(&members, leader.as_deref()),
         leader,
         term,
-        majority: majority(&members, known),
+        majority: !is_majority_lost && majority(&members, known),
         silent,
         members,
     }
@@ -211,11 +217,25 @@ fn text(summary: &Summary) -> String {
     let furthest = statuses.max_by_key(|status| status.revision);
     if furthest.is_none() {
         note("No server gave its status, so the cluster's health is unknown.");
-    } else if leader.is_none() {
-        note("No leader: writes wait until a majority of the servers is up.");
+        let is_rejected = |it: &Report| matches!(it, Report::Failed(it) if it.rejected);
+        if !summary.members.iter().any(is_rejected) {
+            note(&format!(
+                "A virtual IP does not answer without a majority, so try a server's own address. {RECOVERY_ADVICE}"
+            ));
+        }
     } else if !summary.majority {
         // A leader that has lost its followers still reports itself as the leader.
-        note("No majority of the servers is reachable: writes wait until quorum is restored.");
+        note("No majority of the servers is reachable: writes fail until quorum is restored.");
+        note(RECOVERY_ADVICE);
+    } else if leader.is_none() {
+        // Behind a load balancer, this command cannot tell an election from the loss of the other servers.
+        note("No leader: writes fail until a majority of the servers elects one.");
+        note(&format!(
+            "If this lasts, there is no majority. {RECOVERY_ADVICE}"
+        ));
+    }
+    if let Some(upgrade) = upgrade_note(summary) {
+        note(&upgrade);
     }
     if let Some(reach) = furthest.and_then(reach) {
         note(&reach);
@@ -267,6 +287,24 @@ fn text(summary: &Summary) -> String {
     text
 }
 
+/// Present while the servers' versions differ, or the log level is below what one of them supports.
+fn upgrade_note(summary: &Summary) -> Option<String> {
+    let statuses = summary.members.iter().filter_map(Report::status);
+    let level = statuses.clone().map(|it| it.level).max()?;
+    let supported = statuses.clone().filter_map(|it| it.supported_level).max()?;
+    let versions = BTreeSet::from_iter(statuses.map(|it| &it.build.version));
+    let cause = if versions.len() > 1 {
+        "the servers run different versions".to_owned()
+    } else if (1..supported).contains(&level) {
+        format!("the log level is {level}, and can rise to {supported}")
+    } else {
+        return None;
+    };
+    Some(format!(
+        "An upgrade is unfinished: {cause}. See 'reckon upgrade status'."
+    ))
+}
+
 /// How far back history can be read, if some of it was pruned.
 fn reach(status: &Status) -> Option<String> {
     let kept = retention::kept_from(status.horizon, &status.horizons);
@@ -290,6 +328,7 @@ fn row(member: &Report, leader: Option<&str>) -> Vec<String> {
         Report::Failed(_) => "unreachable",
         Report::Answered(status) if status.fenced => "fenced",
         Report::Answered(_) if leader == Some(member.name()) => "leader",
+        Report::Answered(status) if status.role == "learner" => "learner",
         Report::Answered(_) => "follower",
     };
     let mut row = vec![member.name().to_owned(), role.to_owned()];
@@ -346,6 +385,26 @@ mod tests {
         assert_eq!(Vec::from_iter(rows), expected);
         let released = json!({"name": "b", "digest": "d", "version": null, "commit": null});
         assert_eq!(json!(status)["members"][1], released);
+    }
+
+    #[test]
+    fn a_server_without_a_majority_points_to_the_recovery_page() {
+        let down = |name| json!({"name": name, "error": "refused"});
+        let up = |name, leader: Option<&str>| json!({"name": name, "leader": leader});
+        let cut_off = |name| json!({"name": name, "leader": "a", "majorityLost": true});
+        for (servers, is_lost, has_advice) in [
+            (vec![up("a", Some("a")), down("b"), down("c")], true, true),
+            (vec![up("a", None), down("b"), down("c")], true, true),
+            (vec![up("a", None), up("b", None), down("c")], false, true),
+            (vec![down("a")], false, true),
+            (vec![cut_off("b")], true, true),
+            (vec![up("a", Some("a")), cut_off("b")], false, false),
+            (vec![up("a", Some("a")), up("b", None)], false, false),
+        ] {
+            let text = text(&summary(servers));
+            assert_eq!(text.contains("No majority"), is_lost, "{text}");
+            assert_eq!(text.contains(RECOVERY_ADVICE), has_advice, "{text}");
+        }
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The retention policy that a cluster records when it is created empty.
 
-use crate::log_version::PARTIAL_BOOTSTRAP;
+use crate::log_version::is_partial_bootstrap;
 use crate::{Draft, ProposeError, Replica};
 use eventstore::{
     Actor, Cause, Command, EventKind, Intent, Key, Retain, RetentionPolicy, VERSION_RETENTION,
@@ -75,8 +75,7 @@ fn is_due(replica: &Replica) -> Result<bool, ProposeError> {
         // Damage in old history must not keep the leader from repairing the system objects.
         Ok(None) | Err(_) => return Ok(false),
     };
-    let is_partial =
-        matches!(&first.intent, Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP);
+    let is_partial = is_partial_bootstrap(&first.intent);
     Ok(matches!(
         first.happened,
         EventKind::Bootstrapped { cluster, level }

@@ -17,26 +17,25 @@ pub(crate) fn answer() -> Bytes {
 
 /// Members that do not answer the leader are not asked, so that they do not delay the list.
 pub(super) async fn add(replica: &Replica, members: &mut [Member]) {
-    let mut calls = Vec::new();
-    for member in members {
-        if member.id == replica.node().id() {
-            member.build = history::own_build();
-        } else if member.answers == Some(true) {
-            calls
-                .push(async move { member.build = ask(replica, member).await.unwrap_or_default() });
-        }
-    }
-    join_all(calls).await;
+    let is_asked = |it: &&mut Member| it.id == replica.node().id() || it.answers == Some(true);
+    let calls = members.iter_mut().filter(is_asked).map(|it| async move {
+        let peer = Peer {
+            id: it.id,
+            name: it.name.clone(),
+            address: it.address.clone(),
+        };
+        it.build = of(replica, &peer).await;
+    });
+    join_all(Vec::from_iter(calls)).await;
 }
 
-async fn ask(replica: &Replica, member: &Member) -> Option<Build> {
-    let peer = Peer {
-        id: member.id,
-        name: member.name.clone(),
-        address: member.address.clone(),
-    };
-    let called = replica
-        .node()
-        .call(&peer, METHOD_BUILD, Bytes::new(), TIMEOUT);
-    serde_json::from_slice(&called.await.ok()?).ok()
+/// Empty if the member does not tell.
+pub(super) async fn of(replica: &Replica, member: &Peer) -> Build {
+    let node = replica.node();
+    if member.id == node.id() {
+        return history::own_build();
+    }
+    let reply = node.call(member, METHOD_BUILD, Bytes::new(), TIMEOUT).await;
+    let build = reply.ok().and_then(|it| serde_json::from_slice(&it).ok());
+    build.unwrap_or_default()
 }

@@ -10,6 +10,7 @@ pub(crate) mod reachability;
 mod revocations;
 mod settings;
 mod tokens;
+mod upgrade;
 pub(crate) mod write;
 
 use apiserver::Routes;
@@ -42,7 +43,7 @@ const VOTERS_MAX: usize = 9;
 /// Between two looks at whether an act has been carried out.
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
-/// Serves membership, joins, tokens and certificates.
+/// Serves membership, upgrades, joins, tokens and certificates.
 pub(crate) struct MemberRoutes(pub Settings);
 
 impl Routes for MemberRoutes {
@@ -57,6 +58,8 @@ impl Routes for MemberRoutes {
             "/reckon/v1/servers",
             "/reckon/v1/tokens",
             "/reckon/v1/tokens/",
+            "/reckon/v1/upgrade",
+            "/reckon/v1/upgrade/finish",
         ]
     }
 
@@ -99,9 +102,12 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("create", ["certificates"]) => certificates::create(call, settings).await,
         ("get", ["revocations"]) => revocations::list(call, settings).await,
         ("create", ["revocations"]) => revocations::create(call, settings).await,
+        ("get", ["upgrade"]) => Ok(upgrade::status(call).await),
+        ("create", ["upgrade", "finish"]) => upgrade::finish(call).await,
         (
             _,
-            ["ca" | "join" | "members" | "servers" | "tokens" | "certificates" | "revocations"],
+            ["ca" | "join" | "members" | "servers" | "tokens" | "certificates" | "revocations"]
+            | ["upgrade", ..],
         ) => Err(StatusError::method_not_allowed()),
         _ => Err(StatusError::no_such_path()),
     }

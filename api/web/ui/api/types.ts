@@ -1133,6 +1133,24 @@ export interface FieldChange {
 }
 
 /**
+ * The result of finishing an upgrade.
+ */
+export interface FinishedUpgrade {
+  /**
+   * The log format version before the request.
+   */
+  previousLevel: number;
+  /**
+   * The log format version now.
+   */
+  level: number;
+  /**
+   * The event that raised it. Absent if nothing was changed.
+   */
+  revision?: number | null;
+}
+
+/**
  * Counts of controllers' routine changes.
  */
 export interface Folded {
@@ -1429,7 +1447,7 @@ export interface JoinedServer {
    */
   secretsKey?: string | null;
   /**
-   * With a reusable token: the answering server's cluster-wide flags.
+   * The answering server's cluster-wide flags.
    */
   flags?: string[] | null;
 }
@@ -3226,6 +3244,10 @@ export interface Status {
    */
   fenced: boolean;
   /**
+   * Whether no leader with a majority has answered it for 5 s. Absent if false, and before 0.3.
+   */
+  majorityLost?: boolean;
+  /**
    * Problems that do not keep it from serving.
    */
   warnings: string[];
@@ -3259,6 +3281,10 @@ export interface Status {
    * The log format version.
    */
   level: number;
+  /**
+   * The highest log format version that it reads. Absent before 0.3.
+   */
+  supportedLevel?: number | null;
   /**
    * The cluster's id.
    */
@@ -3517,6 +3543,50 @@ export interface UndoSelection {
    * Undoes what has no conflict. Otherwise a conflict stops the whole undo.
    */
   skipConflicts?: boolean;
+}
+
+/**
+ * A member's part in an upgrade.
+ */
+export interface UpgradeServer {
+  /**
+   * Its name.
+   */
+  name: string;
+  /**
+   * The highest log format version that it reads. Null if it did not answer.
+   */
+  supportedLevel: number | null;
+  /**
+   * Whether it runs with `--manual-upgrade`.
+   */
+  manualUpgrade: boolean;
+  /**
+   * The program's version. Absent if unknown, as for a server before 0.3.
+   */
+  version?: string | null;
+  /**
+   * The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.
+   */
+  commit?: string | null;
+}
+
+/**
+ * The log level, and what each member supports. A server answers without a leader too.
+ */
+export interface UpgradeStatus {
+  /**
+   * The log format version.
+   */
+  level: number;
+  /**
+   * Whether `--manual-upgrade` on a member that answered keeps the level from rising by itself.
+   */
+  held: boolean;
+  /**
+   * The members, learners included.
+   */
+  servers: UpgradeServer[];
 }
 
 /**

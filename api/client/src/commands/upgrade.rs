@@ -1,0 +1,151 @@
+//! `reckon upgrade status` and `reckon upgrade finish`: the progress of a rolling upgrade, and the step that ends the chance of a rollback.
+
+mod progress;
+
+use std::process::ExitCode;
+
+use anyhow::{Result, bail};
+use http::{Method, StatusCode};
+use protocol::{FinishedUpgrade, Received, UpgradeServer, UpgradeStatus};
+
+use crate::connection::Connection;
+use crate::output;
+use crate::rest::members::{self, Member};
+use crate::rest::{Client, RequestError};
+use progress::{Agent, Progress, RELEASE_0_1, RELEASE_0_2};
+
+#[derive(clap::Args)]
+pub struct Args {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(clap::Subcommand)]
+enum Command {
+    /// Show the version of each server and agent, the log level, and the next step
+    #[command(after_help = "\
+Examples:
+  reckon upgrade status
+  reckon upgrade status -o json
+
+Works before, during and after an upgrade, also with servers of earlier releases. The exit code is non-zero if no server responds.")]
+    Status(Connection),
+    /// Raise the log level that --manual-upgrade holds. After this, no server can be rolled back
+    #[command(after_help = "\
+Examples:
+  reckon upgrade finish
+
+For cluster administrators. Refused while a server runs an earlier release or does not answer. Agents of an earlier release do not prevent it, \
+because they do not read the log. Running it again changes nothing.")]
+    Finish(Connection),
+}
+
+pub async fn run(args: Args) -> Result<ExitCode> {
+    match args.command {
+        Command::Status(connection) => {
+            let progress = progress(&connection.client()?).await?;
+            output::print(connection.output, &progress, || progress.text())?;
+        }
+        Command::Finish(connection) => finish(&connection).await?,
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+async fn finish(connection: &Connection) -> Result<()> {
+    let client = connection.client()?;
+    let answer = client.ask(Method::POST, "/reckon/v1/upgrade/finish").await;
+    let finished: Received<FinishedUpgrade> = match answer {
+        Err(RequestError::Rejected {
+            code: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
+            ..
+        }) => bail!(
+            "cannot finish the upgrade: the server that answered runs a release before 0.3; see 'reckon upgrade status'"
+        ),
+        answer => answer?,
+    };
+    let (from, to) = (finished.previous_level, finished.level);
+    output::print(connection.output, &finished, || match finished.revision {
+        Some(revision) => format!(
+            "Raised the log level from {from} to {to} at revision {revision}.\n\
+             There is no way back: the previous release cannot read the servers' data or new backups.\n"
+        ),
+        None => format!("The log level is already {to}; nothing changed.\n"),
+    })?;
+    // The level has risen, so a failure to list the agents must not fail the command.
+    let old = progress(&client).await.map(|it| it.old_agents());
+    if let Some(old) = old.ok().filter(|it| !it.is_empty()) {
+        output::eprint_line(&format!(
+            "Warning: these agents still run an earlier release, and keep working until you upgrade them: {}",
+            output::escape(&progress::list(&old))
+        ));
+    }
+    Ok(())
+}
+
+async fn progress(client: &Client) -> Result<Progress> {
+    let (status, agents) = tokio::join!(servers(client), agents(client));
+    let agents = agents.map_err(|error| error.to_string());
+    let own_version = types::build::current().version;
+    Ok(Progress::new(status?, agents, own_version))
+}
+
+/// Prefers a server's report, because servers reach members that this client may not, as behind a load balancer.
+async fn servers(client: &Client) -> Result<UpgradeStatus> {
+    let members = members::discover(client).await?;
+    let answered = members.iter().filter_map(|member| {
+        let status = member.status.as_ref().ok()?;
+        Some((&member.server, status))
+    });
+    let answered = Vec::from_iter(answered);
+    let Some(level) = answered.iter().map(|(_, status)| status.level).max() else {
+        let failures = members.iter().filter_map(|it| it.status.as_ref().err());
+        let failures = Vec::from_iter(failures.map(ToString::to_string));
+        bail!("no server gave its status: {}", failures.join("; "));
+    };
+    let upgraded = answered.iter().filter(|it| it.1.supported_level.is_some());
+    if let Some((server, _)) = upgraded.max_by_key(|(_, status)| status.applied) {
+        let status: UpgradeStatus = server.read("/reckon/v1/upgrade").await?;
+        return Ok(UpgradeStatus {
+            level: level.max(status.level),
+            ..status
+        });
+    }
+    // The kubeconfig may name former members.
+    let newest = answered.iter().max_by_key(|(_, status)| status.applied);
+    let current = newest.map_or(&[][..], |(_, status)| &status.members[..]);
+    let is_current =
+        |it: &&Member| current.is_empty() || current.iter().any(|peer| peer.name == it.server.name);
+    Ok(UpgradeStatus {
+        level,
+        held: false,
+        servers: members
+            .iter()
+            .filter(is_current)
+            .map(early_server)
+            .collect(),
+    })
+}
+
+/// A server before 0.3 reports neither its version nor its highest level. Only 0.2 reports the encryption of Secrets.
+fn early_server(member: &Member) -> UpgradeServer {
+    let status = member.status.as_ref().ok();
+    UpgradeServer {
+        name: member.server.name.clone(),
+        supported_level: status.map(|status| match status.secrets {
+            Some(_) => RELEASE_0_2.1,
+            None => RELEASE_0_1.1,
+        }),
+        ..UpgradeServer::default()
+    }
+}
+
+async fn agents(client: &Client) -> Result<Vec<Agent>, RequestError> {
+    let mut agents = Vec::new();
+    let mut visit = |page: serde_json::Value| {
+        let nodes = page["items"].as_array().into_iter().flatten();
+        agents.extend(nodes.filter_map(Agent::of_node));
+    };
+    let listed = client.pages("/api/v1/nodes?", "application/json", &mut visit);
+    listed.await?;
+    Ok(agents)
+}
