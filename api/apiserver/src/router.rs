@@ -301,7 +301,10 @@ impl Api {
                 .metrics
                 .answered(state.catalogs(), info.verb, resource, reply.code, took);
             let mut response = reply.into_response(&audit_id, gzip);
-            if let Some(seconds) = error.as_ref().and_then(response::retry_after) {
+            // kubectl would repeat the request ten times in silence.
+            if let Some(seconds) = error.as_ref().and_then(response::retry_after)
+                && !state.replica().is_majority_lost()
+            {
                 response.headers_mut().insert(header::RETRY_AFTER, seconds);
             }
             if info.long_running() && response.status().is_success() {

@@ -19,6 +19,7 @@ pub mod keys;
 mod leadership;
 pub mod log_version;
 mod machine;
+pub mod majority;
 pub mod membership;
 pub mod packing;
 pub mod pins;

@@ -2,6 +2,7 @@
 //!
 //! The outcome is read from the log and never from a reply, so sending the same id again is always safe.
 
+use crate::majority::{NEXT_STEP, NO_MAJORITY, SENT_WRITE_WAIT};
 use crate::queue::SendError;
 use crate::{Draft, ProposeError, Replica, Request};
 use eventstore::{
@@ -10,9 +11,10 @@ use eventstore::{
 };
 use eventstore_disk::{ProposalResult, ReadError, StoreError};
 use seams::Peer;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
 
 /// The bounds of the back-off between attempts to reach a leader.
 const RETRY_MIN: Duration = Duration::from_millis(10);
@@ -134,6 +136,19 @@ impl Replica {
             let why = format!("{} is lagging behind the other servers: {why}", self.name());
             return Err(ProposeError::Unavailable(why));
         }
+        let is_from_client = matches!(proposal.actor, Actor::User { .. });
+        // An attempt that was sent before may still be applied, so only a new one can be refused.
+        if is_from_client && is_new && !self.wait_for_majority(deadline).await {
+            let why = format!("nothing was changed, because {NO_MAJORITY}; {NEXT_STEP}");
+            return Err(ProposeError::Unavailable(why));
+        }
+        let mut timed_out = pin!(async {
+            tokio::select! {
+                biased;
+                () = sleep_until(deadline) => {}
+                () = self.majority_lost_for(SENT_WRITE_WAIT), if is_from_client => {}
+            }
+        });
         let id = proposal.id;
         let encoded = encode_large(proposal, proposal.command.body_bytes());
         if encoded.len() > Proposal::MAX_BYTES {
@@ -167,7 +182,7 @@ impl Replica {
                     Err(failure) => failure,
                 },
                 // The send was in flight, so a leader may have queued it.
-                () = tokio::time::sleep_until(deadline) => return Err(ProposeError::Unknown(id.uuid)),
+                () = &mut timed_out => return Err(ProposeError::Unknown(id.uuid)),
             };
             match failure {
                 SendFailure::Busy if !*lost => {
@@ -184,7 +199,7 @@ impl Replica {
                 applied = waiter.wait() => return applied.map_err(|error| unreadable(id, &error)),
                 () = sleep(pause) => {}
                 () = self.wait_for_leader_after(term) => {}
-                () = tokio::time::sleep_until(deadline) => return Err(self.deadline_error(*lost, id)),
+                () = &mut timed_out => return Err(self.deadline_error(*lost, id)),
             }
             pause = (pause * 2).min(RETRY_MAX);
         }

@@ -4,6 +4,7 @@ use crate::config::DiskReserve;
 use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
 use crate::forward::Forward;
+use crate::majority::{MajorityLost, NEXT_STEP, NO_MAJORITY};
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild_status::Rebuild;
@@ -17,7 +18,7 @@ use eventstore_disk::Store;
 use raft::Node;
 use seams::Seams;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 use uuid::Uuid;
@@ -39,6 +40,8 @@ pub(crate) struct Inner {
     forward: Forward,
     ids: IdGenerator,
     max_supported_version: u32,
+    /// Whether this server has `--manual-upgrade`.
+    pub(crate) manual_upgrade: AtomicBool,
     snapshots_installed: Arc<AtomicU64>,
     outcomes: ProposalStats,
     pub fence: Fence,
@@ -47,6 +50,7 @@ pub(crate) struct Inner {
     disk_monitor: DiskMonitor,
     pins: Pins,
     retention: RetentionState,
+    pub(crate) majority_lost: MajorityLost,
     pub(crate) scrub: Scrub,
     pub(crate) rebuild: Rebuild,
     /// Unix time. `i64::MAX` without a certificate, as in the simulation.
@@ -110,6 +114,7 @@ impl Replica {
             forward,
             ids,
             max_supported_version,
+            manual_upgrade: AtomicBool::new(false),
             snapshots_installed,
             outcomes: ProposalStats::default(),
             fence,
@@ -118,6 +123,7 @@ impl Replica {
             disk_monitor,
             pins: Pins::default(),
             retention: RetentionState::default(),
+            majority_lost: MajorityLost::default(),
             scrub,
             rebuild,
             certificate_expiry_s: AtomicI64::new(i64::MAX),
@@ -216,12 +222,18 @@ impl Replica {
         if let Some(why) = self.fenced() {
             return Err(Unavailable(why.to_string()));
         }
+        if !self.wait_for_majority(deadline).await {
+            return Err(Unavailable(format!("{NO_MAJORITY}; {NEXT_STEP}")));
+        }
         let confirmed = async {
             self.0
                 .node
                 .read_index()
                 .await
-                .map_err(|error| Unavailable(error.to_string()))?;
+                .map_err(|error| match error {
+                    raft::ReadError::NoLeader(_) => Unavailable(format!("{error}; {NEXT_STEP}")),
+                    error => Unavailable(error.to_string()),
+                })?;
             Ok(self.0.store.view())
         };
         timeout_at(deadline, confirmed).await.unwrap_or_else(|_| {

@@ -12,9 +12,9 @@ const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// What a caller names its request.
 const CUT_OFF: &str = "asked-by-a-script-1";
 
-#[test]
-fn one_server_refuses_in_time_and_tells_outcomes_later() {
-    let mut cluster = Cluster::start(Options {
+/// A cluster whose followers have just been killed, and its leader's number.
+fn leader_alone() -> (Cluster, u16) {
+    let cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
         flags: &["--no-restart"],
@@ -27,6 +27,12 @@ fn one_server_refuses_in_time_and_tells_outcomes_later() {
         .map(|other| format!("server-{other}"))
         .collect();
     cluster.kill_9(&[&others[0], &others[1]]);
+    (cluster, number)
+}
+
+#[test]
+fn one_server_refuses_within_seconds() {
+    let (mut cluster, number) = leader_alone();
     let api = cluster.api(number);
 
     let began = Instant::now();
@@ -60,7 +66,53 @@ fn one_server_refuses_in_time_and_tells_outcomes_later() {
         status.status.success() && said.contains("No majority"),
         "{said}"
     );
+    for step in ["operate/recovery.md", "reckon server --inspect"] {
+        assert!(said.contains(step), "{said}");
+    }
 
+    let context = format!("--context=server-{number}");
+    for request in [&["get", "configmaps"][..], &["create", "configmap", "new"]] {
+        let began = Instant::now();
+        let said = said_by(&cluster.kubectl_with(&[request, &[&context]].concat(), ""));
+        assert!(said.contains("run 'reckon status'"), "{said}");
+        let took = began.elapsed();
+        assert!(took < Duration::from_secs(10), "{request:?}: {took:?}");
+    }
+
+    cluster.stop();
+    cluster.up();
+    assert_eq!(cluster.api(1).get(&format!("{MAPS}/new")).code, 404);
+    cluster.stop();
+}
+
+/// A follower goes on naming its dead leader.
+#[test]
+fn a_lone_follower_says_that_there_is_no_majority() {
+    let mut cluster = Cluster::start(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--no-restart"],
+    });
+    cluster.lead("server-2");
+    let minified = cluster.kubectl(&["config", "view", "--minify", "--raw"]);
+    let only_server_1 = cluster.path("server-1.kubeconfig");
+    std::fs::write(&only_server_1, minified).unwrap();
+    cluster.kill_9(&["server-2", "server-3"]);
+
+    let began = Instant::now();
+    let said = said_by(&cluster.kubectl_with(&["get", "configmaps"], ""));
+    assert!(said.contains("run 'reckon status'"), "{said}");
+    assert!(began.elapsed() < Duration::from_secs(20), "{said}");
+    let flag = format!("--kubeconfig={}", only_server_1.display());
+    let said = said_by(&cluster.reckon(&["status", &flag]));
+    assert!(said.contains("No majority"), "{said}");
+    cluster.stop();
+}
+
+#[test]
+fn outcomes_of_writes_without_a_majority_are_told_later() {
+    let (mut cluster, number) = leader_alone();
+    let (api, leader) = (cluster.api(number), format!("server-{number}"));
     let map = json!({"metadata": {"name": "unknown"}, "data": {"a": "b"}}).to_string();
     let path = format!("{MAPS}?timeout=2s");
     let write = api
