@@ -28,7 +28,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 /// Certificates of servers carry this organisation.
-pub const SERVERS_GROUP: &str = "system:reckon:servers";
+pub const SERVERS_GROUP: &str = checkpoint::SERVERS_GROUP;
 /// Certificates of nodes carry this organisation, and the node's name behind this prefix as their common name.
 pub const NODES_GROUP: &str = "system:nodes";
 pub const NODE_USER_PREFIX: &str = "system:node:";
@@ -148,10 +148,11 @@ impl Authority {
         &self,
         request_pem: &str,
         name: &str,
-        host: &str,
+        hosts: &[&str],
         now: Now,
     ) -> Result<Signed, String> {
-        let mut names = vec![name.to_owned(), host.to_owned()];
+        let mut names = vec![name.to_owned()];
+        names.extend(hosts.iter().map(|host| (*host).to_owned()));
         names.extend(SERVED_NAMES.map(str::to_owned));
         names.sort();
         names.dedup();

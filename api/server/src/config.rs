@@ -24,6 +24,7 @@ pub struct Config {
     pub listen: SocketAddr,
     /// `host:port` under which the other members and agents reach it.
     pub advertise: String,
+    pub virtual_ip: Option<VirtualIp>,
     /// All members of a new cluster, this one included; looked at only when `data_dir` is empty. None for a server that joins.
     pub initial_cluster: Vec<Member>,
     /// What the cluster said when this server joined it; needed only when `data_dir` is empty.
@@ -62,6 +63,10 @@ pub struct Config {
     pub disk_reserve: DiskReserve,
     /// The bytes a second that the background check of stored data reads. Zero turns it off.
     pub scrub_rate: u64,
+    /// Whether the log's level waits for `reckon upgrade finish`.
+    pub manual_upgrade: bool,
+    /// The directory whose manifests are applied at the start and on change.
+    pub manifests_dir: Option<PathBuf>,
     /// The highest level of the log that this server reads: this program's own, but in tests of upgrades.
     pub max_supported_version: u32,
     /// Outcomes of proposals kept in memory; older ones are read from the disk.
@@ -71,6 +76,14 @@ pub struct Config {
     pub recovery: Option<ServerSettings>,
     /// Makes this a read-only server, whose controllers and other writers of objects do not run.
     pub mirror: Option<Arc<dyn Mirror>>,
+}
+
+/// The address that the leader holds.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VirtualIp {
+    pub address: IpAddr,
+    /// None: the interface whose subnet contains the address.
+    pub interface: Option<String>,
 }
 
 /// What runs in a read-only server.
@@ -138,6 +151,12 @@ impl Config {
     /// Room for 1,024 nodes of a /24 each.
     pub const CLUSTER_CIDR: &str = "10.44.0.0/14";
 
+    /// The virtual IP with this server's port.
+    pub fn virtual_address(&self) -> Option<SocketAddr> {
+        let address = self.virtual_ip.as_ref()?.address;
+        Some(SocketAddr::new(address, self.listen.port()))
+    }
+
     pub(crate) fn identity_files(&self) -> IdentityFiles {
         IdentityFiles {
             ca: self.ca.clone(),
@@ -187,16 +206,19 @@ impl Config {
         let ranges = pods
             .into_iter()
             .chain(services.map(|own| ("service-cidr", own)));
+        let virtual_ip = self.virtual_ip.as_ref();
         let all = archive
             .into_iter()
             .chain(expiry)
             .chain(kept)
             .chain(reserve)
-            .chain(ranges);
+            .chain(ranges)
+            .chain(virtual_ip.map(|own| ("virtual-ip", own.address.to_string())));
         let tokens = self.security.service_accounts.flags().into_iter();
         all.chain(numbers)
             .map(|(flag, value)| format!("--{flag}={value}"))
             .chain(tokens.map(|(flag, value)| format!("{flag}={value}")))
+            .chain(self.manual_upgrade.then(|| "--manual-upgrade".to_owned()))
             .chain((!self.load_balancer).then(|| "--no-load-balancer".to_owned()))
             .chain((!self.default_storage_class).then(|| "--no-default-storage-class".to_owned()))
             .collect()
@@ -306,6 +328,9 @@ mod tests {
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
+            manual_upgrade: false,
+            manifests_dir: None,
+            virtual_ip: None,
             security: SecurityConfig::default(),
             recovery: None,
             mirror: None,

@@ -11,6 +11,7 @@ pub mod controller_loop;
 mod credentials;
 pub mod listener;
 pub mod log;
+pub mod manifests;
 mod members;
 mod metrics;
 pub mod peers;
@@ -18,6 +19,7 @@ mod plan;
 mod readiness;
 mod recovery;
 pub mod server;
+mod virtual_ip;
 mod webhook_client;
 
 pub use config::Config;

@@ -7,12 +7,14 @@ use crate::log::Log;
 use crate::members::{self, MemberRoutes, reachability};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
+use crate::virtual_ip::Holder;
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation, bootstrap, recovery};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::Origin;
 use apiserver::{Api, Extensions, Settings};
+use futures::future::OptionFuture;
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::{FirstStartError, begin};
@@ -142,6 +144,8 @@ pub async fn run_on(
     let identity = tls::Identity::read(&config.identity_files())?;
     let admission = security::admission_config::Settings::read(&config.security)
         .map_err(RunError::Configuration)?;
+    let holder = OptionFuture::from(config.virtual_ip.as_ref().map(Holder::open)).await;
+    let holder = holder.transpose().map_err(RunError::Configuration)?;
     let mut background = Vec::new();
     let front_proxy = config.security.authentication.front_proxy.as_ref();
     let front_proxy =
@@ -212,6 +216,7 @@ pub async fn run_on(
     let removed = revocation::removed::run(parts.replica.clone(), parts.connections.clone());
     background.extend([
         credentials.start(identity),
+        tasks::spawn("majority", replica::majority::run(parts.replica.clone())),
         tasks::spawn("removed-member-revocation", removed),
         tasks::spawn(
             "certificate-expiry",
@@ -258,6 +263,7 @@ pub async fn run_on(
         ))
         .abort_handle(),
     );
+    let holding = holder.map(|holder| holder.start(parts.replica.clone(), drain.clone()));
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
@@ -280,6 +286,9 @@ pub async fn run_on(
             tracing::warn!(%error, "failed to shut down cleanly; the next start replays the log")
         }
         Err(_) => tracing::warn!("timed out shutting down; the next start replays the log"),
+    }
+    if let Some(holding) = holding {
+        holding.stop().await;
     }
     accepting.abort();
     background.iter().for_each(AbortHandle::abort);
@@ -376,6 +385,7 @@ impl Parts {
             trust: trust.clone(),
             connections: connections.clone(),
             flags: config.flags(),
+            virtual_address: config.virtual_address(),
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
         let mut background = Vec::new();
@@ -435,7 +445,13 @@ impl Parts {
             extensions.routes.push(Box::new(DiscoveryRoutes(accounts)));
             extensions.routes.push(Box::new(KeyRoutes));
         }
+        let manifests = crate::manifests::Metrics::default();
+        extensions.collectors.push(Box::new(manifests.clone()));
         let api = Api::new(registry.clone(), settings, extensions);
+        if let Some(root) = config.manifests_dir.clone() {
+            let task = crate::manifests::run(api.clone(), root, config.data_dir.clone(), manifests);
+            background.push(tasks::spawn("manifests", task));
+        }
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
         background.extend([
             tasks::spawn(
@@ -445,7 +461,10 @@ impl Parts {
             tasks::spawn("membership", reconcile::run(replica.clone())),
             tasks::spawn("clock", replica::clock::run(replica.clone())),
             tasks::spawn("reachability", reachability::run(replica.clone())),
-            tasks::spawn("log-level", log_version::run(replica.clone())),
+            tasks::spawn(
+                "log-level",
+                log_version::run(replica.clone(), config.manual_upgrade),
+            ),
             tasks::spawn("retention", compaction::run(replica.clone())),
             tasks::spawn("namespace-budgets", budget::run(replica.clone())),
             tasks::spawn("pruning", compaction::prune(replica.clone())),

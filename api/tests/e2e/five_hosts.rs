@@ -8,14 +8,15 @@ mod streams;
 mod traffic;
 
 use std::fs;
-use std::net::SocketAddr;
+use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::time::Instant;
 
 use crate::cluster::{reckon, run, said_by};
 use crate::hosts::{Hosts, succeed};
+use crate::virtual_ip::failover;
 use crate::wait;
-use install::{AGENTS, PROCESS, SERVERS};
+use install::{AGENTS, PROCESS, SERVERS, VIRTUAL_IP};
 use queries::{cluster_ip, containers, names, node_ports, pods, prints, remote_replica, text};
 use traffic::{DATA, MESSAGE, READ, Traffic, UPDATED, get};
 
@@ -93,18 +94,27 @@ fn the_guestbook_runs_on_five_hosts() {
     hosts.kubectl(&["delete", "pod", "client", "--timeout=60s"]);
     assert_eq!(containers(hosts), before, "containers were restarted");
     done("restart");
+
+    use_context(hosts, "server-1", "reckon", VIRTUAL_IP);
+    for fault in failover::FAULTS {
+        let gap = failover::survive(hosts, VIRTUAL_IP.into(), fault);
+        done(&format!("{fault:?} of the virtual IP's holder: {gap:.1?}"));
+    }
+    assert_eq!(containers(hosts), before, "containers were restarted");
 }
 
 /// Points the workstation's kubectl at one server, with that server's admin kubeconfig.
 fn use_server(hosts: &Hosts, name: &str) {
-    let host = hosts.host(name);
-    fs::write(
-        hosts.kubeconfig(),
-        install::data_file(host, "admin.kubeconfig"),
-    )
-    .unwrap();
+    use_context(hosts, name, name, hosts.host(name).address);
+}
+
+/// The same with a context of that kubeconfig, which must lead to this address.
+fn use_context(hosts: &Hosts, server: &str, context: &str, address: Ipv4Addr) {
+    let kubeconfig = install::data_file(hosts.host(server), "admin.kubeconfig");
+    fs::write(hosts.kubeconfig(), kubeconfig).unwrap();
+    hosts.kubectl(&["config", "use-context", context]);
     let current = hosts.kubectl_json(&["config", "view", "--minify"]);
-    let url = format!("https://{}:6443", host.address);
+    let url = format!("https://{address}:6443");
     assert_eq!(current["clusters"][0]["cluster"]["server"], url.as_str());
     hosts.kubectl(&[
         "config",

@@ -8,6 +8,7 @@ mod security;
 mod settings;
 mod setup;
 mod tunables;
+mod virtual_ip;
 
 use client::connection::DATA_DIR;
 use std::ffi::OsString;
@@ -47,6 +48,9 @@ const NO_TOKEN: [&str; 7] = [
 Examples:
   # The first server. Its data directory gets admin.kubeconfig, server-token and agent-token
   reckon server --init
+
+  # The same, with one address for kubectl and joins, which moves with the leader
+  reckon server --init --virtual-ip 10.0.0.10
 
   # Each additional server
   reckon server --join https://10.0.0.1:6443 --token TOKEN
@@ -105,6 +109,12 @@ pub struct Args {
     /// Additional DNS names or IP addresses (SANs) for this server's certificate, such as a load balancer's; may be repeated
     #[arg(long, value_name = "NAME,…", value_delimiter = ',', value_parser = address::certificate_name)]
     tls_san: Vec<String>,
+    #[command(flatten)]
+    virtual_ip: virtual_ip::VirtualIpArgs,
+    /// Apply the manifests in this directory at the start and whenever they change. Removing a file deletes nothing [default: manifests/
+    /// in the data directory]
+    #[arg(long, value_name = "DIR")]
+    manifests_dir: Option<PathBuf>,
     /// For a server that listens on loopback: an IP address of this machine at which local pods, but no other machines, can reach it
     #[arg(long, value_name = "ADDRESS")]
     pod_facing_ip: Option<IpAddr>,

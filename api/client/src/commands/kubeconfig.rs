@@ -72,8 +72,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 .into_iter()
                 .map(|voter| (voter.name, voter.url)),
         );
-        // The current context is the caller's server, which is known to be up.
-        servers.sort_by_key(|(_, url)| url != client.servers()[0].url());
+        // The current context is the virtual IP, or else the caller's server, which is known to be up.
+        servers.sort_by_key(|(name, url)| (name != ALIAS, url != client.servers()[0].url()));
     }
     let user = NamedUser {
         name: args.user,

@@ -9,7 +9,7 @@ fn serial_numbers_are_unique_and_tell_the_time_of_issue() {
     let (authority, ca_pem) = authority();
     let request = request("ignored", "ignored", &[]);
     let [first, second] = [(); 2].map(|()| {
-        let signed = authority.sign_server(&request, "server-1", "host", NOW);
+        let signed = authority.sign_server(&request, "server-1", &["host"], NOW);
         Issued::from_pem(signed.unwrap().certificate_pem.as_bytes()).unwrap()
     });
     assert_eq!((first.issued_ms, first.is_server), (NOW.issued_ms, true));
@@ -42,7 +42,7 @@ fn a_certificate_is_due_late_in_its_life_or_under_a_new_ca() {
     let replaced = new_pem.clone() + &old_pem;
     assert_eq!(after(0, &replaced), Some(Due::OtherAuthority));
 
-    let signed = old.sign_server(&request("", "", &[]), "server-1", "10.0.0.1", NOW);
+    let signed = old.sign_server(&request("", "", &[]), "server-1", &["10.0.0.1"], NOW);
     let before = signed.unwrap().certificate_pem;
     let renewed = new.renew_server(before.as_bytes(), NOW_S).unwrap();
     assert!(is_issued_by(renewed.as_bytes(), replaced.as_bytes()));

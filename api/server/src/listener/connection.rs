@@ -69,8 +69,9 @@ pub(super) async fn serve(
         true => Drain::default(),
         false => listener.services.drain.clone(),
     };
-    // A token of its own, so that connections do not contend for one lock.
-    let (draining, _connected) = (drain.started.child_token(), drain.connections.token());
+    let local = stream.get_ref().0.get_ref().local_addr().ok();
+    let draining = drain.token(local.map(|local| local.ip().to_canonical()));
+    let _connected = drain.connections.token();
     if draining.is_cancelled() {
         return;
     }

@@ -153,6 +153,10 @@ pub(super) struct Slotted<T> {
 }
 
 impl<T> Slotted<T> {
+    pub fn get_ref(&self) -> &T {
+        &self.stream
+    }
+
     pub fn new(stream: T, slot: Slot) -> Self {
         Self {
             stream,

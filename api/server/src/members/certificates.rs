@@ -65,7 +65,7 @@ pub(super) async fn create(
         expires,
         serial,
         authority: settings.ca_pem(),
-        servers: servers(call.replica()),
+        servers: settings.endpoints(servers(call.replica())),
     };
     Ok(Reply::json(201, &answer))
 }

@@ -130,6 +130,7 @@ fn join_response(
         cluster: call.replica().node().cluster().to_owned(),
         certificate: signed.map(|signed| signed.certificate_pem),
         authority: Some(settings.ca_pem()),
+        flags: Some(settings.flags.clone()),
         ..JoinedServer::default()
     }
 }
@@ -238,12 +239,14 @@ fn sign(
         .address
         .rsplit_once(':')
         .unwrap_or((&record.address, ""));
-    let host = host.trim_matches(['[', ']']);
+    let virtual_ip = settings.virtual_address.map(|it| it.ip().to_string());
+    let mut hosts = vec![host.trim_matches(['[', ']'])];
+    hosts.extend(virtual_ip.as_deref());
     authority
         .sign_server(
             request,
             &record.name,
-            host,
+            &hosts,
             certificates::now(call, settings),
         )
         .inspect(|signed| certificates::record_join(call, &signed.certificate_pem))

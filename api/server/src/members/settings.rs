@@ -1,8 +1,13 @@
 //! The parts of a server that the routes for members, joins and certificates need.
 
 use apiserver::secrets::KeyFile;
+use protocol::Voter;
 use security::authority::CurrentTrust;
 use security::revocation::Connections;
+use std::net::SocketAddr;
+
+/// The name of the virtual IP among the servers. It is that of a kubeconfig's current context.
+const VIRTUAL_IP_NAME: &str = "reckon";
 
 pub(crate) struct Settings {
     pub trust: CurrentTrust,
@@ -10,12 +15,22 @@ pub(crate) struct Settings {
     /// The flags with which a joining server behaves like this one.
     pub flags: Vec<String>,
     pub secrets_key_file: Option<KeyFile>,
+    pub virtual_address: Option<SocketAddr>,
 }
 
 impl Settings {
     /// The contents of the key file, for a server that joins with a token.
     pub fn secrets_key(&self) -> Option<String> {
         Some(self.secrets_key_file.as_ref()?.text().ok()?.to_string())
+    }
+
+    /// The addresses for a kubeconfig or a join: the virtual IP, if there is one, and then the voters.
+    pub fn endpoints(&self, voters: Vec<Voter>) -> Vec<Voter> {
+        let first = self.virtual_address.map(|address| Voter {
+            name: VIRTUAL_IP_NAME.to_owned(),
+            url: format!("https://{address}"),
+        });
+        first.into_iter().chain(voters).collect()
     }
 
     /// The cluster's CA bundle.

@@ -149,7 +149,7 @@ pub(super) async fn create(
     let answer = NewToken {
         info: token.describe(),
         token: format!("{}.{secret}.{pin}", token.id),
-        servers: servers(replica),
+        servers: settings.endpoints(servers(replica)),
         flags: settings.flags.clone(),
     };
     Ok(Reply::json(201, &answer))

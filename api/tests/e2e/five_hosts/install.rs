@@ -1,6 +1,7 @@
 //! Carries out the numbered steps of docs/start/install.md on five hosts. Only addresses, tokens and directories are substituted.
 
 use std::fs;
+use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
@@ -11,6 +12,8 @@ use crate::wait;
 const PAGE: &str = include_str!("../../../../docs/start/install.md");
 pub const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 pub const AGENTS: [&str; 2] = ["agent-1", "agent-2"];
+/// Stands for the page's 10.0.0.10.
+pub const VIRTUAL_IP: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 10);
 /// The name under which each host runs its one process.
 pub const PROCESS: &str = "reckon";
 
@@ -66,7 +69,7 @@ fn command_line(hosts: &Hosts, host: &Host, command: &str) -> Vec<String> {
         "reckon" => reckon().to_string(),
         "\"$SERVER_TOKEN\"" => data_file(first, "server-token").trim().to_string(),
         "\"$AGENT_TOKEN\"" => data_file(first, "agent-token").trim().to_string(),
-        _ => word.replace("//10.0.0.1:", &format!("//{}:", first.address)),
+        _ => word.replace("10.0.0.10", &VIRTUAL_IP.to_string()),
     });
     let directory = ["--data-dir".to_string(), host.path("data")];
     words.chain(directory).collect()

@@ -32,7 +32,10 @@ pub fn start(config: &Config) -> Result<()> {
         entry.cluster.get_or_insert_default().server = Some(url);
     }
     let client = Client::new(&kubeconfig, Some(ALIAS))?;
-    let url = format!("https://{}", config.advertise);
+    let url = match config.virtual_address() {
+        Some(address) => format!("https://{address}"),
+        None => format!("https://{}", config.advertise),
+    };
     tokio::spawn(tasks::finite("first-join-tokens", async move {
         while client.get("/api/v1/namespaces/default").await.is_err() {
             tokio::time::sleep(POLL).await;

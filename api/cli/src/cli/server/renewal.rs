@@ -75,7 +75,8 @@ impl Renewal {
                 let (directory, listen) = (&config.data_dir, config.listen);
                 let mut names = self.tls_san.clone();
                 names.extend(crate::address::ranges::api_address(&config.service_cidr));
-                setup::issue_own_credentials(directory, listen, &names, &membership)?;
+                let shared = config.virtual_ip.as_ref().map(|it| it.address);
+                setup::issue_own_credentials(directory, listen, shared, &names, &membership)?;
             }
             (_, _, None) => {}
             (_, Some(ca_key), Some(due)) => sign_again(config, ca_key, due)?,

@@ -44,6 +44,10 @@ pub fn of_flags(args: &Args) -> Result<ServerSettings> {
         args.pod_facing_ip
             .map(|it| ("--pod-facing-ip", Some(it.to_string()))),
     );
+    if let Some(directory) = &args.manifests_dir {
+        let directory = std::path::absolute(directory)?;
+        flags.push(("--manifests-dir", Some(directory.display().to_string())));
+    }
     let mut settings = ServerSettings::default();
     for (flag, value) in flags {
         match (flag.trim_start_matches('-'), value) {

@@ -1,6 +1,6 @@
 //! Turns the command line, and what the cluster told this server when it joined, into the server's configuration.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
@@ -17,7 +17,7 @@ use crate::cli::certificate;
 use crate::cli::join::{self, Files, Membership};
 use crate::pki::Pki;
 use crate::{address, files};
-use client::kubeconfig::ADMIN_FILE;
+use client::kubeconfig::{ADMIN_FILE, ALIAS};
 use client::output::yaml;
 
 pub async fn config(args: Args) -> Result<Config> {
@@ -40,11 +40,16 @@ pub async fn config(args: Args) -> Result<Config> {
     let listen = args.listener(&advertise);
     let (cluster_cidr, service_cidr) = address_ranges(&args, membership.as_ref())?;
     let api_address = ranges::api_address(&service_cidr);
+    let own_ranges = [&*cluster_cidr, &*service_cidr];
+    let virtual_ip = args
+        .virtual_ip
+        .resolve(&membership, (&advertise, listen), own_ranges)?;
+    let shared = virtual_ip.as_ref().map(|it| it.address);
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
         (None, Some(membership)) if membership.has_authority_key => {
             let names = Vec::from_iter(args.tls_san.iter().chain(&api_address).cloned());
-            let ca_key = issue_own_credentials(&args.data_dir, listen, &names, membership)?;
+            let ca_key = issue_own_credentials(&args.data_dir, listen, shared, &names, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
         }
         (None, Some(_)) => (join::files(&args.data_dir), None),
@@ -55,7 +60,9 @@ pub async fn config(args: Args) -> Result<Config> {
     let host = address::host_of(&advertise);
     certificate::report_mismatches(&files, Usage::Server { name: &name, host });
     if ca_key.is_none() {
-        require_names(&files, &args.tls_san)?;
+        require_names(&files, "--tls-san name", &args.tls_san)?;
+        let shared = shared.map(|ip| ip.to_string());
+        require_names(&files, "virtual IP", shared.as_slice())?;
     }
     if let Some(address) = api_address
         && std::fs::read(&files.cert).is_ok_and(|chain| !check::has_name(&chain, &address))
@@ -76,6 +83,9 @@ pub async fn config(args: Args) -> Result<Config> {
     let members = members
         .into_iter()
         .map(|(name, address)| Member { name, address });
+    let manifests_dir = args
+        .manifests_dir
+        .unwrap_or_else(|| args.data_dir.join(server::manifests::DIRECTORY));
     let tunables = args.tunables;
     let mut security = tunables.security.config();
     security.encryption = tunables.security.encryption.config(&files.ca)?;
@@ -111,6 +121,9 @@ pub async fn config(args: Args) -> Result<Config> {
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
         scrub_rate: tunables.scrub_rate,
+        virtual_ip,
+        manual_upgrade: tunables.manual_upgrade,
+        manifests_dir: Some(manifests_dir),
         max_supported_version: tunables.max_level.unwrap_or(Config::MAX_SUPPORTED_VERSION),
         election_timeout_ms: tunables.election_timeout,
         max_outcomes: Config::MAX_OUTCOMES,
@@ -186,6 +199,7 @@ fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(Str
 pub(super) fn issue_own_credentials(
     data_dir: &Path,
     listen: SocketAddr,
+    virtual_ip: Option<IpAddr>,
     tls_san: &[String],
     membership: &Membership,
 ) -> Result<PathBuf> {
@@ -201,25 +215,27 @@ pub(super) fn issue_own_credentials(
     let mut hosts = tls_san.to_vec();
     hosts.push(address::host_of(&membership.address).to_owned());
     hosts.push(address::of_listener(listen).ip().to_string());
+    hosts.extend(virtual_ip.map(|ip| ip.to_string()));
     pki.server("server", &membership.name, &hosts)?;
     let path = data_dir.join(ADMIN_FILE);
-    let servers = [(
-        membership.name.clone(),
-        format!("https://{}", membership.address),
-    )];
+    let shared = virtual_ip.map(|ip| (ALIAS, SocketAddr::new(ip, listen.port()).to_string()));
+    let own = (membership.name.as_str(), membership.address.clone());
+    let servers = shared.into_iter().chain([own]);
+    let servers =
+        Vec::from_iter(servers.map(|(name, at)| (name.to_owned(), format!("https://{at}"))));
     let config = pki.admin_kubeconfig(&path, &servers)?;
     files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
     Ok(pki.authority_key())
 }
 
-/// `--tls-san` on a server that does not sign its own certificate can only be checked.
-fn require_names(files: &Files, names: &[String]) -> Result<()> {
+/// On a server that does not sign its own certificate, further names can only be checked.
+fn require_names(files: &Files, what: &str, names: &[String]) -> Result<()> {
     let path = files.cert.display();
     for name in names {
         let chain = std::fs::read(&files.cert).with_context(|| format!("failed to read {path}"))?;
         if !check::has_name(&chain, &name.replacen('*', "any", 1)) {
             bail!(
-                "{path} does not include the --tls-san name {name}, and only a server started with --init or a server token can add it"
+                "{path} does not include the {what} {name}, and only a server started with --init or a server token can add it"
             );
         }
     }

@@ -66,6 +66,9 @@ pub struct TunableArgs {
     /// Do not create the default StorageClass 'local', whose volumes are directories on the nodes
     #[arg(long)]
     pub no_default_storage_class: bool,
+    /// Write nothing that the previous release cannot read until 'reckon upgrade finish', so that an upgrade can be rolled back
+    #[arg(long, env = "RECKON_MANUAL_UPGRADE", value_parser = clap::builder::FalseyValueParser::new())]
+    pub manual_upgrade: bool,
     /// For tests: the highest log format version (level) to support
     #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
@@ -123,6 +126,7 @@ impl TunableArgs {
         flags
             .chain(switch)
             .chain(no_class)
+            .chain(self.manual_upgrade.then_some(("--manual-upgrade", None)))
             .chain(self.security.flags())
             .collect()
     }

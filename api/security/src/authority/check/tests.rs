@@ -134,7 +134,7 @@ fn signed_certificates_fit_and_keep_every_group() {
         issued_ms: 0,
     };
     let groups = ["a".repeat(200), NODES_GROUP.to_owned(), "c".to_owned()];
-    let server = signer.sign_server(&request, "server-1", "10.0.0.1", at);
+    let server = signer.sign_server(&request, "server-1", &["10.0.0.1"], at);
     let node = signer.sign_client(&request, "system:node:a", &groups, at, 60);
     let node = node.unwrap().certificate_pem;
     for (pem, usage) in [

@@ -74,6 +74,5 @@ pub(super) async fn admit(
     let mut answer = join_response(call, settings, &record, Some(signed));
     answer.authority_key = Some(signer.key_pem());
     answer.secrets_key = Some(settings.secrets_key());
-    answer.flags = Some(settings.flags.clone());
     Ok(Reply::json(200, &answer))
 }

@@ -1,0 +1,172 @@
+//! The network interface that carries the virtual IP: finding it, and adding and removing the address by netlink.
+
+use crate::config::VirtualIp;
+use futures::TryStreamExt;
+use ipnet::IpNet;
+use nix::errno::Errno;
+use nix::net::if_::{if_indextoname, if_nametoindex};
+use rtnetlink::packet_route::address::{
+    AddressAttribute, AddressHeaderFlags, AddressMessage, CacheInfo,
+};
+use rtnetlink::{AddressAddRequest, Handle};
+use std::io;
+use std::net::IpAddr;
+use tokio_util::task::AbortOnDropHandle;
+
+/// The kernel removes an address up to a second after its lifetime.
+const LIFETIME_S: u32 = 2;
+
+pub(super) struct Interface {
+    name: String,
+    netlink: Handle,
+    _connection: AbortOnDropHandle<()>,
+}
+
+/// One of this host's addresses.
+struct Assigned {
+    interface: u32,
+    network: IpNet,
+    is_permanent: bool,
+}
+
+impl Interface {
+    pub async fn find(config: &VirtualIp) -> io::Result<Self> {
+        let (connection, netlink, _) = rtnetlink::new_connection()?;
+        let connection = tokio::spawn(tasks::finite("netlink", connection));
+        let connection = AbortOnDropHandle::new(connection);
+        let messages = netlink.address().get().execute().try_collect::<Vec<_>>();
+        let messages = messages.await.map_err(to_io)?;
+        let assigned = Vec::from_iter(messages.iter().filter_map(Assigned::of));
+        let on_link = on_link(config.address, &assigned).map_err(io::Error::other)?;
+        let name = match (&config.interface, on_link) {
+            (Some(name), _) => name.clone(),
+            (None, Some(index)) => if_indextoname(index)?.to_string_lossy().into_owned(),
+            (None, None) => {
+                return Err(io::Error::other(
+                    "it is in no subnet of this host. Choose a free address of the servers' subnet, set --virtual-ip-interface, or start \
+                     with '--virtual-ip none'",
+                ));
+            }
+        };
+        Ok(Self {
+            name,
+            netlink,
+            _connection: connection,
+        })
+    }
+
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    /// Adds the address, or restarts its lifetime.
+    pub async fn renew(&self, address: IpAddr) -> io::Result<()> {
+        let mut request = self.request(address)?.replace();
+        let message = request.message_mut();
+        // An address that is not preferred is never the source of the host's own IPv6 connections.
+        let mut lifetime = CacheInfo::default();
+        (lifetime.ifa_valid, lifetime.ifa_preferred) = (LIFETIME_S, 0);
+        message
+            .attributes
+            .push(AddressAttribute::CacheInfo(lifetime));
+        if address.is_ipv6() {
+            // Duplicate address detection would find the former holder.
+            message.header.flags = AddressHeaderFlags::Nodad;
+        }
+        request.execute().await.map_err(to_io)
+    }
+
+    /// Succeeds also if the interface does not have the address.
+    pub async fn remove(&self, address: IpAddr) -> io::Result<()> {
+        let message = self.request(address)?.message_mut().clone();
+        let removed = self.netlink.address().del(message).execute().await;
+        match removed.map_err(to_io) {
+            Err(error) if error.raw_os_error() == Some(Errno::EADDRNOTAVAIL as i32) => Ok(()),
+            removed => removed,
+        }
+    }
+
+    /// The address is a /32 or /128, so it changes no route. The index is looked up each time, because an interface can be re-created.
+    fn request(&self, address: IpAddr) -> io::Result<AddressAddRequest> {
+        let index = if_nametoindex(self.name.as_str())
+            .map_err(|_| io::Error::other(format!("there is no interface {}", self.name)))?;
+        let prefix = IpNet::from(address).prefix_len();
+        Ok(self.netlink.address().add(index, address, prefix))
+    }
+}
+
+impl Assigned {
+    fn of(message: &AddressMessage) -> Option<Self> {
+        let address = message.attributes.iter().find_map(|it| match it {
+            AddressAttribute::Address(address) => Some(*address),
+            _ => None,
+        })?;
+        Some(Self {
+            interface: message.header.index,
+            network: IpNet::new(address, message.header.prefix_len).ok()?,
+            is_permanent: message.header.flags.contains(AddressHeaderFlags::Permanent),
+        })
+    }
+}
+
+/// The interface with the smallest subnet that contains the address. Fails if the address cannot be moved between hosts.
+fn on_link(address: IpAddr, assigned: &[Assigned]) -> Result<Option<u32>, &'static str> {
+    let is_leftover = |it: &Assigned| it.network == IpNet::from(address) && !it.is_permanent;
+    let others = || assigned.iter().filter(|it| !is_leftover(it));
+    if others().any(|it| it.network.addr() == address) {
+        return Err("it is one of this host's own addresses. Choose one that no machine has");
+    }
+    let subnets = others().filter(|it| it.network.contains(&address));
+    let Some(subnet) = subnets.max_by_key(|it| it.network.prefix_len()) else {
+        return Ok(None);
+    };
+    let network = subnet.network;
+    if address == network.network() || (address.is_ipv4() && address == network.broadcast()) {
+        return Err("it is the subnet's network or broadcast address");
+    }
+    Ok(Some(subnet.interface))
+}
+
+fn to_io(error: rtnetlink::Error) -> io::Error {
+    match error {
+        rtnetlink::Error::NetlinkError(message) => message.to_io(),
+        other => io::Error::other(other),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_interface_is_that_of_the_smallest_subnet() {
+        let assigned = [
+            (2, "10.0.0.1/16", true),
+            (3, "10.0.1.1/24", false),
+            (3, "10.0.1.10/32", false),
+            (3, "10.0.1.11/32", true),
+            (4, "2001:db8::1/64", true),
+        ]
+        .map(|(interface, network, is_permanent)| Assigned {
+            interface,
+            network: network.parse().unwrap(),
+            is_permanent,
+        });
+        for (address, expected) in [
+            ("10.0.0.10", Ok(Some(2))),
+            // Left by a server that was killed.
+            ("10.0.1.10", Ok(Some(3))),
+            ("2001:db8::10", Ok(Some(4))),
+            ("10.1.0.10", Ok(None)),
+            ("10.0.0.1", Err(())),
+            // The host's own, from DHCP.
+            ("10.0.1.1", Err(())),
+            ("10.0.1.11", Err(())),
+            ("10.0.1.0", Err(())),
+            ("10.0.1.255", Err(())),
+        ] {
+            let found = on_link(address.parse().unwrap(), &assigned);
+            assert_eq!(found.map_err(drop), expected, "{address}");
+        }
+    }
+}
