@@ -53,7 +53,7 @@ pub(crate) fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
             )),
             (_, failed @ 1..) if holds(status, "Complete").is_none() => Some((
                 Health::Degraded,
-                format!("{failed} of its pods have failed"),
+                format!("{failed} of its pods failed"),
             )),
             _ => None,
         },
