@@ -88,8 +88,9 @@ pub fn run(args: Args) -> Result<ExitCode> {
 impl Args {
     async fn import(&self, scratch: &Path) -> Result<ExitCode> {
         let mut entries = fs::read_dir(&self.data_dir).into_iter().flatten().flatten();
+        let harmless = ["lost+found", ::server::manifests::DIRECTORY];
         ensure!(
-            self.check || entries.all(|it| it.file_name() == "lost+found"),
+            self.check || entries.all(|it| harmless.iter().any(|name| it.file_name() == *name)),
             "{} is not empty; use another --data-dir",
             self.data_dir.display()
         );

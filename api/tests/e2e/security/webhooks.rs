@@ -16,7 +16,7 @@ use crate::image;
 const TEST: &str = "security::webhooks::a_webhook_in_a_pod_injects_a_sidecar";
 /// Set in the pod: the webhook's certificate and key.
 const PEM_VARIABLE: &str = "WEBHOOK_PEM";
-const PORT: u16 = 8443;
+pub const PORT: u16 = 8443;
 const MUTATED: &str =
     "mutated by webhook inject.example.com (configuration sidecars): spec.containers[1]";
 
@@ -125,7 +125,8 @@ pub fn install(cluster: &Cluster) {
     cluster.apply(&configuration.to_string());
 }
 
-fn serve(pem: &[u8]) {
+/// Never returns.
+pub fn serve(pem: &[u8]) {
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
     let config = rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()

@@ -4,6 +4,7 @@ use crate::request::RequestContext;
 use encoding::{weight, yaml};
 use protocol::Manifest;
 use schema::decode::FieldValidation;
+use serde::de::IgnoredAny;
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::text;
@@ -30,7 +31,20 @@ pub(super) struct Document {
     pub object: Result<Value, String>,
 }
 
+/// Like [`parse`], but files without any object are an error.
 pub(super) fn read(
+    call: &RequestContext,
+    files: &[Manifest],
+    validation: FieldValidation,
+) -> Result<Vec<Document>, StatusError> {
+    let documents = parse(call, files, validation)?;
+    if documents.is_empty() {
+        return Err(StatusError::bad_request("the files contain no objects"));
+    }
+    Ok(documents)
+}
+
+pub(super) fn parse(
     call: &RequestContext,
     files: &[Manifest],
     validation: FieldValidation,
@@ -73,9 +87,6 @@ pub(super) fn read(
         }
     }
     call.requester.hold(budget.used())?;
-    if documents.is_empty() {
-        return Err(StatusError::bad_request("the files contain no objects"));
-    }
     documents.sort_by_key(|document| {
         let kind = document
             .object
@@ -89,14 +100,45 @@ pub(super) fn read(
     Ok(documents)
 }
 
-/// The documents of a YAML stream, each with the number of its first line.
+/// The documents of a YAML or JSON stream, each with the number of its first line.
 fn split(text: &str) -> Vec<(usize, &str)> {
+    split_json(text).unwrap_or_else(|| split_yaml(text))
+}
+
+/// JSON objects that follow each other, as kubectl reads them. An invalid rest is a document too, so that it is reported.
+fn split_json(text: &str) -> Option<Vec<(usize, &str)>> {
+    let (mut documents, mut line, mut rest) = (Vec::new(), 1, text);
+    while rest.trim_start().starts_with('{') && documents.len() <= MAX_OBJECTS {
+        let mut values = serde_json::Deserializer::from_str(rest).into_iter::<IgnoredAny>();
+        let end = match values.next() {
+            Some(Ok(_)) => values.byte_offset(),
+            _ if documents.is_empty() => return None,
+            _ => rest.len(),
+        };
+        let (document, after) = rest.split_at(end);
+        let blank = &document[..document.len() - document.trim_start().len()];
+        documents.push((line + blank.matches('\n').count(), document.trim_start()));
+        (line, rest) = (line + document.matches('\n').count(), after);
+    }
+    if documents.len() < 2 {
+        return None;
+    }
+    let others = split_yaml(rest).into_iter();
+    documents.extend(others.map(|(number, text)| (line + number - 1, text)));
+    Some(documents)
+}
+
+fn split_yaml(text: &str) -> Vec<(usize, &str)> {
     let (mut documents, mut first_line, mut start, mut end) = (Vec::new(), 1, 0, 0);
     for (index, line) in text.split_inclusive('\n').enumerate() {
         let rest = line.strip_prefix("---").map(str::trim);
         if rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('#')) {
             documents.push((first_line, &text[start..end]));
             (first_line, start) = (index + 2, end + line.len());
+        } else if line.starts_with("--- ") {
+            // The document begins on the line of its marker.
+            documents.push((first_line, &text[start..end]));
+            (first_line, start) = (index + 1, end);
         }
         end += line.len();
     }

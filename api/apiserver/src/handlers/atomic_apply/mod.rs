@@ -2,6 +2,7 @@
 //! response lists the refusals.
 
 mod documents;
+mod local;
 mod plan;
 
 use crate::errors;
@@ -12,6 +13,7 @@ use crate::response::Reply;
 use crate::routes::Routes;
 use eventstore::{Intent, Rejection};
 use futures::future::BoxFuture;
+pub use local::LocalApply;
 pub use plan::{Failure, Plan};
 use protocol::{ApplyRequest, ApplyResult, Manifest};
 use replica::{ATTEMPTS_MAX, Draft, ProposeError};

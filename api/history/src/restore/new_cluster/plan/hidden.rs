@@ -28,6 +28,8 @@ fn source(key: &Key, servers: Servers) -> Source {
         token_keys::RESOURCE => Source::End,
         name if name.starts_with("~recovery") || records::is_record(key) => Source::End,
         "~lineage" | "~former-nodes" => Source::End,
+        // A manifest that was applied after the moment is not applied again, which would undo the recovery.
+        "~manifests" => Source::End,
         // A join token may have been deleted after the last event that is known.
         "~tokens" => Source::Nowhere,
         // These describe the old servers and their flags.
