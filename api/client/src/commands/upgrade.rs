@@ -55,11 +55,12 @@ async fn finish(connection: &Connection) -> Result<()> {
     let client = connection.client()?;
     let answer = client.ask(Method::POST, "/reckon/v1/upgrade/finish").await;
     let finished: Received<FinishedUpgrade> = match answer {
+        // A mirror refuses the request with such a code too.
         Err(RequestError::Rejected {
             code: StatusCode::NOT_FOUND | StatusCode::METHOD_NOT_ALLOWED,
             ..
-        }) => bail!(
-            "cannot finish the upgrade: the server that answered runs a release before 0.3; see 'reckon upgrade status'"
+        }) if has_early_server(&client).await => bail!(
+            "cannot finish the upgrade: a server runs a release before 0.3; see 'reckon upgrade status'"
         ),
         answer => answer?,
     };
@@ -80,6 +81,12 @@ async fn finish(connection: &Connection) -> Result<()> {
         ));
     }
     Ok(())
+}
+
+async fn has_early_server(client: &Client) -> bool {
+    let members = members::discover(client).await.unwrap_or_default();
+    let mut statuses = members.iter().filter_map(|it| it.status.as_ref().ok());
+    statuses.any(|status| status.supported_level.is_none())
 }
 
 async fn progress(client: &Client) -> Result<Progress> {
