@@ -1,5 +1,9 @@
 //! A running cluster of each release is upgraded one process at a time, and no pod restarts. The own API answers as 0.2 did.
 
+mod load;
+mod page;
+mod rollback;
+
 use std::process::Command;
 
 use serde_json::{Value, json};
@@ -19,6 +23,13 @@ enum Release {
 }
 
 impl Release {
+    fn name(self) -> &'static str {
+        match self {
+            Self::V0_1 => "0.1",
+            Self::V0_2 => "0.2",
+        }
+    }
+
     /// The highest log level that it reads.
     fn level(self) -> u64 {
         match self {
@@ -54,8 +65,12 @@ fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
 
 fn upgrade(release: Release, released: &str) {
     let cluster = Networked::new(&[SERVERS, NODES].concat());
-    let [a, b] = start_released(&cluster, release, released);
+    let [a, b] = start_released(&cluster, release, released, |_| released.to_owned());
     commands_work(&cluster, reckon());
+    let status = json_of(&cluster, "upgrade status");
+    for list in ["servers", "agents"] {
+        assert_eq!(status[list][0]["version"], release.name(), "{status}");
+    }
     let (cidrs, containers) = (pod_cidrs(&cluster), containers(&cluster));
     assert_eq!(containers.len(), 3, "{containers:?}");
 
@@ -142,8 +157,13 @@ fn upgrade(release: Release, released: &str) {
 }
 
 /// Returns the addresses of the pods `a` on the first node and `b` on the second. With 0.1, the third node has the first one's
-/// pod CIDR, as two of its agents can choose. With 0.2, Secrets are encrypted.
-fn start_released(cluster: &Networked, release: Release, released: &str) -> [String; 2] {
+/// pod CIDR, as two of its agents can choose. With 0.2, Secrets are encrypted. `program` gives what starts a host's process.
+fn start_released(
+    cluster: &Networked,
+    release: Release,
+    released: &str,
+    program: impl Fn(&str) -> String,
+) -> [String; 2] {
     if release == Release::V0_2 {
         let key = cluster.hosts.path("secrets.key");
         succeed(
@@ -152,16 +172,16 @@ fn start_released(cluster: &Networked, release: Release, released: &str) -> [Str
         );
     }
     for name in SERVERS {
-        cluster.start_server(name, released);
+        cluster.start_server(name, &program(name));
     }
     for name in &NODES[..2] {
-        cluster.start_agent(name, released, &[]);
+        cluster.start_agent(name, &program(name), &[]);
         cluster.wait_for_node(name);
     }
     if release == Release::V0_1 {
         cluster.write("node-3", "data/cni/subnet", &pod_cidrs(cluster)[0]);
     }
-    cluster.start_agent("node-3", released, &[]);
+    cluster.start_agent("node-3", &program("node-3"), &[]);
     cluster.wait_for_node("node-3");
 
     let secret = [

@@ -1,6 +1,8 @@
 //! A rolling upgrade from one level of the log to the next, server by server, under writes; and a server that is too old for it, or is
 //! there from the beginning.
 
+mod manual;
+
 use std::fs;
 use std::process::{Child, Command};
 use std::thread;

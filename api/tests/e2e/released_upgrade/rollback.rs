@@ -1,0 +1,141 @@
+//! Carries out docs/operate/upgrade.md on a cluster of 0.2: upgrade, roll back, upgrade again and finish, under writes.
+
+use std::process::Command;
+
+use serde_json::{Value, json};
+
+use super::load::Load;
+use super::page::Page;
+use super::{NODES, Release, SERVERS, containers, json_of, level, start_released};
+use crate::cluster::{reckon, run, said_by};
+use crate::networked::{Networked, becomes, pod};
+use crate::wait;
+
+/// Under the load, this many writes make enough snapshots for RocksDB to compact, which 0.2 and 0.3 do in different styles.
+const WRITES_TO_COMPACT: usize = 1_200;
+
+#[test]
+fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
+    let Some(released) = prerequisites::build("released", "RECKON_RELEASED") else {
+        return;
+    };
+    let cluster = Networked::new(&[SERVERS, NODES].concat());
+    let archive = format!("file://{}", cluster.hosts.path("archive").display());
+    let settings = format!("archive = '{archive}'\nsnapshot-log-bytes = '128Ki'\n");
+    let page = Page::install(&cluster, &released, &settings);
+    let unit = |name: &str| page.unit(name);
+    let [a, b] = start_released(&cluster, Release::V0_2, &released, unit);
+    cluster.hosts.apply(&only_a_reaches_b().to_string());
+    let before = containers(&cluster);
+    let load = Load::start(&cluster);
+    let check = |stage: &str| {
+        load.wait_for(50);
+        load.check_present(&cluster);
+        pods_work(&cluster, stage, &a, &b);
+        assert_eq!(containers(&cluster), before, "{stage}");
+    };
+
+    upgrade_status_becomes(&cluster, "5 0.2 0.2 0.2 0.2 0.2 0.2 upgradeServers");
+    finish_is_refused(&cluster, "a release before 0.3");
+    page.follow("1. Back up");
+    // The page's other way to set the flag, which 0.2 refuses.
+    page.use_configuration_key("server-3");
+    page.follow_on("2. Upgrade the servers", &SERVERS[..1]);
+    upgrade_status_becomes(&cluster, "5 NEW 0.2 0.2 0.2 0.2 0.2 upgradeServers");
+    finish_is_refused(&cluster, "server-2 supports log levels up to 5");
+    page.follow_on("2. Upgrade the servers", &SERVERS[1..]);
+    upgrade_status_becomes(&cluster, "5 NEW NEW NEW 0.2 0.2 0.2 upgradeAgents");
+    page.follow("3. Upgrade the agents");
+    upgrade_status_becomes(&cluster, "5 NEW NEW NEW NEW NEW NEW finish");
+    load.wait_for(WRITES_TO_COMPACT);
+    check("upgraded");
+    assert_eq!(level(&cluster), 5);
+    let started_by_0_3 = container_of(&cluster, "upgraded");
+
+    // 0.2 then replays a log that 0.3 wrote, and finds what a crash leaves.
+    cluster.hosts.host("server-1").stop("reckon", "KILL");
+    page.follow("Roll back");
+    upgrade_status_becomes(&cluster, "5 0.2 0.2 0.2 0.2 0.2 0.2 upgradeServers");
+    load.wait_for(WRITES_TO_COMPACT);
+    check("rolled-back");
+    assert_eq!(container_of(&cluster, "upgraded"), started_by_0_3);
+    cluster.eventually(&["delete", "pod", "upgraded", "--ignore-not-found"]);
+    for line in ["verify", &format!("backup verify --from {archive}")] {
+        super::command(&cluster, &released, line);
+    }
+
+    page.follow("2. Upgrade the servers");
+    page.follow("3. Upgrade the agents");
+    upgrade_status_becomes(&cluster, "5 NEW NEW NEW NEW NEW NEW finish");
+    let said = page.follow("4. Finish");
+    assert!(said.contains("There is no way back"), "{said}");
+    let newest = eventstore::MAX_SUPPORTED_VERSION;
+    upgrade_status_becomes(&cluster, &format!("{newest} NEW NEW NEW NEW NEW NEW none"));
+    check("finished");
+    println!("{} writes were acknowledged", load.finish(&cluster));
+    super::command(&cluster, reckon(), "verify");
+
+    let server = cluster.hosts.host("server-1");
+    server.stop("reckon", "TERM");
+    cluster.start_server("server-1", &released);
+    wait::until("0.2 to refuse the data", 60, || {
+        (!server.is_running("reckon"))
+            .then_some(())
+            .ok_or("it runs")
+    });
+    let log = server.log("reckon");
+    assert!(log.contains("upgrade this server"), "{log}");
+}
+
+fn container_of(cluster: &Networked, pod: &str) -> String {
+    let output = "--output=jsonpath={.status.containerStatuses[0]['containerID','state']}";
+    let container = cluster.eventually(&["get", "pod", pod, output]);
+    assert!(container.contains("running"), "{container}");
+    container
+}
+
+fn only_a_reaches_b() -> Value {
+    let app = |name: &str| json!({"matchLabels": {"app": name}});
+    json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": "b"},
+        "spec": {"podSelector": app("b"), "ingress": [{"from": [{"podSelector": app("a")}]}]},
+    })
+}
+
+/// The old pods keep their network, their policy and their Secret's updates, and a new pod, named after the stage, starts.
+fn pods_work(cluster: &Networked, stage: &str, a: &str, b: &str) {
+    let patch = format!(r#"--patch={{"stringData":{{"password":"{stage}"}}}}"#);
+    cluster.eventually(&["patch", "secret", "login", &patch]);
+    becomes("the mounted Secret", stage, || {
+        cluster.get("node-1", &format!("{a}:8080/cgi-bin/cat?/secret/password"))
+    });
+    let new = cluster.run_pod(&pod(stage, "node-1"));
+    let new = new.as_str();
+    for (from, to, expected) in [(a, b, a), (new, a, new), (new, b, "")] {
+        becomes(&format!("{from} as {to} sees it"), expected, || {
+            cluster.get_from_pod("node-1", from, &format!("{to}:8080/cgi-bin/peer"))
+        });
+    }
+}
+
+/// `expected` is the level, the version of each server and each agent, and the next action. `NEW` stands for this program's version.
+fn upgrade_status_becomes(cluster: &Networked, expected: &str) {
+    let expected = expected.replace("NEW", env!("CARGO_PKG_VERSION"));
+    becomes("the upgrade's status", &expected, || {
+        let status = json_of(cluster, "upgrade status");
+        let lists = ["servers", "agents"].map(|list| status[list].as_array());
+        let versions = lists.into_iter().flatten().flatten();
+        let words = std::iter::once(&status["level"])
+            .chain(versions.map(|it| &it["version"]))
+            .chain([&status["next"]["action"]]);
+        Vec::from_iter(words.map(|it| it.to_string().replace('"', ""))).join(" ")
+    });
+}
+
+fn finish_is_refused(cluster: &Networked, cause: &str) {
+    let mut finish = Command::new(reckon());
+    finish.env("KUBECONFIG", cluster.hosts.kubeconfig());
+    let output = run(finish.args(["upgrade", "finish"]), "");
+    let said = said_by(&output);
+    assert!(!output.status.success() && said.contains(cause), "{said}");
+}
