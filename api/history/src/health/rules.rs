@@ -51,10 +51,9 @@ pub(crate) fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
                 Health::Down,
                 format!("the Job has failed: {}", report(failed)),
             )),
-            (_, failed @ 1..) if holds(status, "Complete").is_none() => Some((
-                Health::Degraded,
-                format!("{failed} of its pods failed"),
-            )),
+            (_, failed @ 1..) if holds(status, "Complete").is_none() => {
+                Some((Health::Degraded, format!("{failed} of its pods failed")))
+            }
             _ => None,
         },
         CRON_JOBS => {
