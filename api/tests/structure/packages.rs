@@ -75,7 +75,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver atomic-file checkpoint client encoding eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "adoption agent apiserver atomic-file checkpoint client eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
     ),
 ];
 
