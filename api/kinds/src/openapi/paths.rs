@@ -161,7 +161,8 @@ impl<'a> Paths<'a> {
         for subresource in kind.subresources() {
             let path = format!("{item}/{}", subresource.name());
             let noun = &format!("{noun}{}", capital(subresource.name()));
-            let schema = match subresource.other_kind(&kind.kind) {
+            let other_kind = subresource.other_kind(&kind.kind);
+            let schema = match other_kind {
                 None => Some(kind.schema()),
                 Some((group, version, name)) => SchemaSet::builtin().of_kind(group, version, name),
             };
@@ -176,7 +177,7 @@ impl<'a> Paths<'a> {
                             ..target
                         },
                     ),
-                    None => self.add_stream(&path, verb, Target { noun, ..target }),
+                    None => self.add_stream(&path, verb, Target { noun, ..target }, other_kind),
                 }
             }
         }
@@ -300,14 +301,25 @@ impl<'a> Paths<'a> {
         self.insert(path, method, operation);
     }
 
-    /// A log or a connection, whose content has no schema.
-    fn add_stream(&mut self, path: &str, verb: &str, target: Target<'a, '_>) {
+    /// A log or a connection, whose content has no schema. `options`: the group, version and kind of a connection's options.
+    fn add_stream(
+        &mut self,
+        path: &str,
+        verb: &str,
+        target: Target<'a, '_>,
+        options: Option<(&str, &str, &str)>,
+    ) {
         let method = match verb {
             "create" => "post",
             "update" => "put",
             other => other,
         };
         let mut operation = target.operation("connect", &format!("connect{}", capital(method)));
+        // kubectl takes any PATCH of a kind to decide whether the server validates that kind's fields.
+        if let Some((group, version, kind)) = options {
+            operation["x-kubernetes-group-version-kind"] =
+                json!({"group": group, "version": version, "kind": kind});
+        }
         self.answers(&mut operation, None, &[]);
         self.insert(path, method, operation);
     }

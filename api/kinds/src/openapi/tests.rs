@@ -34,6 +34,25 @@ fn assert_consistent(document: &Value) {
     assert_eq!(ids.into_iter().find(|id| !seen.insert(*id)), None);
 }
 
+/// kubectl looks at one PATCH of a kind, chosen at random. If that lacks `fieldValidation`, it validates by stricter rules of its own.
+#[test]
+fn every_patch_of_a_served_kind_offers_field_validation() {
+    let catalog = Catalog::builtin();
+    let v3 = parse(&catalog.openapi().v3("api/v1").unwrap());
+    for document in [parse(&catalog.openapi().v2()), v3] {
+        let mut without = BTreeSet::new();
+        for (_, item) in entries(&document["paths"]) {
+            let (patch, mut names) = (&item["patch"], Vec::new());
+            find(&patch["parameters"], "name", &mut names);
+            if patch.is_object() && !names.contains(&"fieldValidation") {
+                without.insert(text(&patch["x-kubernetes-group-version-kind"]["kind"]));
+            }
+        }
+        let proxies = ["NodeProxyOptions", "PodProxyOptions", "ServiceProxyOptions"];
+        assert_eq!(without, proxies.into());
+    }
+}
+
 #[test]
 fn every_served_kind_is_described_in_both_versions() {
     let catalog = Catalog::builtin();
