@@ -67,6 +67,9 @@ pub(super) fn rocks_options(options: &DiskOptions, sizes: Sizes, cache: &Cache) 
     rocks.enable_statistics();
     // Only the counters are read, and timers would cost more than they do.
     rocks.set_statistics_level(StatsLevel::ExceptHistogramOrTimers);
+    // RocksDB's timer thread would read them too, first in the seconds after a start, and can crash a process that is stopping.
+    rocks.set_stats_dump_period_sec(0);
+    rocks.set_stats_persist_period_sec(0);
     rocks.set_block_based_table_factory(&blocks);
     // Flushed files are not compressed, because a compaction soon rewrites them.
     rocks.set_compression_per_level(&[DBCompressionType::None, DBCompressionType::Lz4]);
