@@ -8,8 +8,13 @@ use super::contents::Contents;
 use crate::cli::doctor::cluster::{Survey, within_timeout};
 
 const MAX_EVENTS: usize = 2_000;
-/// The routes below /reckon/v1/ with the cluster's settings.
-const SETTINGS: [&str; 4] = ["members", "retention", "holds", "encryption"];
+/// The routes with the cluster's settings.
+const SETTINGS: [&str; 4] = [
+    "/reckon/v1/members",
+    "/reckon/v1/retention",
+    "/reckon/v1/holds",
+    "/reckon/v1/encryption",
+];
 
 pub async fn collect(contents: &mut Contents, survey: &Survey) {
     for server in &survey.servers {
@@ -27,9 +32,9 @@ pub async fn collect(contents: &mut Contents, survey: &Survey) {
             server.page().map(str::to_owned).map_err(anyhow::Error::msg),
         );
     }
-    for route in SETTINGS {
-        let path = format!("/reckon/v1/{route}");
-        let read = async { within_timeout(survey.ready_server()?.get(&path)).await };
+    for path in SETTINGS {
+        let route = path.rsplit('/').next().unwrap_or(path);
+        let read = async { within_timeout(survey.ready_server()?.get(path)).await };
         contents.json(&format!("cluster/{route}.json"), read.await);
     }
     let nodes = survey.nodes.as_ref().map_err(|error| anyhow!("{error}"));
