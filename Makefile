@@ -92,7 +92,7 @@ help:
 	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
-# The tour finds kubectl beside the program.
+# The tutorial finds kubectl beside the program.
 up: $(if $(AGENTLESS),,packages-run) build
 	@$(if $(AGENTLESS),,$(FETCH) containerd)
 	@$(FETCH) kubectl && ln -sfr "$$(command -v kubectl)" $(dir $(RECKON))kubectl || echo "starting without kubectl"
