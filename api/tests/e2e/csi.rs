@@ -76,7 +76,7 @@ fn full_a_csi_volume_is_attached_mounted_expanded_and_detached() {
     let ids = &metadata["annotations"]["csi.volume.kubernetes.io/nodeid"];
     assert_eq!(*ids, json!({NAME: NODE_ID}).to_string());
 
-    // Nothing is mounted before the attacher is done.
+    // Only the inline volume is mounted before the attacher is done.
     cluster.apply(&objects().to_string());
     becomes(
         &cluster,
@@ -85,7 +85,10 @@ fn full_a_csi_volume_is_attached_mounted_expanded_and_detached() {
         "agent-1",
     );
     becomes(&cluster, NODE, "{.status.volumesInUse[*]}", IN_STATUS);
-    assert!(driver.log().calls.is_empty());
+    wait::until("the inline volume to be published", 60, || {
+        let calls = driver.log().calls.clone();
+        (calls == ["publish"]).then_some(()).ok_or(calls)
+    });
     let attachment = cluster.kubectl(&["get", "volumeattachments", "-o=name"]);
     let attached =
         json!({"status": {"attached": true, "attachmentMetadata": {"device": "/dev/x"}}});
@@ -108,8 +111,9 @@ fn full_a_csi_volume_is_attached_mounted_expanded_and_detached() {
         let log = driver.log();
         assert_eq!(log.staged[0].secrets["password"], "open");
         assert_eq!(log.staged[0].publish_context["device"], "/dev/x");
-        assert_eq!(log.published[1].secrets["password"], "open");
-        let context = &log.published[0].volume_context;
+        assert_eq!(log.published[0].secrets["password"], "open");
+        assert_eq!(log.published[1].volume_id, "disk-1");
+        let context = &log.published[1].volume_context;
         assert_eq!(context["csi.storage.k8s.io/pod.name"], "db");
         let tokens = &context["csi.storage.k8s.io/serviceAccount.tokens"];
         assert!(tokens.starts_with(r#"{"disks":{"token":"ey"#), "{tokens}");
@@ -153,6 +157,7 @@ fn full_a_csi_volume_is_attached_mounted_expanded_and_detached() {
     assert_eq!(
         calls,
         [
+            "publish",
             "stage",
             "publish",
             "expand",
