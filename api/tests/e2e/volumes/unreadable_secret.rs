@@ -1,11 +1,14 @@
 //! A Secret that no server can decrypt stops only the pods that need it, and running containers keep its files.
 
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 
 use nix::sys::signal::Signal;
 
 use super::*;
 use crate::cluster::reckon;
+
+/// `reckon up` gives these to an agent, each with a value.
+const FLAGS_SINCE_0_3: [&str; 2] = ["--tls-cert-file", "--tls-private-key-file"];
 
 /// A server or an agent that `reckon up` no longer runs.
 struct Process<'a>(&'a Cluster, Child, Signal);
@@ -20,9 +23,14 @@ impl<'a> Process<'a> {
             cluster.pid(member).map_or(Ok(()), Err)
         });
         let mut command = Command::new(program);
-        let arguments = line.split_terminator('\0').skip(1);
-        command.args(arguments.take_while(|it| *it != "--follow-parent"));
-        command.stderr(Stdio::null());
+        let mut arguments = line.split_terminator('\0').skip(1);
+        while let Some(argument) = arguments.next().filter(|it| *it != "--follow-parent") {
+            if program != reckon() && FLAGS_SINCE_0_3.contains(&argument) {
+                arguments.next();
+            } else {
+                command.arg(argument);
+            }
+        }
         Self(cluster, command.spawn().unwrap(), stop)
     }
 }
