@@ -14,8 +14,7 @@ use serde_json::{Value, json};
 use std::time::Duration;
 use tokio::time::sleep;
 
-/// A deployment tool. A restore would take an unknown program's evenly spaced writes for a lock's renewals, and leave them.
-const USER: &str = "flux";
+const USER: &str = "extender";
 const DEFINITIONS: &str = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions";
 const DEFINITION: &str = "widgets.example.com";
 const VERSIONS: [&str; 2] = ["v1", "v2"];
