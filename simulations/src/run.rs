@@ -368,10 +368,15 @@ impl Simulation {
         self.check_progress(SimRng::new(seed, 16)).await?;
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
+        // These waits can outlast a retention, so history must be read before it is pruned.
+        let mut check = |cluster: &SimCluster| {
+            self.checker.check_servers(cluster)?;
+            self.checker.check_new_history(cluster, &self.client_log)
+        };
         if let Some(operator) = &mut self.operator {
-            finish_membership_change(operator, cluster, faults).await?;
+            finish_membership_change(operator, cluster, faults, &mut check).await?;
         }
-        let view = converge(cluster, faults, &mut self.checker).await?;
+        let view = converge(cluster, faults, check).await?;
         wait_for_informers(&self.client_log, &view).await?;
         self.informers.iter().for_each(|informer| informer.abort());
         wait_for_pruning(cluster).await?;

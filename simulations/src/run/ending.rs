@@ -23,10 +23,12 @@ pub(super) async fn finish_membership_change(
     operator: &mut Operator,
     cluster: &mut SimCluster,
     faults: &mut Faults,
+    mut check: impl FnMut(&SimCluster) -> Result<(), Violation>,
 ) -> Result<(), Violation> {
     let mut reason = "a membership change is still in progress".to_owned();
     for _ in 0..CONVERGE_S {
         sleep(STEP).await;
+        check(cluster)?;
         faults.heal(cluster).await;
         if operator.drain(cluster).await? {
             match membership_mismatch(cluster) {
@@ -58,13 +60,13 @@ fn membership_mismatch(cluster: &SimCluster) -> Option<String> {
 pub(super) async fn converge(
     cluster: &mut SimCluster,
     faults: &mut Faults,
-    checker: &mut Checker,
+    mut check: impl FnMut(&SimCluster) -> Result<(), Violation>,
 ) -> Result<View, Violation> {
     let mut reason = String::new();
     let mut converged_steps = 0;
     for _ in 0..CONVERGE_S {
         sleep(STEP).await;
-        checker.check_servers(cluster)?;
+        check(cluster)?;
         faults.heal(cluster).await;
         let views: Vec<_> = cluster
             .alive()
@@ -131,7 +133,7 @@ pub(super) async fn check_restores(
         let then = restored::desired_at(&store, secrets, at)?;
         let body = json!({"at": at.to_string()});
         let result = post(cluster, &name, "/reckon/v1/restore", &body).await?;
-        let view = converge(cluster, faults, checker).await?;
+        let view = converge(cluster, faults, |cluster| checker.check_servers(cluster)).await?;
         let now = restored::desired_at(&store, secrets, view.revision)?;
         restored::check_equal(&then, &now).map_err(|violation| {
             let (detail, left) = (violation.detail, &result["liveState"]);
