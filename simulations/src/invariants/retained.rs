@@ -23,8 +23,8 @@ pub struct Retained {
     /// The servers' `--history-retention`, which replaces the policy's `all` if it is given.
     flag: Retain,
     policy: RetentionPolicy,
-    /// The earlier policies, and when each was replaced.
-    replaced: Vec<(RetentionPolicy, Instant)>,
+    /// The earlier policies, and when each was replaced: when that event was read, and its stamp.
+    replaced: Vec<(RetentionPolicy, Instant, Time)>,
     holds: BTreeMap<Text, u64>,
     /// For the first revision of each event, the index of its entry.
     indexes: BTreeMap<u64, u64>,
@@ -61,7 +61,6 @@ impl Retained {
     pub fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let envelope = &event.envelope;
         self.indexes.insert(envelope.first, envelope.position.index);
-        let newest = envelope.last;
         self.note_stop(envelope);
         match &envelope.happened {
             EventKind::Bootstrapped { level, .. } | EventKind::VersionRaised { level } => {
@@ -69,7 +68,8 @@ impl Retained {
             }
             EventKind::RetentionSet(policy) => {
                 let replaced = std::mem::replace(&mut self.policy, policy.clone());
-                self.replaced.push((replaced, Instant::now()));
+                self.replaced
+                    .push((replaced, Instant::now(), envelope.time));
             }
             EventKind::Held { name, revision } => drop(self.holds.insert(name.clone(), *revision)),
             EventKind::Released { name, .. } => drop(self.holds.remove(name)),
@@ -78,14 +78,16 @@ impl Retained {
                     Retain::Forever => policy.all,
                     flag => flag,
                 };
-                self.check("all resources", horizons.all, newest, all)?;
+                self.check("all resources", horizons.all, envelope, all)?;
                 for (resource, horizon) in &horizons.resources {
                     let own = |policy: &RetentionPolicy| policy.resources.get(resource).copied();
-                    self.check(resource, *horizon, newest, |it| own(it).unwrap_or(all(it)))?;
+                    self.check(resource, *horizon, envelope, |it| {
+                        own(it).unwrap_or(all(it))
+                    })?;
                 }
             }
             EventKind::RenewalsExpired { before } => {
-                self.check("renewals", *before, newest, |policy| policy.renewals)?;
+                self.check("renewals", *before, envelope, |policy| policy.renewals)?;
             }
             _ => {}
         }
@@ -115,24 +117,25 @@ impl Retained {
         &self,
         what: &str,
         horizon: u64,
-        newest: u64,
+        envelope: &Envelope,
         retain: impl Fn(&RetentionPolicy) -> Retain,
     ) -> Result<(), Violation> {
         let Some(pruned) = horizon.checked_sub(1) else {
             return Ok(());
         };
-        let age = self.greatest_age(pruned);
+        let (age, newest) = (self.greatest_age(pruned), envelope.last);
         let allows = |policy: &RetentionPolicy| match retain(policy) {
             Retain::Forever => false,
             Retain::Revisions(revisions) => horizon + revisions <= newest,
             Retain::AgeS(age_s) => age >= Duration::from_secs(age_s) * MIN_AGE_PERCENT / 100,
         };
-        let mut recent = self
-            .replaced
-            .iter()
-            .filter(|(_, at)| at.elapsed() <= IN_FLIGHT);
+        // An entry that was appended in time is read late if its leader loses the majority before the commit.
+        let mut recent = self.replaced.iter().filter(|(_, read_at, stamp)| {
+            read_at.elapsed() <= IN_FLIGHT
+                || (0..=IN_FLIGHT.as_millis() as i64).contains(&envelope.time.since_ms(*stamp))
+        });
         let is_held = self.holds.values().any(|held| *held < horizon);
-        if !is_held && (allows(&self.policy) || recent.any(|(policy, _)| allows(policy))) {
+        if !is_held && (allows(&self.policy) || recent.any(|(policy, ..)| allows(policy))) {
             return Ok(());
         }
         let (retain, holds) = (retain(&self.policy), &self.holds);
@@ -184,6 +187,28 @@ mod tests {
             envelope,
             digest: Digest::default(),
             objects: Vec::new(),
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_replaced_policy_covers_only_a_pruning_in_flight() {
+        // Rows: (seconds from the new policy to the pruning's stamp, and to its reading; valid)
+        for (stamped_s, read_s, valid) in [(1, 1, true), (1, 60, true), (60, 60, false)] {
+            let mut retained = Retained::new(Retain::Forever);
+            for (revision, all) in [(1, Retain::Revisions(1)), (2, Retain::Forever)] {
+                let set = EventKind::RetentionSet(RetentionPolicy {
+                    all,
+                    ..RetentionPolicy::default()
+                });
+                retained.event(&event(revision, 1, 0, set)).unwrap();
+            }
+            tokio::time::sleep(Duration::from_secs(read_s)).await;
+            let pruned = EventKind::Pruned(Horizons {
+                all: 2,
+                resources: Vec::new(),
+            });
+            let result = retained.event(&event(3, 1, stamped_s, pruned));
+            assert_eq!(result.is_ok(), valid, "{stamped_s} {read_s}: {result:?}");
         }
     }
 
