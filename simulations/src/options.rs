@@ -54,7 +54,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Ten virtual minutes, plus a margin so that even the run with the most faults completes 300 writes.
+    /// Ten virtual minutes, plus a margin so that nearly every run completes 300 writes.
     pub const STEPS: u64 = 760;
     /// With four clients, about 500 writes in ten minutes. More seeds find bugs sooner than more writes per seed do.
     pub const PAUSE_MS: (u64, u64) = (400, 4_500);

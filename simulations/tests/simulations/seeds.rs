@@ -1,7 +1,7 @@
 //! Random runs violate no invariant. Each lasts ten virtual minutes, with hundreds of writes and several leader losses, and a hundred seeds
 //! cover every kind of fault. `RECKON_SEEDS=from..to` replaces those hundred.
 
-use simulations::{FaultCounts, Options, Report, run};
+use simulations::{Failure, FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
 use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -35,6 +35,17 @@ fn full_a_hundred_seeds_pass() {
     }
 }
 
+/// A seed that draws few servers and many faults is often without a majority, so it runs again for twice as long.
+fn run_with_enough_writes(seed: u64) -> Result<Report, Failure> {
+    let mut options = Options::new(seed);
+    let report = run(&options)?;
+    if report.writes >= WRITES_MIN {
+        return Ok(report);
+    }
+    options.steps *= 2;
+    run(&options)
+}
+
 /// Runs the seeds on all cores, and returns how often each kind of fault occurred.
 fn run_seeds(seeds: std::ops::Range<u64>) -> FaultCounts {
     let next = AtomicU64::new(seeds.start);
@@ -50,7 +61,7 @@ fn run_seeds(seeds: std::ops::Range<u64>) -> FaultCounts {
                     if !seeds.contains(&seed) {
                         return;
                     }
-                    match run(&Options::new(seed)) {
+                    match run_with_enough_writes(seed) {
                         Ok(report) => reports.lock().unwrap().push(report),
                         Err(failure) => {
                             // One failure fails the test, so skip the remaining seeds.
