@@ -40,6 +40,7 @@ FETCH := .ci/fetch >/dev/null
 # The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
 PACKAGES := --workspace --exclude reckon-benchmarks
 END_TO_END := .ci/tests $(PACKAGES) --locked --test e2e
+HUNDRED_SEEDS := test(=seeds::full_a_hundred_seeds_pass)
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 RELEASE := $(CARGO_TARGET_DIR)/release/reckon
@@ -50,7 +51,7 @@ ARGS :=
 AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up test test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
 	compatibility conformance release release-pgo package client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
@@ -58,6 +59,7 @@ help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
 	@echo "make test              lint, build, and run the tests, end-to-end ones included"
 	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages, the browser"
+	@echo "make test-seeds        run 100 seeds of the simulation, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make test-host         install the package in an emulated Debian with systemd, reboot it and cut its power"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
@@ -106,7 +108,12 @@ test-full: build-tests
 	@$(WITH_ROCKSDB) cargo check --locked
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
-	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' $(PACKAGES) --locked --profile full
+	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' $(PACKAGES) --locked --profile full -E 'not $(HUNDRED_SEEDS)'
+	@make test-seeds
+
+test-seeds: packages-build target
+	@$(FETCH) nextest
+	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --profile full -E '$(HUNDRED_SEEDS)'
 
 test-host: build packages-run packages-test packages-host sudo
 	@$(FETCH) kubectl qemu
