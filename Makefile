@@ -131,7 +131,7 @@ compatibility: build tools
 
 # With the package `reckon` selected too, the dependencies have the same features as in `make test`. Its end-to-end tests run
 # kubectl-reckon, which cargo builds only for that package's own tests.
-quick: tools target $(if $(filter reckon api/cli api/cli/,$(P)),build)
+quick: tools target $(if $(filter reckon api/programs/cli api/programs/cli/,$(P)),build)
 	@selection=$$(cargo metadata --no-deps --format-version 1 | python3 api/tests/quick_targets.py '$(P)' $(ARGS)) && \
 	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $$selection $(ARGS)
 

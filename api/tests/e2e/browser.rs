@@ -1,4 +1,4 @@
-//! The console's Playwright tests, `api/web/browser`, in Chromium.
+//! The console's Playwright tests, `api/programs/web/browser`, in Chromium.
 
 use crate::cluster::reckon;
 use crate::script;

@@ -27,7 +27,7 @@ fn helm_kube_rs_and_python_work() {
 
 fn fixture(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../tests/e2e/clients")
+        .join("../../tests/e2e/clients")
         .join(name)
 }
 

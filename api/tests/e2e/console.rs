@@ -1,4 +1,4 @@
-//! The console over HTTP: a server's files and guard, and `reckon console`. The tests in a browser are in api/web/browser.
+//! The console over HTTP: a server's files and guard, and `reckon console`. The tests in a browser are in api/programs/web/browser.
 
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};

@@ -20,7 +20,7 @@ use install::{AGENTS, PROCESS, SERVERS, VIRTUAL_IP};
 use queries::{cluster_ip, containers, names, node_ports, pods, prints, remote_replica, text};
 use traffic::{DATA, MESSAGE, READ, Traffic, UPDATED, get};
 
-const GUESTBOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/guestbook");
+const GUESTBOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/guestbook");
 const FRONT_END: &str = "tier=frontend";
 
 #[test]

@@ -6,7 +6,7 @@ use crate::cluster::{Cluster, Options};
 use crate::hosts::succeed;
 use crate::wait;
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/traefik");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/traefik");
 
 #[test]
 fn full_traefik_routes_by_ingress_and_by_gateway() {

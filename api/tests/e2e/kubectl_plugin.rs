@@ -135,7 +135,10 @@ fn serves_the_console(mut command: Command) {
 #[test]
 fn full_tarball_has_a_plugin_that_kubectl_runs() {
     let (cluster, folder) = (Cluster::servers(), tempfile::tempdir().unwrap());
-    let script = concat!(env!("CARGO_MANIFEST_DIR"), "/../../packaging/build-client");
+    let script = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/../../../packaging/build-client"
+    );
     let tarball = stdout(run(
         Command::new(script).arg(client()).arg(folder.path()),
         "",

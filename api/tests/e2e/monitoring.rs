@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Options, said_by};
 use crate::hosts::succeed;
 use crate::wait;
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/prometheus");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/prometheus");
 const NODE: &str = "/api/v1/nodes/agent-1/proxy";
 const API: &str = "/api/v1/namespaces/monitoring/services/prometheus:http/proxy/api/v1";
 

@@ -13,7 +13,7 @@ use crate::wait;
 
 const PAGE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../../docs/operate/recovery.md"
+    "/../../../docs/operate/recovery.md"
 );
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const ARCHIVE: &str = "--archive file:///srv/backups";

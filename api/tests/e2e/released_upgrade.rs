@@ -42,7 +42,7 @@ impl Release {
 #[test]
 fn every_field_of_the_own_api_is_as_in_0_2() {
     let _alone = alone();
-    let check = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/own_api/check.py");
+    let check = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/own_api/check.py");
     print!(
         "{}",
         succeed(Command::new("python3").args(["-B", check, reckon()]), "")

@@ -212,7 +212,7 @@ fn the_rounds_in_the_backup_of_0_2_are_reproduced() {
     let folder = tempfile::tempdir().unwrap();
     let data = concat!(
         env!("CARGO_MANIFEST_DIR"),
-        "/../tests/data/released/242065c4.tar.xz"
+        "/../../tests/data/released/242065c4.tar.xz"
     );
     let mut tar = Command::new("tar");
     tar.args(["-xf", data, "backup"]).current_dir(folder.path());

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::cluster::{run, said_by};
 
 /// The folder `api/tests`.
-pub const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests");
+pub const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");
 
 /// `script` is relative to [`TESTS`]. It gets a temporary home and `RECKON_LOGS`, which are kept if it fails.
 #[track_caller]

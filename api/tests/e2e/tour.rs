@@ -8,7 +8,7 @@ use std::process::{Command, Output};
 use crate::cluster::{Cluster, Options, reckon, run, said_by};
 use crate::{image, wait};
 
-const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../..");
+const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 #[test]
 fn the_tutorial_and_the_readme_can_be_pasted() {

@@ -28,7 +28,7 @@ while [ -n "$(ls /proc/"$pid"/task/*/fd | grep '^[0-9]')" ]; do sleep 0.1; done"
 /// Runs the tarball's install script on a tarball with the real units.
 fn installed() -> Site {
     let site = Site::new();
-    let packaging = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging");
+    let packaging = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../packaging");
     let read = |name: &str| fs::read_to_string(packaging.join(name)).unwrap();
     for role in ["server", "agent"] {
         let unit = format!("reckon-{role}.service");

@@ -8,7 +8,7 @@ const VERSION: &str = env!("CARGO_PKG_VERSION");
 pub fn commit() -> &'static str {
     let commit = option_env!("RECKON_COMMIT");
     let is_checkout = std::path::Path::new(env!("CARGO_MANIFEST_DIR"))
-        .join("../../.git")
+        .join("../../../.git")
         .exists();
     assert!(
         commit.is_some() || !is_checkout,

@@ -8,7 +8,7 @@ use crate::cluster::{Cluster, Options, run, said_by};
 use crate::volumes::{becomes, directory_of};
 use crate::{image, wait};
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/postgres");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/postgres");
 
 #[test]
 fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers() {

@@ -52,7 +52,7 @@ def differences(path: str, old: Any, new: Any) -> Iterator[str]:
 
 def uncovered(answers: dict[str, Any]) -> Iterator[str]:
     succeeded = [name.split("?")[0].split(" #")[0] for name, answer in answers.items() if answer["code"] < 300]
-    for path, methods in json.loads((API / "protocol/openapi.json").read_text())["paths"].items():
+    for path, methods in json.loads((API / "base/protocol/openapi.json").read_text())["paths"].items():
         for route in {f"{method.upper()} {path}" for method in methods} - NEW_ROUTES:
             pattern = route.replace("/reckon/v1/", "").replace("{name}", "[^/]+")
             if not any(re.fullmatch(pattern, request) for request in succeeded):

@@ -1,6 +1,6 @@
 //! JSONPath of printer columns: any path is refused, or evaluates without a panic and within the time limit.
 
-#[path = "../../../api/kinds/src/custom/jsonpath.rs"]
+#[path = "../../../api/kubernetes/kinds/src/custom/jsonpath.rs"]
 mod parser;
 
 use serde_json::Value;

@@ -5,7 +5,7 @@
 #![cfg(not(test))]
 
 mod backup;
-#[path = "../../../api/kinds/tests/properties/checks.rs"]
+#[path = "../../../api/kubernetes/kinds/tests/properties/checks.rs"]
 mod decoders;
 mod expression;
 mod jsonpath;

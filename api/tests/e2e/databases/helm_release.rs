@@ -6,7 +6,7 @@ use serde_json::Value;
 
 use super::*;
 
-const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../examples/postgres");
+const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/postgres");
 const ROWS: &str = "select count(*), md5(string_agg(entry, '' order by id)) from log";
 
 #[test]

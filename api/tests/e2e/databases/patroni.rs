@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 
-const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../tests/e2e/databases");
+const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/databases");
 
 /// Waits until the client has this many more rows acknowledged, and returns the ids of all.
 fn more_rows(cluster: &Cluster, more: usize) -> BTreeSet<String> {

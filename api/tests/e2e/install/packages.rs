@@ -10,7 +10,7 @@ use crate::{image, wait};
 
 /// Builds the packages of the program under test, and returns the one whose name ends so.
 fn build(site: &Site, suffix: &str) -> PathBuf {
-    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../packaging/build");
+    let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../../packaging/build");
     let mut build = Command::new(script);
     let built = stdout(run(build.arg(&site.program).arg(site.path("out")), ""));
     built

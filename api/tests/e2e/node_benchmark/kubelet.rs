@@ -9,7 +9,7 @@ use crate::networked::Networked;
 
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),
-    "/../tests/ecosystem/kubelet-node"
+    "/../../tests/ecosystem/kubelet-node"
 );
 const READY_TIMEOUT: Duration = Duration::from_secs(90);
 const SHOWN_LINES: usize = 30;

@@ -1,0 +1,75 @@
+//! Reading the answers of other releases and deep objects, and the freshness of the committed OpenAPI document.
+
+use crate::*;
+use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
+use serde_json::from_str;
+
+#[test]
+#[allow(
+    clippy::disallowed_methods,
+    reason = "it maintains a file of the repository"
+)]
+fn the_committed_document_is_current() {
+    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/openapi.json");
+    let generated = format!("{:#}\n", openapi::document());
+    if std::env::var_os("RECKON_UPDATE").is_some() {
+        std::fs::write(path, &generated).unwrap();
+    }
+    assert!(
+        std::fs::read_to_string(path).unwrap() == generated,
+        "{path} is stale: run this test with RECKON_UPDATE=1, then 'npm run types' in api/programs/web"
+    );
+}
+
+#[test]
+fn answers_of_other_releases_are_read_and_printed_unchanged() {
+    let text = r#"{"members":[{"id":4,"role":"witness","zone":"b"}],"quorum":2}"#;
+    let list: Received<MemberList> = from_str(text).unwrap();
+    let member = &list.members[0];
+    assert_eq!((member.id, member.role.as_str()), (4, "witness"));
+    assert_eq!(member.build.version, None);
+    assert_eq!(to_json(&list), text);
+    assert!(matches!(
+        from_str(r#"{"type":"hint"}"#),
+        Ok(ReplayLine::Other)
+    ));
+}
+
+#[test]
+fn unset_fields_are_not_sent() {
+    assert_eq!(to_json(&RestoreRequest::default()), "{}");
+    assert_eq!(to_json(&JoinRequest::default()), "{}");
+}
+
+#[test]
+fn a_pruned_trigger_has_no_event() {
+    for (text, expected) in [
+        (r#"{"changeRevision":7}"#, None),
+        (r#"{"revision":8,"changeRevision":7}"#, Some(8)),
+    ] {
+        let trigger: Trigger = from_str(text).unwrap();
+        assert_eq!(trigger.event.map(|event| event.revision), expected);
+    }
+}
+
+#[test]
+fn every_storable_object_survives_in_every_message() {
+    fn check<T: serde::de::DeserializeOwned + serde::Serialize>(template: &str) {
+        let deep = "[".repeat(MAX_DEPTH) + &"]".repeat(MAX_DEPTH);
+        for object in [deep, format!(r#"{{"{RESERVED_KEY}":"x"}}"#)] {
+            let text = template.replace('@', &object);
+            let received: Received<T> = from_str(&text).unwrap();
+            assert_eq!(to_json(&received), text);
+            let kept = to_json(&*received).matches(&object).count();
+            assert_eq!(kept, template.matches('@').count(), "{template}");
+        }
+    }
+    check::<FollowLine>(
+        r#"{"revision":1,"horizon":0,"folded":{},"items":[{"revision":1,"object":@}]}"#,
+    );
+    check::<Chain>(r#"{"state":{"deletion":{"chain":[{"revision":1,"diff":[{"to":@}]}]}}}"#);
+    check::<DiffPage>(r#"{"from":1,"to":2,"items":[{"before":@,"after":@}]}"#);
+    check::<Blame>(r#"{"fields":[{"value":@}]}"#);
+    check::<ReplayLine>(r#"{"type":"decision","object":@,"drafts":[{"writes":[{"object":@}]}]}"#);
+    check::<RestoreLine>(r#"{"left":[],"items":[{"diff":[{"from":@}]}]}"#);
+}

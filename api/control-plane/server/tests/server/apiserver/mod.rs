@@ -1,0 +1,16 @@
+//! Tests of api/control-plane/apiserver.
+
+mod at_once;
+mod bad_input;
+mod bad_moment;
+pub(crate) mod catalog;
+mod connect;
+mod depth;
+mod encodings;
+mod flow_control;
+mod objects;
+mod pods_by_node;
+mod quantities;
+mod serving;
+mod slow_watchers;
+mod workloads;

@@ -1,0 +1,11 @@
+//! Tests of api/control-plane/server itself.
+
+mod agent_reports;
+mod alerts;
+mod default_objects;
+mod join;
+mod join_tokens;
+mod key_value;
+pub(crate) mod listener;
+mod metrics;
+mod write_path;

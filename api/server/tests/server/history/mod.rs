@@ -1,7 +1,0 @@
-//! Tests of api/history.
-
-mod archive;
-mod audit;
-mod replay;
-pub(crate) mod restore;
-mod why;

@@ -1,7 +1,0 @@
-//! Tests of api/replica.
-
-mod compaction;
-mod disk_space;
-mod forward;
-mod propose;
-mod retention;
