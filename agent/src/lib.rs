@@ -3,6 +3,7 @@
 //! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `storage`, `resources` and `network`, and `node` wires them together.
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
+mod dbus;
 pub mod env;
 pub mod instruments;
 pub mod network;

@@ -7,7 +7,10 @@ pub mod cni;
 pub mod config;
 mod host;
 pub mod pod_network;
+mod route_table;
 mod watch;
+
+pub use route_table::{HostRoute, host_routes};
 
 use std::io;
 use std::net::{IpAddr, SocketAddr};

@@ -9,6 +9,7 @@ use std::io;
 use std::time::Duration;
 
 use async_trait::async_trait;
+use futures::StreamExt;
 use tokio::time::{sleep, timeout};
 
 use crate::resources::admission::CRITICAL_PRIORITY;
@@ -78,7 +79,7 @@ async fn follow(
 ) -> io::Result<std::convert::Infallible> {
     let total_s = periods.iter().map(|period| u64::from(period.grace_s)).sum();
     let needed = Duration::from_secs(total_s) + REPORT_TIME;
-    let mut signals = logind.watch()?;
+    let mut signals = logind.watch().await?;
     let mut lock = None;
     loop {
         let is_preparing = logind.is_preparing_for_shutdown().await?;
@@ -98,13 +99,12 @@ async fn follow(
             }
             lock = Some(logind.inhibit().await?);
         }
-        match &mut lock {
-            None => signals.next().await?,
-            Some(lock) => tokio::select! {
-                signal = signals.next() => signal?,
-                error = lock.lost() => return Err(error),
-            },
-        }
+        let closed = || io::Error::other("the system bus closed the connection");
+        signals
+            .next()
+            .await
+            .ok_or_else(closed)?
+            .map_err(io::Error::other)?;
     }
 }
 

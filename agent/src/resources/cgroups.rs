@@ -55,9 +55,7 @@ impl Cgroups {
         let mut cgroups = Cgroups {
             hierarchy,
             root: root.trim_start_matches('/').to_owned(),
-            systemd: (driver == CgroupDriver::Systemd).then(|| Systemd {
-                busctl: "busctl".into(),
-            }),
+            systemd: (driver == CgroupDriver::Systemd).then(Systemd::default),
             below_root: BTreeSet::new(),
         };
         cgroups.below_root = cgroups.pods_in(&[]).collect();

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::Path;
 
+use procfs::{Current, LoadAverage, Meminfo};
+
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Level {
     pub available: u64,
@@ -48,18 +50,11 @@ impl Capacity {
 
 /// The kernel's estimate of what can be allocated without swapping, which counts the page cache that it can drop.
 pub fn memory() -> Option<Level> {
+    let memory = Meminfo::current().ok()?;
     Some(Level {
-        available: meminfo("MemAvailable:")?,
-        capacity: meminfo("MemTotal:")?,
+        available: memory.mem_available?,
+        capacity: memory.mem_total,
     })
-}
-
-/// A field of /proc/meminfo in bytes.
-fn meminfo(field: &str) -> Option<u64> {
-    let text = fs::read_to_string("/proc/meminfo").ok()?;
-    let rest = text.lines().find_map(|line| line.strip_prefix(field))?;
-    let kib: u64 = rest.trim().strip_suffix("kB")?.trim().parse().ok()?;
-    Some(kib * 1024)
 }
 
 pub fn filesystem(path: &Path) -> Option<Filesystem> {
@@ -85,11 +80,9 @@ pub fn pids() -> Option<Level> {
         .iter()
         .filter_map(|file| number(Path::new(file)))
         .min()?;
-    // The fourth field is runnable/all tasks.
-    let load = fs::read_to_string("/proc/loadavg").ok()?;
-    let (_, tasks) = load.split_whitespace().nth(3)?.split_once('/')?;
+    let tasks = LoadAverage::current().ok()?.max;
     Some(Level {
-        available: capacity.saturating_sub(tasks.parse().ok()?),
+        available: capacity.saturating_sub(tasks.into()),
         capacity,
     })
 }

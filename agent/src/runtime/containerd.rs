@@ -248,24 +248,18 @@ impl Containerd {
     /// The shims that serve our socket: each names it on its command line.
     fn shims(&self) -> Vec<Pid> {
         let socket = self.socket().to_string_lossy().into_owned();
-        let ours = |line: &[u8]| {
-            let words: Vec<&[u8]> = line.split(|byte| *byte == 0).collect();
-            let shim = words
+        let is_ours = |words: Vec<String>| {
+            words
                 .first()
-                .is_some_and(|program| program.ends_with(b"containerd-shim-runc-v2"));
-            shim && words
-                .windows(2)
-                .any(|pair| pair[0] == b"-address" && pair[1] == socket.as_bytes())
+                .is_some_and(|program| program.ends_with("containerd-shim-runc-v2"))
+                && words.windows(2).any(|pair| pair == ["-address", &socket])
         };
-        fs::read_dir("/proc")
+        procfs::process::all_processes()
             .into_iter()
             .flatten()
             .flatten()
-            .filter_map(|entry| entry.file_name().to_str()?.parse().ok())
-            .filter(|pid: &i32| {
-                fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|line| ours(&line))
-            })
-            .map(Pid::from_raw)
+            .filter(|process| process.cmdline().is_ok_and(is_ours))
+            .map(|process| Pid::from_raw(process.pid))
             .collect()
     }
 

@@ -45,7 +45,9 @@ use file_budget::FileBudget;
 pub use image::{Ctr, ImageSupport};
 pub use kubelet_layout::publish;
 pub use local::{LocalVolumes, Orders};
-pub use mount_table::{is_mount_point, mounts_below, unmount_below, unmount_below_except};
+pub use mount_table::{
+    enclosing_mount, is_mount_point, mounts_below, unmount_below, unmount_below_except,
+};
 pub use ownership::apply_fs_group;
 pub use prepared::{Prepared, is_prepared, prepared_dir, record_prepared};
 pub use usage::without_unused;

@@ -3,19 +3,17 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
+
+use procfs::FromReadSI;
+use procfs::net::{TcpNetEntries, UdpNetEntries, UdpState};
 
 use super::service::Endpoints;
 use crate::cluster::{Cluster, ObjectName, Protocol, Service, ServiceType};
 use crate::family::Family;
 
-/// The kernel's tables of sockets, each with the state of a socket that accepts any client.
-const TABLES: [(&str, Protocol, &str); 4] = [
-    ("tcp", Protocol::Tcp, "0A"),
-    ("tcp6", Protocol::Tcp, "0A"),
-    ("udp", Protocol::Udp, "07"),
-    ("udp6", Protocol::Udp, "07"),
-];
+/// The state of a listening TCP socket, as the kernel prints it.
+const LISTEN: &str = " 0A ";
 
 pub type Ports = BTreeSet<(Protocol, u16)>;
 
@@ -35,21 +33,19 @@ pub fn exposed(cluster: &Cluster) -> impl Iterator<Item = (&ObjectName, &Service
 impl Listeners {
     pub fn read() -> io::Result<Self> {
         let mut found = Vec::new();
-        for (table, protocol, listening) in TABLES {
-            let file = match File::open(format!("/proc/thread-self/net/{table}")) {
-                Err(error) if error.kind() == io::ErrorKind::NotFound => continue,
-                file => file?,
-            };
-            for line in BufReader::new(file).lines().skip(1) {
-                match Vec::from_iter(line?.split_whitespace().take(4))[..] {
-                    [_, local, _, state] if state == listening => {
-                        found.extend(parse(local).map(|(address, port)| (address, protocol, port)))
-                    }
-                    // The connections, of which there may be very many, follow the listeners.
-                    _ if protocol == Protocol::Tcp => break,
-                    _ => {}
-                }
-            }
+        let mut add =
+            |protocol, at: SocketAddr| found.push((at.ip().to_canonical(), protocol, at.port()));
+        for name in ["tcp", "tcp6"] {
+            // The connections, of which there may be very many, follow the listeners.
+            let TcpNetEntries(sockets) = read_table_while(name, |line| line.contains(LISTEN))?;
+            sockets
+                .iter()
+                .for_each(|it| add(Protocol::Tcp, it.local_address));
+        }
+        for name in ["udp", "udp6"] {
+            let UdpNetEntries(sockets) = read_table_while(name, |_| true)?;
+            let unconnected = sockets.iter().filter(|it| it.state == UdpState::Close);
+            unconnected.for_each(|it| add(Protocol::Udp, it.local_address));
         }
         Ok(Self(found))
     }
@@ -81,24 +77,19 @@ impl Listeners {
     }
 }
 
-/// `0100007F:0016`: the address is in 32-bit words of the machine's byte order.
-fn parse(text: &str) -> Option<(IpAddr, u16)> {
-    let (address, port) = text.split_once(':')?;
-    let word = |at| {
-        Some(
-            u32::from_str_radix(address.get(at..at + 8)?, 16)
-                .ok()?
-                .to_ne_bytes(),
-        )
+/// A table of sockets, up to the first row that is not wanted. A kernel without IPv6 lacks some tables, which count as empty.
+fn read_table_while<T: FromReadSI>(name: &str, is_wanted: fn(&str) -> bool) -> io::Result<T> {
+    let file = match File::open(format!("/proc/thread-self/net/{name}")) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => None,
+        file => Some(BufReader::new(file?)),
     };
-    let bytes = (0..address.len())
-        .step_by(8)
-        .map(word)
-        .collect::<Option<Vec<_>>>()?
-        .concat();
-    let address = match <[u8; 4]>::try_from(bytes) {
-        Ok(bytes) => IpAddr::from(bytes),
-        Err(bytes) => IpAddr::from(<[u8; 16]>::try_from(bytes).ok()?).to_canonical(),
-    };
-    Some((address, u16::from_str_radix(port, 16).ok()?))
+    let mut text = String::new();
+    for line in file.into_iter().flat_map(BufRead::lines) {
+        let line = line?;
+        if !text.is_empty() && !is_wanted(&line) {
+            break;
+        }
+        text.extend([line.as_str(), "\n"]);
+    }
+    T::from_read(text.as_bytes(), procfs::current_system_info()).map_err(io::Error::other)
 }

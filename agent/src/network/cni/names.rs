@@ -1,11 +1,13 @@
 //! The names of the agent's kernel objects. They derive from the cluster's and the node's names, so that several agents can share
 //! a machine and a restarted agent finds its own.
 
+use std::io;
 use std::net::Ipv4Addr;
-use std::{fs, io};
 
 use ipnet::Ipv4Net;
 use sha2::{Digest, Sha256};
+
+use crate::network::host_routes;
 
 /// The /24s of 10.128.0.0/9.
 const SELF_ASSIGNED_SUBNETS: u32 = 1 << 15;
@@ -68,7 +70,7 @@ impl Names {
 
     /// A pod CIDR for a node whose servers are too old to allocate one: derived from the names, and clear of the host's routes.
     pub fn self_assigned_subnet(&self) -> io::Result<Ipv4Net> {
-        let routes = routes(&fs::read_to_string("/proc/net/route")?);
+        let routes = Vec::from_iter(host_routes()?.iter().map(|route| route.destination));
         self.subnet_outside(&routes)
             .ok_or_else(|| io::Error::other("no free subnet in 10.128.0.0/9"))
     }
@@ -80,28 +82,16 @@ impl Names {
         (0..SELF_ASSIGNED_SUBNETS)
             .map(|step| base + ((first.wrapping_add(step) % SELF_ASSIGNED_SUBNETS) << 8))
             .map(|network| Ipv4Net::new_assert(network.into(), 24))
-            .find(|subnet| !routes.iter().any(|route| overlaps(route, subnet)))
+            .find(|subnet| {
+                !routes
+                    .iter()
+                    .any(|route| route.prefix_len() != 0 && overlaps(route, subnet))
+            })
     }
 }
 
 fn word(digest: &[u8; 32], index: usize) -> u32 {
     u32::from_be_bytes(digest.as_chunks().0[index])
-}
-
-/// The destinations in /proc/net/route, except the default one. Its numbers are hexadecimal, in the host's byte order.
-fn routes(text: &str) -> Vec<Ipv4Net> {
-    let read = |field: &str| {
-        u32::from_str_radix(field, 16)
-            .ok()
-            .map(|raw| raw.to_ne_bytes().into())
-    };
-    text.lines()
-        .filter_map(|line| {
-            let fields: Vec<&str> = line.split_whitespace().collect();
-            Ipv4Net::with_netmask(read(fields.get(1)?)?, read(fields.get(7)?)?).ok()
-        })
-        .filter(|route| route.prefix_len() != 0)
-        .collect()
 }
 
 #[cfg(test)]
@@ -128,10 +118,8 @@ mod tests {
         let first = names.subnet_outside(&[]).unwrap();
         let next = names.subnet_outside(&[first]).unwrap();
         assert_eq!(u32::from(next.network()), u32::from(first.network()) + 256);
-        let table = "Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\n\
-                     eth0\t00000000\t010011AC\t0003\t0\t0\t0\t00000000\t0\n\
-                     eth0\t0000000A\t00000000\t0001\t0\t0\t0\t000000FF\t0\n";
-        assert_eq!(routes(table), ["10.0.0.0/8".parse().unwrap()]);
-        assert_eq!(names.subnet_outside(&routes(table)), None);
+        for (route, expected) in [("0.0.0.0/0", Some(first)), ("10.0.0.0/8", None)] {
+            assert_eq!(names.subnet_outside(&[route.parse().unwrap()]), expected);
+        }
     }
 }

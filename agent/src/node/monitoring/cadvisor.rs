@@ -4,7 +4,7 @@
 
 use std::fs;
 
-use tasks::process::read;
+use procfs::process::Process;
 
 use super::Monitor;
 use super::exposition::Page;
@@ -88,13 +88,8 @@ pub(super) fn render(monitor: &Monitor) -> String {
         rows.cgroups.push((root, counters));
         page.gauge("machine_memory_bytes", "The machine's memory.")
             .sample(&[], host.memory.limit_bytes.unwrap_or_default());
-        let cpus = read("stat")
-            .lines()
-            .skip(1)
-            .filter(|line| line.starts_with("cpu"))
-            .count();
         page.gauge("machine_cpu_cores", "The machine's logical CPUs.")
-            .sample(&[], cpus);
+            .sample(&[], host.cpus);
     }
     write(&mut page, &OF_CGROUPS, &rows.cgroups);
     write(&mut page, &OF_DISKS, &rows.disks);
@@ -132,8 +127,10 @@ fn of_pods(monitor: &Monitor) -> Rows {
             .iter()
             .find(|it| it.ready)
             .and_then(|it| cgroups.hierarchy.first_process(&cgroup_of(&it.id)?));
-        if let Some(pid) = sandbox.or_else(|| processes.next()) {
-            rows.add_interfaces(&of_pod, interfaces(&read(&format!("{pid}/net/dev")), ""));
+        if let Some(pid) = sandbox.or_else(|| processes.next())
+            && let Ok(devices) = Process::new(pid as i32).and_then(|it| it.dev_status())
+        {
+            rows.add_interfaces(&of_pod, interfaces(devices.into_values(), None));
         }
         rows.add_cgroup(of_pod, cgroups.hierarchy.counters(&parent));
         for container in view

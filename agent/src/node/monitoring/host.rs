@@ -1,6 +1,8 @@
 //! Reads the counters of the machine from /proc, which has them alike under cgroup v1 and v2.
 
-use tasks::process::{TICK_NS, field, read};
+use procfs::net::{DeviceStatus, InterfaceDeviceStatus, RouteEntries};
+use procfs::{FromRead, FromReadSI, KernelStats, LoadAverage, Meminfo, VmStat};
+use tasks::process::ticks_to_ns;
 
 /// Links that the agent, a CNI plugin or Docker creates for containers.
 const VIRTUAL_LINKS: [&str; 5] = ["lo", "veth", "cni", "docker", "reckon"];
@@ -9,6 +11,7 @@ const VIRTUAL_LINKS: [&str; 5] = ["lo", "veth", "cni", "docker", "reckon"];
 pub(super) struct Host {
     /// In Unix seconds.
     pub boot_time: i64,
+    pub cpus: usize,
     pub cpu_ns: u64,
     pub memory: Memory,
     pub swap_total_bytes: u64,
@@ -48,73 +51,68 @@ pub(super) struct Interface {
 impl Host {
     /// None if /proc lacks the CPU times or the memory sizes.
     pub fn read() -> Option<Self> {
-        Self::parse(&read)
+        Self::parse(&|name| std::fs::read_to_string(format!("/proc/{name}")).unwrap_or_default())
     }
 
     fn parse(file: &dyn Fn(&str) -> String) -> Option<Self> {
-        let (stat, meminfo, vmstat) = (file("stat"), file("meminfo"), file("vmstat"));
-        let bytes = |name: &str| Some(field(&meminfo, name)? * 1024);
-        let total = bytes("MemTotal:")?;
-        let usage_bytes = total.saturating_sub(bytes("MemFree:")?);
-        // The fourth field is "runnable/all".
-        let load = file("loadavg");
-        let tasks = load.split_whitespace().nth(3);
-        let tasks = tasks.and_then(|tasks| tasks.split_once('/')?.1.parse().ok());
+        let stat =
+            KernelStats::from_read(file("stat").as_bytes(), procfs::current_system_info()).ok()?;
+        let memory = Meminfo::from_read(file("meminfo").as_bytes()).ok()?;
+        let events = VmStat::from_read(file("vmstat").as_bytes())
+            .map(|it| it.0)
+            .unwrap_or_default();
+        let devices = InterfaceDeviceStatus::from_read(file("net/dev").as_bytes())
+            .map(|it| it.0)
+            .unwrap_or_default();
+        let routes = RouteEntries::from_read(file("net/route").as_bytes())
+            .map(|it| it.0)
+            .unwrap_or_default();
+        let default = routes.iter().find(|it| it.destination.is_unspecified());
+        let count = |name: &str| events.get(name).map_or(0, |count| count.unsigned_abs());
+        let usage_bytes = memory.mem_total.saturating_sub(memory.mem_free);
+        let cpu = &stat.total;
         Some(Host {
-            boot_time: field(&stat, "btime").unwrap_or(0) as i64,
-            cpu_ns: busy_ns(&stat)?,
+            boot_time: stat.btime as i64,
+            cpus: stat.cpu_time.len(),
+            cpu_ns: ticks_to_ns(cpu.user + cpu.nice + cpu.system + cpu.irq? + cpu.softirq?),
             memory: Memory {
-                limit_bytes: Some(total),
+                limit_bytes: Some(memory.mem_total),
                 usage_bytes,
-                working_set_bytes: usage_bytes.saturating_sub(bytes("Inactive(file):")?),
-                rss_bytes: bytes("AnonPages:").unwrap_or(0),
-                page_faults: field(&vmstat, "pgfault").unwrap_or(0),
-                major_page_faults: field(&vmstat, "pgmajfault").unwrap_or(0),
+                working_set_bytes: usage_bytes.saturating_sub(memory.inactive_file?),
+                rss_bytes: memory.anon_pages.unwrap_or(0),
+                page_faults: count("pgfault"),
+                major_page_faults: count("pgmajfault"),
             },
-            swap_total_bytes: bytes("SwapTotal:").unwrap_or(0),
-            swap_free_bytes: bytes("SwapFree:").unwrap_or(0),
+            swap_total_bytes: memory.swap_total,
+            swap_free_bytes: memory.swap_free,
             max_pids: file("sys/kernel/pid_max").trim().parse().unwrap_or(0),
-            processes: tasks.unwrap_or(0),
-            interfaces: interfaces(&file("net/dev"), &file("net/route")),
+            processes: LoadAverage::from_read(file("loadavg").as_bytes())
+                .map_or(0, |load| load.max.into()),
+            interfaces: interfaces(devices.into_values(), default.map(|it| it.iface.as_str())),
         })
     }
 }
 
-/// The time that all CPUs spent in user mode, niced, in the kernel, and in hard and soft interrupts.
-fn busy_ns(stat: &str) -> Option<u64> {
-    let line = stat.lines().next()?.strip_prefix("cpu ")?;
-    let ticks = Vec::from_iter(line.split_whitespace());
-    let busy = [0, 1, 2, 5, 6].map(|column| ticks.get(column)?.parse::<u64>().ok());
-    busy.into_iter().sum::<Option<u64>>()?.checked_mul(TICK_NS)
-}
-
-pub(super) fn interfaces(devices: &str, routes: &str) -> Vec<Interface> {
-    let default = routes.lines().find_map(|route| {
-        let mut columns = route.split_whitespace();
-        let name = columns.next()?;
-        (columns.next()? == "00000000").then_some(name)
-    });
-    let interface = |line: &str| {
-        let (name, counters) = line.trim().split_once(':')?;
-        let counters = Vec::from_iter(counters.split_whitespace());
-        let counter = |column: usize| counters.get(column)?.parse::<u64>().ok();
-        Some(Interface {
-            name: name.to_owned(),
-            rx_bytes: counter(0)?,
-            rx_errors: counter(2)?,
-            tx_bytes: counter(8)?,
-            tx_errors: counter(10)?,
-            rx_packets: counter(1)?,
-            rx_dropped: counter(3)?,
-            tx_packets: counter(9)?,
-            tx_dropped: counter(11)?,
-        })
-    };
+/// `default` names the interface with the default route.
+pub(super) fn interfaces(
+    devices: impl Iterator<Item = DeviceStatus>,
+    default: Option<&str>,
+) -> Vec<Interface> {
+    let mut found = Vec::from_iter(devices.map(|device| Interface {
+        name: device.name,
+        rx_bytes: device.recv_bytes,
+        rx_errors: device.recv_errs,
+        rx_packets: device.recv_packets,
+        rx_dropped: device.recv_drop,
+        tx_bytes: device.sent_bytes,
+        tx_errors: device.sent_errs,
+        tx_packets: device.sent_packets,
+        tx_dropped: device.sent_drop,
+    }));
     let is_default = |one: &Interface| Some(one.name.as_str()) == default;
     let is_virtual = |one: &Interface| VIRTUAL_LINKS.iter().any(|link| one.name.starts_with(link));
-    let mut found = Vec::from_iter(devices.lines().filter_map(interface));
     found.retain(|one| is_default(one) || !is_virtual(one));
-    found.sort_by_key(|one| !is_default(one));
+    found.sort_by_key(|one| (!is_default(one), one.name.clone()));
     found
 }
 
@@ -124,17 +122,24 @@ mod tests {
 
     fn file(name: &str) -> String {
         let text = match name {
-            "stat" => "cpu  1 2 3 400 500 6 7 800 0 0\ncpu0 1\nbtime 1700000000\n",
+            "stat" => {
+                "cpu  1 2 3 400 500 6 7 800 0 0\ncpu0 1 2 3 400\nctxt 1\nbtime 1700000000\nprocesses 1\n"
+            }
             "meminfo" => {
-                "MemTotal: 1000 kB\nMemFree: 300 kB\nInactive(file): 200 kB\nAnonPages: 100 kB\nSwapTotal: 50 kB\nSwapFree: 40 kB\n"
+                "MemTotal: 1000 kB\nMemFree: 300 kB\nInactive(file): 200 kB\nAnonPages: 100 kB\nSwapTotal: 50 kB\nSwapFree: 40 kB\n\
+                 Buffers: 0 kB\nCached: 0 kB\nSwapCached: 0 kB\nActive: 0 kB\nInactive: 0 kB\nDirty: 0 kB\nWriteback: 0 kB\nMapped: 0 kB\n\
+                 Slab: 0 kB\nCommitted_AS: 0 kB\nVmallocTotal: 0 kB\nVmallocUsed: 0 kB\nVmallocChunk: 0 kB\n"
             }
             "vmstat" => "pgfault_other 1\npgfault 12\npgmajfault 3\n",
             "loadavg" => "0.1 0.2 0.3 2/345 6789\n",
             "sys/kernel/pid_max" => "32768\n",
             "net/dev" => {
-                "Inter-| Receive\n face |bytes\n lo: 1 1 0 0 0 0 0 0 1 1 0 0\n eth0: 2 0 0 0 0 0 0 0 3 0 0 0\n eth1: 10 0 1 0 0 0 0 0 20 0 2 0\nveth12: 1 1 0 0 0 0 0 0 1 1 0 0\n"
+                "Inter-| Receive\n face |bytes\n lo: 1 1 0 0 0 0 0 0 1 1 0 0 0 0 0 0\n eth0: 2 0 0 0 0 0 0 0 3 0 0 0 0 0 0 0\n \
+                 eth1: 10 0 1 0 0 0 0 0 20 0 2 0 0 0 0 0\nveth12: 1 1 0 0 0 0 0 0 1 1 0 0 0 0 0 0\n"
             }
-            "net/route" => "Iface\tDestination\neth0\t000200C0\neth1\t00000000\n",
+            "net/route" => {
+                "Iface\tDestination\neth0 000200C0 0 1 0 0 0 00FFFFFF 0 0 0\neth1 00000000 0 1 0 0 0 0 0 0 0\n"
+            }
             _ => "",
         };
         text.to_owned()
@@ -154,7 +159,8 @@ mod tests {
         let expected = Host {
             boot_time: 1_700_000_000,
             // Idle, waiting and stolen time is not busy.
-            cpu_ns: 19 * TICK_NS,
+            cpu_ns: ticks_to_ns(19),
+            cpus: 1,
             memory: Memory {
                 limit_bytes: Some(1000 << 10),
                 usage_bytes: 700 << 10,
@@ -174,6 +180,6 @@ mod tests {
         };
         assert_eq!(Host::parse(&file), Some(expected));
         assert_eq!(Host::parse(&|_| String::new()), None);
-        assert_eq!(busy_ns("cpu  1 2"), None);
+        assert!(Host::read().unwrap().cpus > 0);
     }
 }

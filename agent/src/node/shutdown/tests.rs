@@ -1,30 +1,68 @@
-//! A shutdown against a mock of logind: two scripts in the place of systemd's tools, with their state in files.
+//! A shutdown against a mock of logind.
 
 use std::fs;
-use std::io::Write;
-use std::path::{Path, PathBuf};
+use std::io::Read;
+use std::os::unix::net::UnixStream;
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex};
 
 use tokio::time::Instant;
+use zbus::{Fd, Message, Variant};
 
+use super::logind::LOGIND;
 use super::*;
+use crate::dbus::mock::{MockBus, reply};
 
-const BUSCTL: &str = r#"#!/bin/sh
-cd "$(dirname "$0")"
-case "$*" in
-*monitor) echo $$ > monitor; exec tail -s 0.05 -n +1 -f signals ;;
-*PreparingForShutdown) echo "b $(cat preparing)" ;;
-*InhibitDelayMaxUSec) echo "t $(cat delay)000000" ;;
-*"KillUnit ssi systemd-logind.service main 1") sed -n 's/InhibitDelayMaxSec=//p' conf.d/* > delay ;;
-*) exit 1 ;;
-esac
-"#;
-const INHIBIT: &str = r#"#!/bin/sh
-cd "$(dirname "$0")"
-echo "$1 $2" > lock
-cat
-rm lock
-"#;
+struct FakeLogind {
+    drop_in: PathBuf,
+    delay_s: u64,
+    is_preparing: bool,
+    /// How often `is_preparing` was read.
+    checks: usize,
+    /// The other end of the agent's descriptor.
+    lock: Option<UnixStream>,
+}
+
+impl FakeLogind {
+    fn answer(&mut self, method: &str, call: &Message) -> Message {
+        let body = call.body();
+        match method {
+            "org.freedesktop.DBus.Properties.Get" => match body.deserialize().unwrap() {
+                ("org.freedesktop.login1.Manager", "PreparingForShutdown") => {
+                    self.checks += 1;
+                    reply(call, &Variant::from(self.is_preparing))
+                }
+                ("org.freedesktop.login1.Manager", "InhibitDelayMaxUSec") => {
+                    reply(call, &Variant::from(self.delay_s * 1_000_000))
+                }
+                other => panic!("unexpected property {other:?}"),
+            },
+            "org.freedesktop.login1.Manager.Inhibit" => {
+                let (what, _, _, mode): (&str, &str, &str, &str) = body.deserialize().unwrap();
+                assert_eq!((what, mode), ("shutdown", "delay"));
+                let (own, given) = UnixStream::pair().unwrap();
+                own.set_nonblocking(true).unwrap();
+                self.lock = Some(own);
+                reply(call, &Fd::from(&given))
+            }
+            "org.freedesktop.systemd1.Manager.KillUnit" => {
+                let arguments: (&str, &str, i32) = body.deserialize().unwrap();
+                assert_eq!(arguments, ("systemd-logind.service", "main", 1));
+                let text = fs::read_to_string(&self.drop_in).unwrap();
+                let seconds = text.strip_prefix("[Login]\nInhibitDelayMaxSec=").unwrap();
+                self.delay_s = seconds.trim().parse().unwrap();
+                reply(call, &())
+            }
+            _ => panic!("unexpected call of {method}"),
+        }
+    }
+
+    fn is_locked(&self) -> bool {
+        self.lock
+            .as_ref()
+            .is_some_and(|mut lock| lock.read(&mut [0]).is_err())
+    }
+}
 
 type Log = Arc<Mutex<Vec<String>>>;
 
@@ -63,14 +101,14 @@ fn pod(priority: i64, takes_s: u64, log: &Log) -> Box<dyn RunningPod> {
 }
 
 struct FakeNode {
-    lock: PathBuf,
+    logind: Arc<Mutex<FakeLogind>>,
     log: Log,
 }
 
 #[async_trait]
 impl Node for FakeNode {
     async fn begin_shutdown(&self) -> Vec<Box<dyn RunningPod>> {
-        let line = format!("begin, locked: {}", self.lock.exists());
+        let line = format!("begin, locked: {}", self.logind.lock().unwrap().is_locked());
         self.log.lock().unwrap().push(line);
         vec![pod(CRITICAL_PRIORITY, 0, &self.log), pod(0, 0, &self.log)]
     }
@@ -89,51 +127,52 @@ async fn eventually(what: &str, holds: impl Fn() -> bool) {
     timeout(Duration::from_secs(60), waiting).await.expect(what);
 }
 
-/// Written by another process: a file that this one holds open for writing cannot be run while a parallel test forks.
-fn install(path: &Path, script: &str) {
-    let mut command = std::process::Command::new("sh");
-    command.args(["-c", r#"printf %s "$1" > "$0" && chmod +x "$0""#]);
-    assert!(command.arg(path).arg(script).status().unwrap().success());
-}
-
 #[tokio::test]
 async fn the_lock_is_held_until_the_pods_have_stopped() {
     let dir = tempfile::tempdir().unwrap();
-    let path = |name: &str| dir.path().join(name);
-    let read = |name: &str| fs::read_to_string(path(name)).unwrap_or_default();
-    install(&path("busctl"), BUSCTL);
-    install(&path("inhibit"), INHIBIT);
-    fs::write(path("delay"), "5").unwrap();
-    fs::write(path("preparing"), "false").unwrap();
-    let mut signals = fs::File::create(path("signals")).unwrap();
-    let mut announce = |preparing: &str| {
-        fs::write(path("next"), preparing).unwrap();
-        fs::rename(path("next"), path("preparing")).unwrap();
-        signals.write_all(b"{}\n").unwrap();
+    let drop_in_dir = dir.path().join("conf.d");
+    let fake = Arc::new(Mutex::new(FakeLogind {
+        drop_in: drop_in_dir.join("zz-reckon.conf"),
+        delay_s: 5,
+        is_preparing: false,
+        checks: 0,
+        lock: None,
+    }));
+    let served = fake.clone();
+    let mock = MockBus::start(move |method, call| served.lock().unwrap().answer(method, call));
+    let announce = |is_preparing: bool| {
+        fake.lock().unwrap().is_preparing = is_preparing;
+        mock.signal(LOGIND, "PrepareForShutdown")
     };
     let logind = Logind {
-        busctl: path("busctl"),
-        inhibit: path("inhibit"),
-        drop_in_dir: path("conf.d"),
+        bus: mock.bus.clone(),
+        drop_in_dir,
     };
     let log = Log::default();
     let node = FakeNode {
-        lock: path("lock"),
+        logind: fake.clone(),
         log: log.clone(),
     };
     let periods = Period::regular_and_critical(30, 10).unwrap();
     let task = tokio::spawn(run(periods, logind, node));
-    let is_locked = || read("lock") == "--what=shutdown --mode=delay\n";
+    let is_locked = || fake.lock().unwrap().is_locked();
     eventually("the lock is taken", is_locked).await;
-    assert_eq!(read("delay"), "31\n");
+    assert_eq!(fake.lock().unwrap().delay_s, 31);
 
-    // A signal alone stops nothing.
-    announce("false");
-    sleep(Duration::from_millis(300)).await;
+    // A signal alone stops nothing. The second one is read only after the first has been handled.
+    announce(false).await;
+    announce(false).await;
+    eventually("logind is asked", || fake.lock().unwrap().checks == 3).await;
     assert!(log.lock().unwrap().is_empty());
-    announce("true");
+    // A child, such as containerd, must not inherit the lock.
+    let _child = tokio::process::Command::new("sleep")
+        .arg("600")
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    announce(true).await;
     eventually("the lock is released", || !is_locked()).await;
-    announce("false");
+    announce(false).await;
     eventually("the lock is taken again", is_locked).await;
     let expected = [
         "begin, locked: true",
@@ -143,10 +182,11 @@ async fn the_lock_is_held_until_the_pods_have_stopped() {
     ];
     assert_eq!(*log.lock().unwrap(), expected);
 
+    mock.disconnect().await;
+    eventually("the loss of the bus is noticed", || !is_locked()).await;
+    eventually("the agent reconnects", is_locked).await;
     task.abort();
-    let monitor = format!("/proc/{}/cwd", read("monitor").trim());
-    let have_ended = || !is_locked() && !Path::new(&monitor).exists();
-    eventually("the helpers end with the agent", have_ended).await;
+    eventually("the lock ends with the agent", || !is_locked()).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs;
 
-use tasks::process::{TICK_NS, field};
+use tasks::process::ticks_to_ns;
 
 use super::Hierarchy;
 
@@ -129,8 +129,8 @@ fn of_v1(file: &dyn Fn(&str) -> String) -> Counters {
     };
     Counters {
         cpu_ns: number(&file("cpuacct.usage")),
-        user_ns: field(&ticks, "user").map(|ticks| ticks * TICK_NS),
-        system_ns: field(&ticks, "system").map(|ticks| ticks * TICK_NS),
+        user_ns: field(&ticks, "user").map(ticks_to_ns),
+        system_ns: field(&ticks, "system").map(ticks_to_ns),
         periods: field(&cpu, "nr_periods"),
         throttled_periods: field(&cpu, "nr_throttled"),
         throttled_ns: field(&cpu, "throttled_time"),
@@ -148,6 +148,13 @@ fn of_v1(file: &dyn Fn(&str) -> String) -> Counters {
 
 fn number(text: &str) -> Option<u64> {
     text.trim().parse().ok()
+}
+
+/// The number that follows `name` at the start of a line.
+fn field(text: &str, name: &str) -> Option<u64> {
+    let mut rests = text.lines().filter_map(|line| line.strip_prefix(name));
+    let rest = rests.find(|rest| rest.starts_with(char::is_whitespace))?;
+    rest.split_whitespace().next()?.parse().ok()
 }
 
 #[cfg(test)]

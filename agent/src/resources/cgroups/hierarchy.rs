@@ -73,9 +73,12 @@ impl Hierarchy {
         let controllers: BTreeSet<_> = CONTROLLERS.into_iter().filter(present).collect();
         let swap_file = if listed.is_some() {
             // The root has no such file.
-            let own = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
-            let own = own.lines().find_map(|line| line.strip_prefix("0::/"));
-            mount.join(own.unwrap_or_default()).join("memory.swap.max")
+            let own = procfs::process::Process::myself().and_then(|it| it.cgroups());
+            let unified = own.into_iter().flatten().find(|it| it.hierarchy == 0);
+            let path = unified.map(|it| it.pathname).unwrap_or_default();
+            mount
+                .join(path.trim_start_matches('/'))
+                .join("memory.swap.max")
         } else {
             mount.join("memory/memory.memsw.limit_in_bytes")
         };

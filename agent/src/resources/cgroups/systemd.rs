@@ -1,24 +1,18 @@
 //! The systemd cgroup driver: each cgroup is a transient slice, whose limits systemd knows and so keeps across a reload.
-//!
-//! It calls systemd's D-Bus interface through `busctl`, which comes with systemd.
 
-use std::path::PathBuf;
-use std::process::{Command, Stdio};
+use zbus::Variant;
 
 use super::hierarchy::{CPU_PERIOD_US, Limits};
+use crate::dbus::{Bus, SYSTEMD};
 
-const MANAGER: [&str; 3] = [
-    "org.freedesktop.systemd1",
-    "/org/freedesktop/systemd1",
-    "org.freedesktop.systemd1.Manager",
-];
-const CALL_TIMEOUT: &str = "--timeout=30";
 /// systemd stores a quota in whole percent of a CPU.
 const QUOTA_STEP_US: u64 = 10_000;
 
-#[derive(Debug, Clone)]
+type Properties = Vec<(&'static str, Variant<'static>)>;
+
+#[derive(Debug, Clone, Default)]
 pub(super) struct Systemd {
-    pub busctl: PathBuf,
+    pub bus: Bus,
 }
 
 /// `["a", "b-c"]` is `/a.slice/a-b_c.slice`, because a dash in a slice's name separates its ancestors.
@@ -37,42 +31,29 @@ pub(super) fn last_segment(slice: &str) -> Option<String> {
 impl Systemd {
     /// Starts the slice, or updates it if it exists.
     pub fn apply(&self, cgroup: &str, limits: &Limits, v2: bool) -> Result<(), String> {
-        let (unit, properties) = (unit(cgroup), properties(limits, v2));
-        let properties = Vec::from_iter(properties.iter().map(String::as_str));
-        let start = ["StartTransientUnit", "ssa(sv)a(sa(sv))", unit, "replace"];
+        let (unit, mut initial) = (unit(cgroup), properties(limits, v2));
         // As the kubelet's slices. It can be set only at the start.
-        let (more, count) = (
-            ["DefaultDependencies", "b", "false"],
-            (properties.len() / 3 + 1).to_string(),
-        );
-        let Err(not_started) =
-            self.call(&[&start[..], &[&count], &properties[1..], &more, &["0"]].concat())
+        initial.push(("DefaultDependencies", false.into()));
+        let auxiliary_units: Vec<(&str, Properties)> = Vec::new();
+        let start = (unit, "replace", initial, auxiliary_units);
+        let Err(not_started) = self
+            .bus
+            .call_blocking(SYSTEMD, "StartTransientUnit", &start)
         else {
             return Ok(());
         };
-        let update = ["SetUnitProperties", "sba(sv)", unit, "true"];
-        self.call(&[&update[..], &properties[..]].concat())
+        let update = (unit, true, properties(limits, v2));
+        self.bus
+            .call_blocking(SYSTEMD, "SetUnitProperties", &update)
+            .map(drop)
             .map_err(|error| format!("failed to start or update {unit}: {not_started}; {error}"))
     }
 
     /// Also ends the processes in it.
     pub fn stop(&self, cgroup: &str) {
-        if let Err(error) = self.call(&["StopUnit", "ss", unit(cgroup), "replace"]) {
-            tracing::warn!(cgroup, error, "failed to stop a slice");
-        }
-    }
-
-    fn call(&self, arguments: &[&str]) -> Result<(), String> {
-        let output = Command::new(&self.busctl)
-            .args([CALL_TIMEOUT, "call"])
-            .args(MANAGER)
-            .args(arguments)
-            .stdin(Stdio::null())
-            .output()
-            .map_err(|error| format!("{}: {error}", self.busctl.display()))?;
-        match output.status.success() {
-            true => Ok(()),
-            false => Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()),
+        let stop = (unit(cgroup), "replace");
+        if let Err(error) = self.bus.call_blocking(SYSTEMD, "StopUnit", &stop) {
+            tracing::warn!(cgroup, %error, "failed to stop a slice");
         }
     }
 }
@@ -92,8 +73,7 @@ fn unit(cgroup: &str) -> &str {
     cgroup.rsplit('/').next().unwrap_or(cgroup)
 }
 
-/// An `a(sv)` as busctl takes it: the count, then each name, type and value.
-fn properties(limits: &Limits, v2: bool) -> Vec<String> {
+fn properties(limits: &Limits, v2: bool) -> Properties {
     let limit = |limit: Option<i64>| limit.map_or(u64::MAX, i64::unsigned_abs);
     let per_second = limits.cpu_quota_us.and_then(|quota| {
         let periods = (1_000_000 / CPU_PERIOD_US).unsigned_abs();
@@ -110,13 +90,7 @@ fn properties(limits: &Limits, v2: bool) -> Vec<String> {
         (memory, limit(limits.memory_bytes)),
         ("TasksMax", limit(limits.pids)),
     ];
-    let switches = ["MemoryAccounting", "TasksAccounting"];
-    let mut words = vec![(numbers.len() + switches.len()).to_string()];
-    for (name, value) in numbers {
-        words.extend([name.to_owned(), "t".to_owned(), value.to_string()]);
-    }
-    for name in switches {
-        words.extend([name, "b", "true"].map(str::to_owned));
-    }
-    words
+    let numbers = numbers.map(|(name, value)| (name, value.into()));
+    let switches = ["MemoryAccounting", "TasksAccounting"].map(|name| (name, true.into()));
+    numbers.into_iter().chain(switches).collect()
 }

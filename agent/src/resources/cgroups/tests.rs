@@ -1,11 +1,12 @@
-//! Tests both cgroup versions and both drivers against a directory of plain files and a script in the place of `busctl`.
+//! Tests both cgroup versions and both drivers against a directory of plain files and a mock of systemd.
 
-use std::os::unix::fs::PermissionsExt;
+use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
 use super::*;
+use crate::dbus::mock::{self, MockBus};
 
 const V1_FILES: [&str; 5] = [
     "cpu/cpu.shares",
@@ -209,19 +210,26 @@ fn only_empty_cgroups_are_swept() {
     assert!(cgroups.pods().is_empty());
 }
 
-#[test]
-fn the_systemd_driver_starts_updates_and_stops_a_slice() {
-    let (mount, tools) = (Mount::new(true), tempfile::tempdir().unwrap());
-    let (busctl, calls) = (
-        tools.path().join("busctl"),
-        tools.path().join("busctl.calls"),
-    );
-    // Like systemd, it refuses to start a unit twice.
-    let script = "#!/bin/sh\nshift 5\n[ \"$1\" = StartTransientUnit ] && [ -e \"$0.calls\" ] && exit 1\necho \"$@\" >>\"$0.calls\"\n";
-    fs::write(&busctl, script).unwrap();
-    fs::set_permissions(&busctl, fs::Permissions::from_mode(0o755)).unwrap();
+#[tokio::test(flavor = "multi_thread")]
+async fn the_systemd_driver_starts_updates_and_stops_a_slice() {
+    let (mount, calls) = (Mount::new(true), Arc::new(Mutex::new(Vec::new())));
+    let accepted = calls.clone();
+    let systemd = MockBus::start(move |method, call| {
+        let method = method
+            .strip_prefix("org.freedesktop.systemd1.Manager.")
+            .unwrap();
+        let (mut accepted, body) = (accepted.lock().unwrap(), call.body());
+        if method == "StartTransientUnit" && !accepted.is_empty() {
+            return mock::error(call, "org.freedesktop.systemd1.UnitExists");
+        }
+        let arguments: zbus::Structure = body.deserialize().unwrap();
+        accepted.push(format!("{method}{arguments}").replace('"', ""));
+        mock::reply(call, &())
+    });
     let mut cgroups = mount.open(CgroupDriver::Systemd);
-    cgroups.systemd = Some(Systemd { busctl });
+    cgroups.systemd = Some(Systemd {
+        bus: systemd.bus.clone(),
+    });
     let pod = pod("a-b", json!({}));
     let mut limits = Limits {
         cpu_shares: 1024,
@@ -235,18 +243,19 @@ fn the_systemd_driver_starts_updates_and_stops_a_slice() {
     let (unit, max) = ("r_1-besteffort-poda_b.slice", u64::MAX);
     let properties = |tasks: u64| {
         format!(
-            "CPUWeight t 39 CPUQuotaPerSecUSec t {max} MemoryMax t {max} TasksMax t {tasks} MemoryAccounting b true TasksAccounting b true"
+            "(CPUWeight, <uint64 39>), (CPUQuotaPerSecUSec, <uint64 {max}>), (MemoryMax, <uint64 {max}>), \
+             (TasksMax, <uint64 {tasks}>), (MemoryAccounting, <true>), (TasksAccounting, <true>)"
         )
     };
     assert_eq!(
-        Vec::from_iter(fs::read_to_string(calls).unwrap().lines()),
+        *calls.lock().unwrap(),
         [
             format!(
-                "StartTransientUnit ssa(sv)a(sa(sv)) {unit} replace 7 {} DefaultDependencies b false 0",
+                "StartTransientUnit({unit}, replace, [{}, (DefaultDependencies, <false>)], @a(sa(sv)) [])",
                 properties(max)
             ),
-            format!("SetUnitProperties sba(sv) {unit} true 6 {}", properties(50)),
-            format!("StopUnit ss {unit} replace"),
+            format!("SetUnitProperties({unit}, true, [{}])", properties(50)),
+            format!("StopUnit({unit}, replace)"),
         ]
     );
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 use nix::sys::prctl;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
+use procfs::process::Process;
 use tokio::time::{Instant, sleep};
 
 use super::{Containerd, ContainerdError};
@@ -146,9 +147,8 @@ impl Containerd {
     /// After a reboot, another process can have the pid and the start time that the pid file names.
     pub(super) fn forget_foreign_pid(&self, config: &Path) {
         let Some(pid) = self.pid() else { return };
-        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
-        let config = config.as_os_str().as_encoded_bytes();
-        if !line.split(|byte| *byte == 0).any(|word| word == config) {
+        let words = Process::new(pid.as_raw()).and_then(|it| it.cmdline());
+        if !words.is_ok_and(|words| words.iter().any(|word| Path::new(word) == config)) {
             let _ = fs::remove_file(self.pid_file());
         }
     }
@@ -180,11 +180,6 @@ impl Containerd {
 
 /// Clock ticks from boot to the process' start: with its pid, what it is. `None` too for a zombie.
 pub(super) fn start_time(pid: i32) -> Option<String> {
-    let stat = fs::read_to_string(format!("/proc/{pid}/stat")).ok()?;
-    // The name in parentheses may hold spaces.
-    let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
-    if matches!(fields.first(), Some(&("Z" | "X"))) {
-        return None;
-    }
-    fields.get(19).map(|field| (*field).to_owned())
+    let stat = Process::new(pid).ok()?.stat().ok()?;
+    (!matches!(stat.state, 'Z' | 'X')).then(|| stat.starttime.to_string())
 }

@@ -7,6 +7,7 @@ use std::path::{Path, PathBuf};
 
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use procfs::process::{MountInfo, MountOptFields};
 
 /// Whether `dir` is on another file system than its parent.
 pub(super) fn is_own_file_system(dir: &Path) -> io::Result<bool> {
@@ -32,15 +33,45 @@ pub(super) fn mount_tmpfs(dir: &Path, options: &str) -> io::Result<()> {
 
 /// Each mount point, the oldest first, and whether it is shared.
 fn mount_points() -> io::Result<Vec<(PathBuf, bool)>> {
-    let table = fs::read("/proc/self/mountinfo")?;
+    parse(&fs::read("/proc/self/mountinfo")?)
+}
+
+/// procfs refuses a whole table for one name that is not UTF-8, and leaves the kernel's escapes in paths.
+fn parse(table: &[u8]) -> io::Result<Vec<(PathBuf, bool)>> {
+    const ESCAPES: [(&str, &str); 4] = [
+        ("\\040", " "),
+        ("\\011", "\t"),
+        ("\\012", "\n"),
+        ("\\134", "\\"),
+    ];
     let read = |line: &str| {
-        let mut fields = line.split(' ').take_while(|field| *field != "-");
-        let path = fields.nth(4)?.replace("\\040", " ").replace("\\134", "\\");
-        let is_shared = fields.any(|field| field.starts_with("shared:"));
-        Some((PathBuf::from(path), is_shared))
+        let mount = MountInfo::from_line(line).map_err(io::Error::other)?;
+        let path = mount.mount_point.display().to_string();
+        let path = ESCAPES
+            .iter()
+            .fold(path, |path, (escape, plain)| path.replace(escape, plain));
+        let is_shared = mount
+            .opt_fields
+            .iter()
+            .any(|it| matches!(it, MountOptFields::Shared(_)));
+        Ok((PathBuf::from(path), is_shared))
     };
-    let table = String::from_utf8_lossy(&table);
-    Ok(table.lines().filter_map(read).collect())
+    String::from_utf8_lossy(table).lines().map(read).collect()
+}
+
+/// The mount point at or above a canonical path, and whether it is shared.
+pub fn enclosing_mount(path: &Path) -> io::Result<(PathBuf, bool)> {
+    Ok(innermost(mount_points()?, path))
+}
+
+/// Of several mounts at one point, the last is on top.
+fn innermost(mounts: Vec<(PathBuf, bool)>, path: &Path) -> (PathBuf, bool) {
+    let above = mounts
+        .into_iter()
+        .filter(|(point, _)| path.starts_with(point));
+    above
+        .max_by_key(|(point, _)| point.components().count())
+        .unwrap_or_default()
 }
 
 /// It does not touch `path` itself, so a file server that hangs does not block it.
@@ -56,11 +87,7 @@ pub fn is_mount_point(path: &Path) -> io::Result<bool> {
 /// Makes `dir` a shared mount, unless it is on one.
 pub(super) fn make_shared(dir: &Path) -> io::Result<()> {
     let dir = dir.canonicalize()?;
-    let above = mount_points()?.into_iter();
-    let above = above.filter(|(point, _)| dir.starts_with(point));
-    let (point, is_shared) = above
-        .max_by_key(|(point, _)| point.components().count())
-        .unwrap_or_default();
+    let (point, is_shared) = enclosing_mount(&dir)?;
     if is_shared {
         return Ok(());
     }
@@ -118,5 +145,30 @@ pub(super) fn detach(path: &Path) {
     let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
     if mount(None::<&str>, path, None::<&str>, private, None::<&str>).is_ok() {
         let _ = umount2(path, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_innermost_mount_counts() {
+        let table = b"1 0 8:1 / / rw shared:1 - ext4 /dev/a rw\n\
+                      2 1 8:2 / /var rw master:2 - ext4 /dev/b rw\n\
+                      3 2 8:2 /k /var/k rw - ext4 /dev/b rw\n\
+                      4 3 8:2 /k /var/k rw shared:3 - ext4 /dev/b rw\n\
+                      5 1 0:9 / /\xff rw - tmpfs  rw\n\
+                      6 1 0:9 / /a\\040b\\011\\134040 rw - tmpfs none rw\n";
+        for (path, point, is_shared) in [
+            ("/srv/k", "/", true),
+            ("/var/kubelet", "/var", false),
+            ("/var", "/var", false),
+            ("/var/k", "/var/k", true),
+            ("/a b\t\\040/c", "/a b\t\\040", false),
+        ] {
+            let found = innermost(parse(table).unwrap(), Path::new(path));
+            assert_eq!(found, (point.into(), is_shared), "{path}");
+        }
     }
 }

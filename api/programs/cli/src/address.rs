@@ -6,6 +6,7 @@ pub use client::address::{DEFAULT_PORT, host_of, server_url, wildcard_for};
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, ToSocketAddrs, UdpSocket};
 
+use agent::network::{HostRoute, host_routes};
 use anyhow::{Context, Result, bail};
 use rustls_pki_types::DnsName;
 
@@ -28,19 +29,21 @@ pub fn local() -> Result<Vec<(String, Ipv4Addr)>> {
 
 /// The IPv4 address of the interface with the default route; without such a route, the only address that is not loopback.
 pub fn primary() -> Result<IpAddr> {
-    let routes = std::fs::read_to_string("/proc/net/route").unwrap_or_default();
+    let routes = host_routes().unwrap_or_default();
     choose_primary(&routes, local()?).map(IpAddr::from)
 }
 
-fn choose_primary(routes: &str, mut addresses: Vec<(String, Ipv4Addr)>) -> Result<Ipv4Addr> {
+fn choose_primary(
+    routes: &[HostRoute],
+    mut addresses: Vec<(String, Ipv4Addr)>,
+) -> Result<Ipv4Addr> {
     addresses.retain(|(_, address)| !address.is_loopback() && !address.is_link_local());
-    let defaults = routes.lines().filter_map(|line| {
-        let columns: Vec<&str> = line.split_whitespace().collect();
-        let [interface, "00000000", _, _, _, _, metric, "00000000", ..] = columns[..] else {
-            return None;
-        };
-        let (_, address) = addresses.iter().find(|(name, _)| name == interface)?;
-        Some((metric.parse::<u32>().ok()?, *address))
+    let defaults = routes.iter().filter(|it| it.destination.prefix_len() == 0);
+    let defaults = defaults.filter_map(|route| {
+        let (_, address) = addresses
+            .iter()
+            .find(|(name, _)| *name == route.interface)?;
+        Some((route.metric, *address))
     });
     match (defaults.min(), &addresses[..]) {
         (Some((_, address)), _) | (None, &[(_, address)]) => Ok(address),
@@ -125,32 +128,34 @@ mod tests {
 
     #[test]
     fn the_primary_address_is_that_of_the_best_default_route() {
-        let route = |interface: &str, mask: &str, metric: u32| {
-            format!("{interface}\t00000000\t0100000A\t0003\t0\t0\t{metric}\t{mask}\t0\t0\t0\n")
+        let route = |interface: &str, destination: &str, metric: u32| HostRoute {
+            interface: interface.into(),
+            destination: destination.parse().unwrap(),
+            metric,
         };
-        let (all, half) = ("00000000", "00000080");
+        let (all, half) = ("0.0.0.0/0", "0.0.0.0/1");
         let addresses = [("lo", "127.0.0.1"), ("a", "10.0.0.1"), ("b", "10.0.1.1")]
             .map(|(name, address)| (name.to_owned(), address.parse().unwrap()));
         // The routes, how many of the addresses the machine has, and the choice.
         for (routes, count, expected) in [
-            (route("b", all, 0), 3, Some("10.0.1.1")),
+            (vec![route("b", all, 0)], 3, Some("10.0.1.1")),
             (
-                route("a", all, 9) + &route("b", all, 1),
+                vec![route("a", all, 9), route("b", all, 1)],
                 3,
                 Some("10.0.1.1"),
             ),
             (
-                route("a", half, 0) + &route("b", all, 1),
+                vec![route("a", half, 0), route("b", all, 1)],
                 3,
                 Some("10.0.1.1"),
             ),
-            (String::new(), 2, Some("10.0.0.1")),
-            (String::new(), 3, None),
-            (String::new(), 1, None),
+            (vec![], 2, Some("10.0.0.1")),
+            (vec![], 3, None),
+            (vec![], 1, None),
         ] {
             let chosen = choose_primary(&routes, addresses[..count].to_vec());
             let chosen = chosen.ok().map(|address| address.to_string());
-            assert_eq!(chosen.as_deref(), expected, "{routes}");
+            assert_eq!(chosen.as_deref(), expected, "{routes:?}");
         }
     }
 

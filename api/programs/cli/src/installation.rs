@@ -6,6 +6,7 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, anyhow};
+use procfs::process::{FDTarget, all_processes};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
 pub enum Role {
@@ -163,13 +164,21 @@ impl Part {
 
 /// `nginx (process 812)`: a process that has a matching file open. Only root sees those of other users.
 pub fn process_with_open(matches: impl Fn(&Path) -> bool) -> Option<String> {
-    fs::read_dir("/proc").ok()?.flatten().find_map(|process| {
-        let pid: u32 = process.file_name().to_str()?.parse().ok()?;
-        let descriptors = fs::read_dir(process.path().join("fd")).ok()?.flatten();
-        let mut files = descriptors.filter_map(|entry| fs::read_link(entry.path()).ok());
-        files.any(|file| matches(&file)).then(|| {
-            let name = fs::read_to_string(process.path().join("comm")).unwrap_or_default();
-            format!("{} (process {pid})", name.trim())
-        })
+    process_with(|target| matches!(target, FDTarget::Path(file) if matches(file)))
+}
+
+/// The same for any kind of file descriptor.
+pub fn process_with(matches: impl Fn(&FDTarget) -> bool) -> Option<String> {
+    all_processes().ok()?.flatten().find_map(|process| {
+        process
+            .fd()
+            .ok()?
+            .flatten()
+            .find(|it| matches(&it.target))?;
+        Some(format!(
+            "{} (process {})",
+            process.stat().ok()?.comm,
+            process.pid
+        ))
     })
 }

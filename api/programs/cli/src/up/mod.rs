@@ -412,12 +412,10 @@ pub struct Interrupts {
 impl Interrupts {
     pub fn new() -> Result<Self> {
         let listen = |kind| signal(kind).context("failed to install the signal handlers");
-        let outlives =
-            ignores_hangup(&std::fs::read_to_string("/proc/self/status").unwrap_or_default());
         Ok(Self {
             interrupt: listen(SignalKind::interrupt())?,
             terminate: listen(SignalKind::terminate())?,
-            hangup: (!outlives)
+            hangup: (!ignores_hangup())
                 .then(|| listen(SignalKind::hangup()))
                 .transpose()?,
         })
@@ -443,32 +441,8 @@ impl Interrupts {
     }
 }
 
-/// Whether a process of this status ignores SIGHUP, as what nohup(1) has started does: to listen for it would undo that. The mask is
-/// hexadecimal, and signal 1 its lowest bit (proc_pid_status(5)).
-fn ignores_hangup(status: &str) -> bool {
-    let mask = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
-    let mask = mask.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
-    mask.is_some_and(|mask| mask & 1 == 1)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::ignores_hangup;
-
-    #[test]
-    fn an_ignored_sighup_is_detected() {
-        for (status, expected) in [
-            (
-                "SigBlk:\t0000000000000001\nSigIgn:\t0000000000001000\n",
-                false,
-            ),
-            (
-                "SigBlk:\t0000000000000000\nSigIgn:\t0000000000001001\n",
-                true,
-            ),
-            ("", false),
-        ] {
-            assert_eq!(ignores_hangup(status), expected, "{status}");
-        }
-    }
+/// Whether this process ignores SIGHUP, as under nohup(1). Listening for the signal would undo that. It is the mask's lowest bit.
+fn ignores_hangup() -> bool {
+    let stat = procfs::process::Process::myself().and_then(|own| own.stat());
+    stat.is_ok_and(|stat| stat.sigignore & 1 == 1)
 }

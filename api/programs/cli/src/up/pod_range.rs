@@ -2,6 +2,7 @@
 
 use std::net::Ipv4Addr;
 
+use agent::network::HostRoute;
 use ipnet::Ipv4Net;
 use server::Config;
 
@@ -16,12 +17,15 @@ pub struct Choice {
     pub is_beside_another_cluster: bool,
 }
 
-/// The first range of the default's size, from the default upwards, that overlaps neither the Service range nor a route in `routes`, the
-/// text of /proc/net/route. The default if there is none.
-pub fn choose(routes: &str) -> Choice {
+/// The first range of the default's size, from the default upwards, that overlaps neither the Service range nor a route.
+/// The default if there is none.
+pub fn choose(routes: &[HostRoute]) -> Choice {
     let parse = |range: &str| range.parse::<Ipv4Net>().expect("the constant is a CIDR");
     let (default, services) = (parse(Config::CLUSTER_CIDR), parse(Config::SERVICE_CIDR));
-    let mut taken: Vec<(&str, Ipv4Net)> = routes.lines().filter_map(route).collect();
+    let mut taken: Vec<(&str, Ipv4Net)> = routes
+        .iter()
+        .map(|it| (&*it.interface, it.destination))
+        .collect();
     taken.retain(|(_, range)| !range.contains(&PRIVATE));
     taken.push(("", services));
     let overlap = |one: &Ipv4Net, other: &Ipv4Net| one.contains(other) || other.contains(one);
@@ -39,29 +43,19 @@ pub fn choose(routes: &str) -> Choice {
     }
 }
 
-/// Interface and destination. Addresses are hexadecimal, in the machine's byte order.
-fn route(line: &str) -> Option<(&str, Ipv4Net)> {
-    let columns: Vec<&str> = line.split_whitespace().collect();
-    let address = |column: usize| {
-        let number = u32::from_str_radix(columns.get(column)?, 16).ok()?;
-        Some(Ipv4Addr::from(number.to_ne_bytes()))
-    };
-    let destination = Ipv4Net::with_netmask(address(1)?, address(7)?).ok()?;
-    Some((columns[0], destination))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn ranges_that_the_machine_routes_are_skipped() {
-        let line = |route: &str| {
+        let route = |route: &str| {
             let (interface, range) = route.split_once('=').unwrap();
-            let range: Ipv4Net = range.parse().unwrap();
-            let [to, mask] =
-                [range.addr(), range.netmask()].map(|ip| u32::from_ne_bytes(ip.octets()));
-            format!("{interface}\t{to:08X}\t00000000\t0001\t0\t0\t0\t{mask:08X}\t0\t0\t0\n")
+            HostRoute {
+                interface: interface.into(),
+                destination: range.parse().unwrap(),
+                metric: 0,
+            }
         };
         for (routes, expected, is_beside) in [
             ("", "10.44.0.0/14", false),
@@ -75,7 +69,7 @@ mod tests {
             ("a=10.32.0.0/11 b=10.64.0.0/11", "10.100.0.0/14", false),
             ("a=10.0.0.0/9 b=10.128.0.0/9", "10.44.0.0/14", false),
         ] {
-            let choice = choose(&routes.split_whitespace().map(line).collect::<String>());
+            let choice = choose(&routes.split_whitespace().map(route).collect::<Vec<_>>());
             let found = (&*choice.range.to_string(), choice.is_beside_another_cluster);
             assert_eq!(found, (expected, is_beside), "{routes}");
         }

@@ -1,12 +1,13 @@
 //! Checks that the servers' ports are free, and finds the process that holds one that is not.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 
 use anyhow::{Context, Result, bail};
+use procfs::net::{self, TcpState, UdpState};
+use procfs::process::FDTarget;
 
-use crate::installation::process_with_open;
+use crate::installation::process_with;
 
 pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()> {
     for port in ports {
@@ -34,24 +35,18 @@ pub fn check_free(listen: IpAddr, ports: impl Iterator<Item = u16>) -> Result<()
 
 /// The process that listens on a `tcp` or `udp` port.
 pub fn holder(protocol: &str, port: u16) -> Option<String> {
-    // LISTEN, or for UDP a socket that is not connected.
-    let state = if protocol == "tcp" { "0A" } else { "07" };
-    let inode = ["", "6"].iter().find_map(|family| {
-        let table = fs::read_to_string(format!("/proc/net/{protocol}{family}")).ok()?;
-        inode(&table, port, state)
-    })?;
-    let wanted = format!("socket:[{inode}]");
-    process_with_open(|file| file.as_os_str() == wanted.as_str())
-}
-
-/// The inode of the socket in `state` on `port` (proc_pid_net(5): address and state in hexadecimal, the inode tenth).
-fn inode(table: &str, port: u16, state: &str) -> Option<String> {
-    table.lines().skip(1).find_map(|line| {
-        let fields: Vec<&str> = line.split_ascii_whitespace().collect();
-        let local_port = u16::from_str_radix(fields.get(1)?.rsplit_once(':')?.1, 16).ok()?;
-        (local_port == port && *fields.get(3)? == state)
-            .then(|| fields.get(9).map(|inode| inode.to_string()))?
-    })
+    let inode = if protocol == "tcp" {
+        let mut sockets = [net::tcp(), net::tcp6()].into_iter().flatten().flatten();
+        sockets
+            .find(|it| it.local_address.port() == port && it.state == TcpState::Listen)?
+            .inode
+    } else {
+        let mut sockets = [net::udp(), net::udp6()].into_iter().flatten().flatten();
+        sockets
+            .find(|it| it.local_address.port() == port && it.state == UdpState::Close)?
+            .inode
+    };
+    process_with(|target| matches!(target, FDTarget::Socket(socket) if *socket == inode))
 }
 
 #[cfg(test)]

@@ -68,7 +68,7 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
 
 /// None: the default is free.
 fn free_pod_range(request: &Request) -> Option<String> {
-    let choice = pod_range::choose(&std::fs::read_to_string("/proc/net/route").unwrap_or_default());
+    let choice = pod_range::choose(&agent::network::host_routes().unwrap_or_default());
     if choice.is_beside_another_cluster && request.agents > 0 {
         eprint_line(&format!(
             "warning: another cluster runs pods on this machine. This cluster's pods get addresses from {}, but the two clusters' \
