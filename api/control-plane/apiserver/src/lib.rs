@@ -11,6 +11,7 @@ pub mod authorizers;
 pub mod bearer;
 pub mod catalogs;
 pub mod console;
+pub mod control_loop;
 pub mod conversion;
 pub(crate) mod errors;
 pub mod filters;

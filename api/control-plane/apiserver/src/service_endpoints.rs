@@ -6,7 +6,7 @@ use serde_json::Value;
 use types::error::StatusError;
 use types::json::items;
 
-const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
+pub const ENDPOINT_SLICES: &str = "discovery.k8s.io/endpointslices";
 const SERVICE_NAME_LABEL: &str = "kubernetes.io/service-name";
 
 pub(crate) fn is_tcp(port: &Value) -> bool {

@@ -36,10 +36,11 @@ pub fn start(
     registry: &Registry,
     background: &mut Vec<AbortHandle>,
 ) -> Result<Security, String> {
-    background.push(tasks::spawn(
-        "policy-status",
-        policy_status::run(registry.clone()),
-    ));
+    let policies = policy_status::PolicyStatus {
+        registry: registry.clone(),
+        handled: 0,
+    };
+    background.push(apiserver::control_loop::spawn(registry.replica(), policies));
     let mut security = Security {
         audit: audit::start(&config.audit, registry.replica(), background)?.into(),
         authorizers: authorization::start(&config.authorization, background)?,

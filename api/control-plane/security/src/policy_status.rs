@@ -3,44 +3,49 @@
 //! This is not a reconciler, because type checking needs the catalog's schemas and the CEL engine.
 
 use admission::dynamic::{VALIDATING_POLICIES, checked_status};
+use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::registry::{Plan, Registry, WriteError};
 use apiserver::server_write;
+use async_trait::async_trait;
 use eventstore::{Intent, Key, View};
 use seams::blocking;
 use std::time::Duration;
-use tokio::time::sleep;
 use types::write::Operation;
 
-const CHECK_EVERY: Duration = Duration::from_millis(500);
+const MIN_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Never returns.
-pub(super) async fn run(registry: Registry) {
-    // Every version of a policy up to this revision has been handled.
-    let mut handled = 0;
-    loop {
-        sleep(CHECK_EVERY).await;
-        let changed = registry.replica().view().last_change(VALIDATING_POLICIES);
-        if changed <= handled || !registry.replica().node().status().leads() {
-            continue;
+pub(super) struct PolicyStatus {
+    pub registry: Registry,
+    /// Every version of a policy up to this revision has been handled.
+    pub handled: u64,
+}
+
+#[async_trait]
+impl ControlLoop for PolicyStatus {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "policy-status",
+            runs_on: RunsOn::Leader,
+            triggers: vec![Trigger::Resource(VALIDATING_POLICIES)],
+            min_interval: MIN_INTERVAL,
         }
-        let keys = changed_since(&registry.replica().view(), handled);
-        let mut is_complete = true;
-        for key in keys {
-            match write_status(&registry, &key).await {
+    }
+
+    async fn pass(&mut self, view: View, _: bool) -> Duration {
+        for key in changed_since(&view, self.handled) {
+            match write_status(&self.registry, &key).await {
                 Ok(()) => {}
                 Err(WriteError::Refused(error)) => {
                     tracing::warn!(%key, error = error.message, "failed to write the policy's status");
                 }
                 Err(error) => {
                     tracing::debug!(%key, %error, "failed to write the policy's status; retrying");
-                    is_complete = false;
-                    break;
+                    return MIN_INTERVAL;
                 }
             }
         }
-        if is_complete {
-            handled = changed;
-        }
+        self.handled = view.revision;
+        RESYNC_INTERVAL
     }
 }
 

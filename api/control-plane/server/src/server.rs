@@ -224,11 +224,9 @@ pub async fn run_on(
         ),
     ]);
     if config.mirror.is_none() {
-        background.push(tasks::spawn("certificate-signer", signers.run()));
-        tasks::spawn(
-            "api-endpoints",
-            crate::api_endpoints::run(parts.api.registry().clone(), config.clone()),
-        );
+        background.push(signers.spawn());
+        let endpoints = crate::api_endpoints::ApiEndpoints::new(parts.api.registry(), &config);
+        apiserver::control_loop::spawn(&parts.replica, endpoints);
     }
     let audit = &config.security.audit;
     let access_history = (!audit.no_access_history).then(|| {

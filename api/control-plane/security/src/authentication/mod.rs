@@ -31,10 +31,8 @@ pub(super) fn start(
     if !own.refuses_bootstrap_tokens {
         let tokens = BootstrapTokens(registry.clone());
         security.tokens.push(Arc::new(tokens));
-        background.push(tasks::spawn(
-            "bootstrap-tokens",
-            token_upkeep::run(registry.clone()),
-        ));
+        let upkeep = token_upkeep::TokenUpkeep(registry.clone());
+        background.push(apiserver::control_loop::spawn(registry.replica(), upkeep));
     }
     if let Some(path) = &own.file {
         let oidc = Oidc::start(path, accounts.issuers.clone(), background)?;

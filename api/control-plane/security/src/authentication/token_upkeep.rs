@@ -3,18 +3,20 @@
 //! This is not a reconciler, because the Secrets may be encrypted.
 
 use super::bootstrap_token::{BootstrapToken, NAME_PREFIX, NAMESPACE};
+use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::registry::{Plan, Registry};
 use apiserver::server_write;
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use eventstore::{Intent, Key, View};
+use eventstore::{Intent, Key, Time, View};
 use jsonwebtoken::{Algorithm, EncodingKey};
 use serde_json::json;
 use std::time::Duration;
 use types::deletion::DeleteOptions;
 use types::write::Operation;
 
-const INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// In one event.
 const MAX_DELETIONS: usize = 100;
 const SIGNATURE_PREFIX: &str = "jws-kubeconfig-";
@@ -22,30 +24,59 @@ const SIGNATURE_PREFIX: &str = "jws-kubeconfig-";
 type Writes = Vec<(Key, Operation)>;
 type Step = fn(&Registry, &View) -> Writes;
 
-/// Never returns.
-pub(super) async fn run(registry: Registry) {
-    let steps: [(&str, Step); 2] = [
-        ("delete expired bootstrap tokens", expired),
-        ("sign cluster-info", signatures),
-    ];
-    loop {
-        tokio::time::sleep(INTERVAL).await;
+pub(super) struct TokenUpkeep(pub Registry);
+
+#[async_trait]
+impl ControlLoop for TokenUpkeep {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "bootstrap-tokens",
+            runs_on: RunsOn::Leader,
+            triggers: vec![
+                Trigger::Resource("secrets"),
+                Trigger::Object(cluster_info()),
+            ],
+            min_interval: MIN_INTERVAL,
+        }
+    }
+
+    async fn pass(&mut self, view: View, _: bool) -> Duration {
+        let steps: [(&str, Step); 2] = [
+            ("delete expired bootstrap tokens", expired),
+            ("sign cluster-info", signatures),
+        ];
+        let registry = &self.0;
+        let mut wait = until_next_expiry(registry, &view).unwrap_or(RESYNC_INTERVAL);
         for (what, step) in steps {
-            let replica = registry.replica();
-            if !replica.node().status().leads() || step(&registry, &replica.view()).is_empty() {
+            if step(registry, &view).is_empty() {
                 continue;
             }
             let mut planner = |view: &View| {
-                let writes = step(&registry, view).into_iter();
+                let writes = step(registry, view).into_iter();
                 let writes = writes.map(|(key, operation)| registry.resolve(key, operation));
                 let intent = Intent::Reconcile { what: what.into() };
                 Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
             };
-            if let Err(error) = server_write::objects(&registry, &mut planner).await {
+            if let Err(error) = server_write::objects(registry, &mut planner).await {
                 tracing::debug!(%error, "failed to {what}; retrying");
+                wait = MIN_INTERVAL;
             }
         }
+        wait
     }
+}
+
+fn cluster_info() -> Key {
+    Key::new("configmaps", "kube-public", "cluster-info")
+}
+
+fn until_next_expiry(registry: &Registry, view: &View) -> Option<Duration> {
+    let tokens = tokens(registry, view).into_iter();
+    let first = tokens
+        .filter_map(|(_, token)| Time::parse(&token.field("expiration")))
+        .min()?;
+    let left_ms = first.since_ms(registry.replica().now());
+    Some(Duration::from_millis(left_ms.try_into().unwrap_or(0)))
 }
 
 /// Secrets that cannot be decrypted are left out.
@@ -67,7 +98,7 @@ fn expired(registry: &Registry, view: &View) -> Writes {
 }
 
 fn signatures(registry: &Registry, view: &View) -> Writes {
-    let key = Key::new("configmaps", "kube-public", "cluster-info");
+    let key = cluster_info();
     let Some(stored) = view.get(&key).map(|object| object.to_value()) else {
         return Vec::new();
     };

@@ -33,7 +33,10 @@ pub(super) fn start(
     let accounts = Arc::new(accounts);
     background.extend([
         tasks::spawn("token-key", keep_key_published(accounts.clone())),
-        tasks::spawn("token-secrets", token_secrets::run(accounts.clone())),
+        apiserver::control_loop::spawn(
+            registry.replica(),
+            token_secrets::TokenSecrets::new(accounts.clone()),
+        ),
     ]);
     security.tokens.insert(0, accounts.clone());
     security.service_accounts = Some(accounts);

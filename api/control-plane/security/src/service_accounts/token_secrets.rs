@@ -2,7 +2,9 @@
 //!
 //! It is not a reconciler because it signs, and reads Secrets' plaintext.
 
+use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::service_accounts::{ACCOUNTS, SECRETS, ServiceAccounts, legacy};
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use eventstore::{Key, Object, View};
@@ -12,7 +14,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use types::deletion::DeleteOptions;
 use types::error::StatusError;
 use types::json::{items, text};
@@ -21,13 +23,13 @@ use types::write::Operation;
 const TYPE: &str = "kubernetes.io/service-account-token";
 const NAME_ANNOTATION: &str = "kubernetes.io/service-account.name";
 const UID_ANNOTATION: &str = "kubernetes.io/service-account.uid";
-const CHECK_INTERVAL: Duration = Duration::from_millis(250);
+const MIN_INTERVAL: Duration = Duration::from_millis(250);
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// What this term's leader knows.
 #[derive(Default)]
 struct Known {
-    /// Of the last change to Secrets, accounts or the CA that was looked at.
+    /// The revision of the last pass.
     revision: u64,
     secrets: BTreeMap<Key, TokenSecret>,
     retry_at: Option<Instant>,
@@ -39,24 +41,47 @@ struct TokenSecret {
     settled: Option<[u64; 3]>,
 }
 
-/// Never returns.
-pub(super) async fn run(accounts: Arc<ServiceAccounts>) {
-    let replica = accounts.registry().replica();
-    let (mut known, config) = (Known::default(), World::config_key());
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        if !replica.node().status().leads() {
-            known = Known::default();
-            continue;
+pub(super) struct TokenSecrets {
+    accounts: Arc<ServiceAccounts>,
+    known: Known,
+}
+
+impl TokenSecrets {
+    pub fn new(accounts: Arc<ServiceAccounts>) -> Self {
+        Self {
+            accounts,
+            known: Known::default(),
         }
-        let view = replica.view();
-        let revisions = [SECRETS, ACCOUNTS, &config.resource].map(|name| view.last_change(name));
-        let revision = revisions.into_iter().max().unwrap_or_default();
-        if revision != known.revision || known.retry_at.is_some_and(|at| at <= Instant::now()) {
-            known.find_secrets(&view).await;
-            known.revision = revision;
-            known.settle(&accounts, &view).await;
+    }
+}
+
+#[async_trait]
+impl ControlLoop for TokenSecrets {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "token-secrets",
+            runs_on: RunsOn::Leader,
+            triggers: vec![
+                Trigger::Resource(SECRETS),
+                Trigger::Resource(ACCOUNTS),
+                Trigger::Object(World::config_key()),
+            ],
+            min_interval: MIN_INTERVAL,
         }
+    }
+
+    async fn pass(&mut self, view: View, _: bool) -> Duration {
+        let known = &mut self.known;
+        known.find_secrets(&view).await;
+        known.revision = view.revision;
+        known.settle(&self.accounts, &view).await;
+        known
+            .retry_at
+            .map_or(RESYNC_INTERVAL, |at| at - Instant::now())
+    }
+
+    fn stand_by(&mut self) {
+        self.known = Known::default();
     }
 }
 

@@ -2,21 +2,25 @@
 
 use apiserver::Api;
 use apiserver::aggregator::{API_SERVICES, ApiService, ServiceReference};
+use apiserver::control_loop::{self, ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::registry::{Plan, Registry};
 use apiserver::server_write;
-use apiserver::service_endpoints::{endpoint_slices, ready_endpoints, service_port};
+use apiserver::service_endpoints::{
+    ENDPOINT_SLICES, endpoint_slices, ready_endpoints, service_port,
+};
+use async_trait::async_trait;
 use eventstore::{Intent, Key, View};
 use replica::Replica;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::{Instant, sleep};
-use tokio_util::task::AbortOnDropHandle;
+use tokio::task::AbortHandle;
+use tokio::time::Instant;
 use types::conditions::{self, Condition};
 use types::write::Operation;
 
-/// How often the APIServices are listed, and how often each one's Service is looked at.
+/// The shortest pauses between two lists of the APIServices, and between two checks of one.
 const LIST_INTERVAL: Duration = Duration::from_millis(250);
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// How often an available extension server is asked for its discovery document.
@@ -29,26 +33,63 @@ static PROBES: Semaphore = Semaphore::const_new(16);
 const FAILED_DISCOVERY: &str = "FailedDiscoveryCheck";
 const LOCAL: &str = "Local";
 
-/// Never returns. Runs a task for each APIService that needs one, and restarts it when the Service reference changes.
-pub(super) async fn run(api: Api) {
-    let mut tasks: BTreeMap<String, (Option<ServiceReference>, AbortOnDropHandle<()>)> =
-        BTreeMap::new();
-    loop {
-        let services = api.aggregator().services();
-        tasks.retain(|name, (reference, _)| {
+/// Runs a [`Check`] for each APIService that needs one, and restarts it when the Service reference changes.
+pub(super) struct Checks {
+    api: Api,
+    running: BTreeMap<String, Running>,
+}
+
+struct Running {
+    reference: Option<ServiceReference>,
+    task: AbortHandle,
+}
+
+impl Drop for Running {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Checks {
+    pub fn new(api: &Api) -> Self {
+        Self {
+            api: api.clone(),
+            running: BTreeMap::new(),
+        }
+    }
+}
+
+#[async_trait]
+impl ControlLoop for Checks {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "apiservices",
+            runs_on: RunsOn::EveryServer,
+            triggers: vec![Trigger::Resource(API_SERVICES)],
+            min_interval: LIST_INTERVAL,
+        }
+    }
+
+    async fn pass(&mut self, _: View, _: bool) -> Duration {
+        let services = self.api.aggregator().services();
+        self.running.retain(|name, running| {
             let service = services.get(name);
-            service.is_some_and(|service| needs_check(service) && service.service == *reference)
+            service.is_some_and(|it| needs_check(it) && it.service == running.reference)
         });
         for service in services.values().filter(|service| needs_check(service)) {
-            tasks.entry(service.name.clone()).or_insert_with(|| {
-                let task = tokio::spawn(tasks::endless(
-                    "apiservice-availability",
-                    follow(api.clone(), service.name.clone()),
-                ));
-                (service.service.clone(), AbortOnDropHandle::new(task))
+            self.running.entry(service.name.clone()).or_insert_with(|| {
+                let check = Check {
+                    api: self.api.clone(),
+                    name: service.name.clone(),
+                    passed: None,
+                };
+                Running {
+                    reference: service.service.clone(),
+                    task: control_loop::spawn(self.api.registry().replica(), check),
+                }
             });
         }
-        sleep(LIST_INTERVAL).await;
+        RESYNC_INTERVAL
     }
 }
 
@@ -57,35 +98,57 @@ fn needs_check(service: &ApiService) -> bool {
     service.service.is_some() || service.available[1] != LOCAL
 }
 
-async fn follow(api: Api, name: String) {
-    let mut passed: Option<Instant> = None;
-    loop {
-        if let Some(service) = api.aggregator().services().get(&name) {
-            let replica = api.registry().replica();
-            let condition = match condition_without_request(replica, service) {
-                Some(condition) => {
-                    passed = None;
-                    condition
-                }
-                None if service.is_available()
-                    && passed.is_some_and(|at| at.elapsed() < REFRESH_INTERVAL) =>
-                {
-                    all_checks_passed()
-                }
-                None => {
-                    let result = probe(&api, service).await;
-                    passed = result.is_ok().then(Instant::now);
-                    result.map_or_else(
-                        |why| unavailable(FAILED_DISCOVERY, why),
-                        |()| all_checks_passed(),
-                    )
-                }
-            };
-            if differs(service, &condition) && replica.node().status().leads() {
-                write(api.registry(), &name, &condition).await;
-            }
+struct Check {
+    api: Api,
+    name: String,
+    /// When the extension server last answered, unless a check has failed since.
+    passed: Option<Instant>,
+}
+
+#[async_trait]
+impl ControlLoop for Check {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "apiservice-availability",
+            runs_on: RunsOn::EveryServer,
+            triggers: [API_SERVICES, "services", ENDPOINT_SLICES]
+                .map(Trigger::Resource)
+                .into(),
+            min_interval: CHECK_INTERVAL,
         }
-        sleep(CHECK_INTERVAL).await;
+    }
+
+    async fn pass(&mut self, _: View, _: bool) -> Duration {
+        let (registry, services) = (self.api.registry(), self.api.aggregator().services());
+        let Some(service) = services.get(&self.name) else {
+            return RESYNC_INTERVAL;
+        };
+        let is_fresh = self
+            .passed
+            .is_some_and(|at| at.elapsed() < REFRESH_INTERVAL);
+        let condition = match condition_without_request(registry.replica(), service) {
+            Some(condition) => {
+                self.passed = None;
+                condition
+            }
+            None if service.is_available() && is_fresh => all_checks_passed(),
+            None => {
+                let result = probe(&self.api, service).await;
+                self.passed = result.is_ok().then(Instant::now);
+                result.map_or_else(
+                    |why| unavailable(FAILED_DISCOVERY, why),
+                    |()| all_checks_passed(),
+                )
+            }
+        };
+        // A probe can outlast the leadership.
+        if differs(service, &condition) && registry.replica().node().status().leads() {
+            write(registry, &self.name, &condition).await;
+            return CHECK_INTERVAL;
+        }
+        self.passed.map_or(CHECK_INTERVAL, |at| {
+            REFRESH_INTERVAL.saturating_sub(at.elapsed())
+        })
     }
 }
 

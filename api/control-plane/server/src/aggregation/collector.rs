@@ -7,8 +7,10 @@ mod plan;
 
 use apiserver::Api;
 use apiserver::aggregator::ApiService;
+use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::registry::Plan;
 use apiserver::server_write;
+use async_trait::async_trait;
 use eventstore::{Intent, Key, View};
 use http::Method;
 use inventory::{Inventory, send};
@@ -17,29 +19,57 @@ use reconcilers::{CachedObject, aggregated};
 use serde_json::json;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use types::deletion::{DeleteOptions, Propagation};
 use types::write::Operation;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause between sweeps doubles up to this while nothing happens.
 const MAX_PAUSE: Duration = Duration::from_secs(30);
 const MAX_WRITES: usize = 1_000;
 
-/// Never returns.
-pub(super) async fn run(api: Api) {
-    let replica = api.registry().replica();
-    let (mut pause, mut swept, mut known) = (CHECK_INTERVAL, Instant::now(), Vec::new());
-    loop {
-        sleep(CHECK_INTERVAL).await;
-        let services = storing_services(&api);
-        if services.is_empty() || !replica.node().status().leads() || replica.fenced().is_some() {
-            continue;
+pub(super) struct Collector {
+    api: Api,
+    pause: Duration,
+    swept: Instant,
+    /// The uids of the objects whose deletion waited at the last sweep.
+    waiting: Vec<String>,
+}
+
+impl Collector {
+    pub fn new(api: &Api) -> Self {
+        Self {
+            api: api.clone(),
+            pause: MIN_INTERVAL,
+            swept: Instant::now(),
+            waiting: Vec::new(),
         }
-        let waiting = seams::blocking(|| inventory::waiting(&replica.view()));
+    }
+}
+
+#[async_trait]
+impl ControlLoop for Collector {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "aggregated-objects",
+            runs_on: RunsOn::Leader,
+            triggers: vec![Trigger::AnyObject],
+            min_interval: MIN_INTERVAL,
+        }
+    }
+
+    async fn pass(&mut self, view: View, _: bool) -> Duration {
+        let api = &self.api;
+        let services = storing_services(api);
+        if services.is_empty() {
+            return RESYNC_INTERVAL;
+        }
+        let waiting = seams::blocking(move || inventory::waiting(&view));
         let uids = Vec::from_iter(waiting.iter().map(|item| item.meta.uid.clone()));
-        if uids == known && swept.elapsed() < pause {
-            continue;
+        if uids == self.waiting
+            && let Some(rest) = self.pause.checked_sub(self.swept.elapsed())
+        {
+            return rest;
         }
         // A fork calls nobody, and its deletions must still end.
         let services = if api.registry().may_call_out() {
@@ -52,10 +82,10 @@ pub(super) async fn run(api: Api) {
             items,
             owners,
             is_complete,
-        }) = Inventory::take(&api, services, waiting).await
+        }) = Inventory::take(api, services, waiting).await
         {
             for (item, action) in plan::plan(&items, &owners, is_complete) {
-                match write(&api, item, &action).await {
+                match write(api, item, &action).await {
                     Ok(()) => written += 1,
                     Err(error) => tracing::warn!(
                         namespace = item.meta.namespace,
@@ -69,15 +99,12 @@ pub(super) async fn run(api: Api) {
                 }
             }
         }
-        (pause, swept, known) = (
-            if written > 0 {
-                CHECK_INTERVAL
-            } else {
-                MAX_PAUSE.min(pause * 2)
-            },
-            Instant::now(),
-            uids,
-        );
+        self.pause = match written {
+            0 => MAX_PAUSE.min(self.pause * 2),
+            _ => MIN_INTERVAL,
+        };
+        (self.swept, self.waiting) = (Instant::now(), uids);
+        self.pause
     }
 }
 

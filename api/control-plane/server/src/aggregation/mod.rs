@@ -7,9 +7,9 @@ mod credentials;
 mod trust;
 
 use crate::config::Config;
-use apiserver::Api;
 use apiserver::aggregator::{ServiceConnector, ServiceReference};
 use apiserver::node_streams::NodeStreams;
+use apiserver::{Api, control_loop};
 use async_trait::async_trait;
 use credentials::Credentials;
 use kinds::kind::WebhookAddress;
@@ -29,10 +29,8 @@ pub(crate) fn start(
     if registry.is_mirror() {
         return Ok(());
     }
-    background.push(tasks::spawn(
-        "aggregated-objects",
-        collector::run(api.clone()),
-    ));
+    let replica = registry.replica();
+    background.push(control_loop::spawn(replica, collector::Collector::new(api)));
     if !registry.may_call_out() {
         return Ok(());
     }
@@ -42,9 +40,13 @@ pub(crate) fn start(
         nodes,
         credentials: credentials.clone(),
     }));
-    let publishing = trust::run(registry.clone(), config.clone(), credentials);
-    background.push(tasks::spawn("front-proxy-trust", publishing));
-    background.push(tasks::spawn("apiservices", availability::run(api.clone())));
+    let publisher = trust::Publisher {
+        registry: registry.clone(),
+        config: config.clone(),
+        credentials,
+    };
+    background.push(control_loop::spawn(replica, publisher));
+    background.push(control_loop::spawn(replica, availability::Checks::new(api)));
     Ok(())
 }
 

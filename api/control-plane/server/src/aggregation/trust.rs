@@ -4,8 +4,10 @@
 
 use super::credentials::Credentials;
 use crate::config::Config;
+use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Trigger};
 use apiserver::registry::{Plan, Registry};
 use apiserver::server_write;
+use async_trait::async_trait;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use eventstore::{Intent, Key, View};
@@ -22,9 +24,9 @@ use types::write::Operation;
 const NAMESPACE: &str = "kube-system";
 const NAME: &str = "extension-apiserver-authentication";
 const ANNOTATION: &str = "reckon.dev/server-trust";
-/// Between two checks, before and after the namespace exists.
-const FIRST_INTERVAL: Duration = Duration::from_millis(50);
-const INTERVAL: Duration = Duration::from_secs(1);
+const MIN_INTERVAL: Duration = Duration::from_millis(50);
+/// How often the certificates' files are read again.
+const FILE_INTERVAL: Duration = Duration::from_secs(1);
 const PEM_LINE_CHARS: usize = 64;
 /// Only the aggregator's own headers are published, because every server removes these from a client's request.
 const HEADERS: [(&str, &str); 4] = [
@@ -43,23 +45,41 @@ struct Trust {
     proxy_names: BTreeSet<String>,
 }
 
-/// Never returns.
-pub(super) async fn run(registry: Registry, config: Config, credentials: Arc<Credentials>) {
-    let (replica, key) = (registry.replica(), Key::new("configmaps", NAMESPACE, NAME));
-    while replica
-        .view()
-        .get(&Key::namespace_object(NAMESPACE))
-        .is_none()
-    {
-        tokio::time::sleep(FIRST_INTERVAL).await;
+pub(super) struct Publisher {
+    pub registry: Registry,
+    pub config: Config,
+    pub credentials: Arc<Credentials>,
+}
+
+fn key() -> Key {
+    Key::new("configmaps", NAMESPACE, NAME)
+}
+
+#[async_trait]
+impl ControlLoop for Publisher {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "front-proxy-trust",
+            runs_on: RunsOn::EveryServer,
+            triggers: vec![
+                Trigger::Object(Key::namespace_object(NAMESPACE)),
+                Trigger::Object(key()),
+            ],
+            min_interval: MIN_INTERVAL,
+        }
     }
-    loop {
+
+    async fn pass(&mut self, view: View, leads: bool) -> Duration {
+        if view.get(&Key::namespace_object(NAMESPACE)).is_none() {
+            return RESYNC_INTERVAL;
+        }
+        let (registry, replica, key) = (&self.registry, self.registry.replica(), key());
         let status = replica.node().status();
         let members = BTreeSet::from_iter(status.members.iter().map(|one| one.peer.name.as_str()));
         if members.contains(replica.name())
-            && let Some(own) = own_trust(&config, &credentials)
+            && let Some(own) = own_trust(&self.config, &self.credentials)
         {
-            let members = status.leads().then_some(&members);
+            let members = leads.then_some(&members);
             let write = |view: &View| {
                 let stored = view.get(&key).map(|object| object.to_value());
                 write(stored, replica.name(), &own, members)
@@ -71,13 +91,13 @@ pub(super) async fn run(registry: Registry, config: Config, credentials: Arc<Cre
                 };
                 Ok(Plan::new(intent, Vec::from_iter(write.transpose()?)))
             };
-            if write(&replica.view()).is_some()
-                && let Err(error) = server_write::objects(&registry, &mut planner).await
+            if write(&view).is_some()
+                && let Err(error) = server_write::objects(registry, &mut planner).await
             {
                 tracing::debug!(%error, "failed to update {NAMESPACE}/{NAME}; retrying");
             }
         }
-        tokio::time::sleep(INTERVAL).await;
+        FILE_INTERVAL
     }
 }
 

@@ -8,27 +8,50 @@ mod slices;
 
 use crate::config::Config;
 use addresses::Resolver;
+use apiserver::control_loop::{ControlLoop, RunsOn, Schedule};
 use apiserver::registry::{Plan, Registry};
 use apiserver::server_write;
+use async_trait::async_trait;
 use eventstore::{Intent, Key, View};
 use raft::MemberProgress;
 use replica::Replica;
 use slices::Servers;
 use std::time::Duration;
-use tokio::time::sleep;
 
+/// A member that stops answering changes nothing in the log, so the leader has to look.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// A member this many entries behind makes reads wait. Far more than a healthy member lags under load.
 const MOST_LAG: u64 = 20_000;
 
-/// Never returns.
-pub async fn run(registry: Registry, config: Config) {
-    let mut resolver = Resolver::new(&config);
-    let ipv6 = resolver.is_ipv6();
-    loop {
-        sleep(CHECK_EVERY).await;
-        let Some(servers) = servers(registry.replica(), &mut resolver).await else {
-            continue;
+pub struct ApiEndpoints {
+    registry: Registry,
+    resolver: Resolver,
+}
+
+impl ApiEndpoints {
+    pub fn new(registry: &Registry, config: &Config) -> Self {
+        Self {
+            registry: registry.clone(),
+            resolver: Resolver::new(config),
+        }
+    }
+}
+
+#[async_trait]
+impl ControlLoop for ApiEndpoints {
+    fn schedule(&self) -> Schedule {
+        Schedule {
+            name: "api-endpoints",
+            runs_on: RunsOn::Leader,
+            triggers: Vec::new(),
+            min_interval: CHECK_EVERY,
+        }
+    }
+
+    async fn pass(&mut self, _: View, _: bool) -> Duration {
+        let (registry, ipv6) = (&self.registry, self.resolver.is_ipv6());
+        let Some(servers) = servers(registry.replica(), &mut self.resolver).await else {
+            return CHECK_EVERY;
         };
         let mut planner = |view: &View| {
             let writes = slices::writes(view, &servers, ipv6).into_iter();
@@ -39,9 +62,10 @@ pub async fn run(registry: Registry, config: Config) {
             };
             Ok(Plan::new(intent, writes.collect::<Result<_, _>>()?))
         };
-        if let Err(error) = server_write::objects(&registry, &mut planner).await {
+        if let Err(error) = server_write::objects(registry, &mut planner).await {
             tracing::debug!(%error, "failed to update the endpoints of default/kubernetes; retrying");
         }
+        CHECK_EVERY
     }
 }
 

@@ -5,6 +5,7 @@ mod bad_input;
 mod bad_moment;
 pub(crate) mod catalog;
 mod connect;
+mod control_loop;
 mod depth;
 mod encodings;
 mod flow_control;

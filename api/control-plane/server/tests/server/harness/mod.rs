@@ -4,6 +4,7 @@
 
 pub mod entry;
 pub mod kms;
+mod paused;
 pub mod small_disk;
 pub mod webhook;
 
@@ -17,9 +18,7 @@ use http_body_util::{BodyExt, Full};
 use raft_storage::FileDirectory;
 use replica::config::{DiskReserve, HistoryRetention};
 use replica::{QueueLimits, Replica};
-use seams::{
-    Clock, MemoryHub, Runtime, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime,
-};
+use seams::{Clock, MemoryHub, Runtime, Seams, SystemEntropy, TaskGroup};
 use serde_json::{Value, json};
 use server::config::{Config, Joined, Member};
 use server::controller_loop::BrokenDecisions;
@@ -52,12 +51,13 @@ pub(crate) struct Setup {
 
 impl Default for Setup {
     fn default() -> Self {
+        let (clock, runtime) = paused::seams();
         Self {
             queue: QueueLimits::default(),
             retention: HistoryRetention::default(),
             archive: None,
-            clock: Arc::new(SystemClock),
-            runtime: Arc::new(ThreadRuntime),
+            clock,
+            runtime,
             disk_reserve: DiskReserve::Bytes(0),
             disk: None,
             security: Default::default(),
