@@ -2,7 +2,7 @@
 
 use prerequisites::program;
 
-use crate::cluster::reckon;
+use crate::harness::cluster::reckon;
 use crate::script::passes;
 
 fn run(script: &str, arguments: &[&str], needed: &[&str]) {

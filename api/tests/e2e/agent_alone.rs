@@ -1,14 +1,15 @@
 //! Agents come and go, and their pods stay: one that is stopped, one that is run by hand, and those of an `up` that was killed. The `up`
 //! that stops for good clears away what any of them left.
 
-use std::process::{Child, Command};
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 
-use crate::cluster::{Cluster, Options, reckon};
+use crate::harness::cluster::{Cluster, Options, reckon};
+use crate::harness::process::Process;
+use crate::harness::{image, wait};
+use crate::machine;
 use crate::pods::{Asking, running};
-use crate::{image, machine, wait};
 
 #[test]
 fn pods_outlive_their_agents() {
@@ -34,7 +35,7 @@ fn pods_outlive_their_agents() {
 
     // By hand it takes up what runs, and leaves it when it is stopped.
     for (replicas, signal) in [("3", Signal::SIGINT), ("4", Signal::SIGTERM)] {
-        let mut agent = agent_by_hand(&cluster);
+        let mut agent = Process::agent(reckon(), &cluster, &[]);
         cluster.kubectl(&["scale", "deployment/web", "--replicas", replicas]);
         let status = ["rollout", "status", "deployment/web", "--timeout=60s"];
         cluster.kubectl(&status);
@@ -44,11 +45,9 @@ fn pods_outlive_their_agents() {
             "{before:?} then {now:?}"
         );
         assert_eq!(now.len().to_string(), replicas);
-        cluster.signal(agent.id() as i32, signal);
-        let ended = wait::until("the agent to end", 30, || {
-            agent.try_wait().unwrap().ok_or("it runs")
-        });
-        assert!(ended.success(), "{ended}");
+        agent.signal(signal);
+        let (has_succeeded, log) = agent.end(30);
+        assert!(has_succeeded, "{log}");
     }
 
     // An `up` that is killed cannot stop anything; the next one carries on with what runs.
@@ -74,26 +73,4 @@ fn pods_outlive_their_agents() {
     cluster.stop();
     let left = machine::left(&cluster, &bare);
     assert!(left.is_empty(), "left behind: {left:#?}");
-}
-
-fn agent_by_hand(cluster: &Cluster) -> Child {
-    let servers: Vec<String> = (0..3)
-        .map(|n| format!("https://127.0.0.1:{}", cluster.port + n))
-        .collect();
-    let log = std::fs::File::create(cluster.path("by-hand.log")).unwrap();
-    let mut command = Command::new(reckon());
-    command
-        .args(["agent", "--name", "agent-1", "--server", &servers.join(",")])
-        .arg("--data-dir")
-        .arg(cluster.path("agent-1"))
-        .arg("--images")
-        .arg(cluster.path("images"))
-        .arg("--ca")
-        .arg(cluster.path("pki/ca.crt"))
-        .arg("--cert")
-        .arg(cluster.path("pki/agent-1.crt"))
-        .arg("--key")
-        .arg(cluster.path("pki/agent-1.key"))
-        .stderr(log);
-    command.spawn().unwrap()
 }

@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::json;
 
-use crate::cluster::reckon;
-use crate::networked::{Networked, pod};
-use crate::wait;
+use crate::harness::cluster::reckon;
+use crate::harness::networked::{Networked, pod};
+use crate::harness::wait;
 
 const PODS: usize = 100;
 

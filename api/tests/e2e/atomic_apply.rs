@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use crate::cluster::{Cluster, said_by};
+use crate::harness::cluster::{Cluster, said_by};
 
 /// Everything comes before what it depends on.
 const APP: &str = "\
@@ -48,7 +48,7 @@ a: [
 
 #[test]
 fn a_directory_is_applied_as_one_event_or_not_at_all() {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     fs::create_dir(directory.path().join("base")).unwrap();

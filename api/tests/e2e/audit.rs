@@ -9,8 +9,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use eventstore::Time;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::wait;
 
 const SECRET: &str = "
 apiVersion: v1

@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use types::quantity::Quantity;
 
 use crate::audit::run;
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 use crate::why::shows;
-use crate::{image, wait};
 
 const API: &str = "/apis/metrics.k8s.io/v1beta1";
 const PERIOD: &str = "RECKON_METRICS_PERIOD_MS";

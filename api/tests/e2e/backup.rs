@@ -11,8 +11,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::wait;
 
 mod long_memory;
 mod s3;

@@ -3,9 +3,9 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::api::Api;
-use crate::cluster::Cluster;
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::cluster::Cluster;
+use crate::harness::wait;
 
 const JSON: &str = "application/json";
 const YAML: &str = "application/yaml";
@@ -18,7 +18,7 @@ const OVERSIZED_BYTES: usize = 4 << 20;
 
 #[test]
 fn each_gets_its_status_and_leaves_no_event() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let api = cluster.api(1);
     let held = create(&api, CONFIG_MAPS, &config_map("held"));
     create(&api, DEPLOYMENTS, &deployment("web", 0));

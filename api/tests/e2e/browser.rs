@@ -1,6 +1,6 @@
 //! The console's Playwright tests, `api/programs/web/browser`, in Chromium.
 
-use crate::cluster::reckon;
+use crate::harness::cluster::reckon;
 use crate::script;
 
 /// Matches the titles of the tests that `make test` runs.

@@ -6,7 +6,7 @@ mod helm;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use crate::cluster::{Cluster, Options, run, said_by};
+use crate::harness::cluster::{Cluster, Options, run, said_by};
 
 #[test]
 fn helm_kube_rs_and_python_work() {

@@ -8,9 +8,9 @@ use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
 use eventstore::Time;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::faketime::WallClock;
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::faketime::WallClock;
+use crate::harness::wait;
 
 const DAY_S: i64 = 86_400;
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";

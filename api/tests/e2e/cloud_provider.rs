@@ -2,14 +2,13 @@
 
 mod manager;
 
-use std::process::{Child, Command};
-
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 use types::json::text;
 
-use crate::cluster::{Cluster, Options, reckon};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, reckon};
+use crate::harness::process::Process;
+use crate::harness::wait;
 use manager::{
     CLEANUP, Cloud, Instance, Manager, PROVIDED_NODE_IP, UNINITIALIZED, condition, taint_keys,
 };
@@ -70,7 +69,7 @@ fn an_external_cloud_provider_manages_nodes_routes_and_load_balancers() {
         cluster.pid("agent-1").map_or(Ok(()), Err)
     });
     cluster.kubectl(&["delete", "node", "agent-1"]);
-    let agent = Agent::start(&cluster, "first");
+    let agent = start_agent(&cluster, "first");
     let node = tainted(&cluster, "agent-1", &[UNINITIALIZED, NETWORK_UNAVAILABLE]);
     assert_eq!(node["spec"]["providerID"], "mock://i-1");
     assert_eq!(
@@ -86,7 +85,7 @@ fn an_external_cloud_provider_manages_nodes_routes_and_load_balancers() {
     // A new session repeats the registration and the status, and changes nothing of the provider's.
     let before = get(&cluster, "node/agent-1");
     drop(agent);
-    let agent = Agent::start(&cluster, "second");
+    let agent = start_agent(&cluster, "second");
     let after = wait::until("the agent to register again", 60, || {
         let node = get(&cluster, "node/agent-1");
         let again = node["metadata"]["labels"]["node.kubernetes.io/run"] == "second";
@@ -239,40 +238,15 @@ fn tainted(cluster: &Cluster, name: &str, keys: &[&str]) -> Value {
     })
 }
 
-/// Stops when it is dropped, and leaves its pods for `reckon up` to remove.
-struct Agent<'a>(&'a Cluster, Child);
-
-impl<'a> Agent<'a> {
-    /// `run` becomes the value of a label.
-    fn start(cluster: &'a Cluster, run: &str) -> Self {
-        let log = std::fs::File::create(cluster.path(&format!("{run}.log"))).unwrap();
-        let mut command = Command::new(reckon());
-        command
-            .args(["agent", "--name=agent-1", "--node-ip=192.0.2.1"])
-            .args(["--cloud-provider=external", "--provider-id=mock://i-1"])
-            .args([
-                "--pod-network=cloud",
-                "--label=topology.kubernetes.io/zone=own",
-            ])
-            .arg(format!("--label=node.kubernetes.io/run={run}"))
-            .arg(format!("--server=https://127.0.0.1:{}", cluster.port))
-            .stderr(log);
-        for (flag, path) in [
-            ("--data-dir", "agent-1"),
-            ("--images", "images"),
-            ("--ca", "pki/ca.crt"),
-            ("--cert", "pki/agent-1.crt"),
-            ("--key", "pki/agent-1.key"),
-        ] {
-            command.arg(flag).arg(cluster.path(path));
-        }
-        Self(cluster, command.spawn().unwrap())
-    }
-}
-
-impl Drop for Agent<'_> {
-    fn drop(&mut self) {
-        self.0.signal(self.1.id() as i32, Signal::SIGTERM);
-        let _ = self.1.wait();
-    }
+/// `run` becomes the value of a label.
+fn start_agent(cluster: &Cluster, run: &str) -> Process {
+    let flags = [
+        "--node-ip=192.0.2.1",
+        "--cloud-provider=external",
+        "--provider-id=mock://i-1",
+        "--pod-network=cloud",
+        "--label=topology.kubernetes.io/zone=own",
+        &format!("--label=node.kubernetes.io/run={run}"),
+    ];
+    Process::agent(reckon(), cluster, &flags)
 }

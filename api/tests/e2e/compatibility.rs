@@ -2,7 +2,7 @@
 
 use prerequisites::{program, reference};
 
-use crate::cluster::reckon;
+use crate::harness::cluster::reckon;
 use crate::script::passes;
 
 #[test]

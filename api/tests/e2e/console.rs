@@ -3,7 +3,7 @@
 use std::io::{BufRead, BufReader};
 use std::process::{Child, Command, Stdio};
 
-use crate::cluster::{Cluster, reckon, run};
+use crate::harness::cluster::{Cluster, reckon, run};
 
 struct Proxy(Child);
 
@@ -28,7 +28,7 @@ fn expect(url: &str, options: &[&str], code: u16, text: &str) {
 
 #[test]
 fn servers_and_the_command_serve_the_console_and_refuse_other_sites() {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     let server = format!("https://127.0.0.1:{}", cluster.port + 2);
     let policy = "content-security-policy: default-src 'none'; script-src 'self';";
     // Over HTTP/2, curl 7.88 may drop an answer that comes before the request's body was read.

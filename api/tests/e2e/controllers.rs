@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::wait;
 
 fn create(cluster: &Cluster, kind: &str, mut object: Value) -> Value {
     object["apiVersion"] = json!("v1");
@@ -14,7 +14,7 @@ fn create(cluster: &Cluster, kind: &str, mut object: Value) -> Value {
     assert!(
         output.status.success(),
         "{}",
-        crate::cluster::said_by(&output)
+        crate::harness::cluster::said_by(&output)
     );
     serde_json::from_slice(&output.stdout).unwrap()
 }
@@ -61,7 +61,7 @@ fn wait_for_events(cluster: &Cluster, reason: &str, count: usize) -> String {
 
 #[test]
 fn the_garbage_collector_deletes_only_what_has_provably_no_owner() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let [mother, father] = ["mother", "father"].map(|name| {
         let owner = create(&cluster, "ConfigMap", json!({"metadata": {"name": name}}));
         json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": owner["metadata"]["uid"], "blockOwnerDeletion": true})
@@ -181,7 +181,7 @@ fn load_balancer(name: &str, port: u16) -> Value {
 #[test]
 fn nodes_get_pod_cidrs_and_load_balancers_get_node_addresses() {
     const INGRESS: &str = "/status/loadBalancer/ingress";
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     create(&cluster, "Node", ready_node("first", "198.51.100.1"));
     wait_for_field(
         &cluster,

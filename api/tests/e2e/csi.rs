@@ -5,9 +5,9 @@ use std::fs;
 use agent::storage::csi::testing::{Driver, NAME, NODE_ID, ZONE_LABEL};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options};
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::{image, wait};
 use crate::volumes::becomes;
-use crate::{image, wait};
 
 const NODE: &str = "node/agent-1";
 const IN_STATUS: &str = "kubernetes.io/csi/disks.example.com^disk-1";

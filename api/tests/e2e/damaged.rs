@@ -9,12 +9,12 @@ use std::path::{Path, PathBuf};
 
 use serde_json::{Value, json};
 
-use crate::api::Answer;
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::api::Answer;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 use crate::members::wait_for;
-use crate::process::Process;
-use crate::wait;
-use crate::writes::Writes;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// So that state reaches its files soon. The log is kept: a server that is sent a snapshot has nothing damaged left. Without the

@@ -5,8 +5,8 @@ mod patroni;
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, Options, run, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, run, said_by};
+use crate::harness::wait;
 
 /// A cluster with the image that this script builds.
 fn start(build_image: &str) -> Cluster {

@@ -6,10 +6,10 @@ use std::process::{Command, Output};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::process::Process;
+use crate::harness::{image, wait};
 use crate::pods::{Asking, running};
-use crate::process::Process;
-use crate::{image, wait};
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 

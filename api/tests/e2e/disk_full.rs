@@ -10,11 +10,11 @@ use std::io::Write;
 use http::Method;
 use serde_json::json;
 
-use crate::api::Answer;
-use crate::cluster::{Cluster, Options, said_by};
-use crate::disks::Disk;
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::api::Answer;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::disks::Disk;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const RESERVE: &str = "100MiB";

@@ -10,10 +10,10 @@ use std::time::Duration;
 use http::Method;
 use serde_json::json;
 
-use crate::api::Api;
-use crate::cluster::{Cluster, Options};
-use crate::disks::Disk;
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::disks::Disk;
+use crate::harness::wait;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// How long the client writes before the disk stalls.

@@ -12,9 +12,9 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{run, said_by};
-use crate::install::host::Site;
-use crate::wait;
+use crate::harness::cluster::{run, said_by};
+use crate::harness::site::Site;
+use crate::harness::wait;
 
 /// Writes a file of the site, with its directories.
 pub fn write(site: &Site, name: &str, text: &str) {

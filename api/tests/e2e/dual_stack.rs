@@ -4,8 +4,8 @@ use std::net::Ipv6Addr;
 
 use serde_json::json;
 
-use crate::cluster::reckon;
-use crate::networked::{CGI, Networked, becomes, pod};
+use crate::harness::cluster::reckon;
+use crate::harness::networked::{CGI, Networked, becomes, pod};
 
 #[test]
 fn full_pods_services_and_policies_work_over_ipv6() {

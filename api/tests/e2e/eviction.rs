@@ -8,9 +8,10 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon};
-use crate::disks::Disk;
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, reckon};
+use crate::harness::disks::Disk;
+use crate::harness::process::Process;
+use crate::harness::{image, wait};
 
 const THRESHOLDS: &str = "memory.available<100Mi,nodefs.available<250Mi";
 const PODS_MEMORY: u64 = 400 << 20;
@@ -26,7 +27,7 @@ fn full_pods_are_evicted_under_pressure() {
     cluster.environment(&[("RECKON_EVICTION_HARD", THRESHOLDS)]);
     image::provide(&cluster, "v1");
     cluster.up();
-    let agent = Agent::restart_with_reservations(&cluster);
+    let agent = restart_agent_with_reservations(&cluster);
     node_until(&cluster, "the reservation", |node| {
         let memory = node["status"]["allocatable"]["memory"].as_str();
         matches!(memory, Some("307200Ki" | "300Mi"))
@@ -148,41 +149,15 @@ fn evicted(cluster: &Cluster, name: &str, cause: &str) -> Value {
     pod
 }
 
-/// Removes its pods when it is dropped, which must be while its disk is mounted.
-struct Agent<'a>(&'a Cluster, Child);
-
-impl<'a> Agent<'a> {
-    fn restart_with_reservations(cluster: &'a Cluster) -> Self {
-        cluster.signal(cluster.pid("agent-1").unwrap(), Signal::SIGTERM);
-        wait::until("the agent to stop", 30, || {
-            cluster.pid("agent-1").map_or(Ok(()), Err)
-        });
-        let machine = agent::resources::host::Capacity::read(&cluster.path("agent-1"));
-        let reserved = machine.memory_bytes.unsigned_abs() - PODS_MEMORY;
-        let mut command = Command::new(reckon());
-        command
-            .args(["agent", "--name=agent-1", "--pod-max-pids=40"])
-            .arg(format!("--server=https://127.0.0.1:{}", cluster.port))
-            .arg(format!("--system-reserved=memory={reserved}"))
-            .arg(format!("--eviction-hard={THRESHOLDS}"))
-            .arg("--eviction-pressure-transition-period=10s")
-            .stderr(std::fs::File::create(cluster.path("reserved.log")).unwrap());
-        for (flag, path) in [
-            ("--data-dir", "agent-1"),
-            ("--images", "images"),
-            ("--ca", "pki/ca.crt"),
-            ("--cert", "pki/agent-1.crt"),
-            ("--key", "pki/agent-1.key"),
-        ] {
-            command.arg(flag).arg(cluster.path(path));
-        }
-        Self(cluster, command.spawn().unwrap())
-    }
-}
-
-impl Drop for Agent<'_> {
-    fn drop(&mut self) {
-        self.0.signal(self.1.id() as i32, Signal::SIGUSR1);
-        let _ = self.1.wait();
-    }
+fn restart_agent_with_reservations(cluster: &Cluster) -> Process {
+    cluster.stop_member("agent-1");
+    let machine = agent::resources::host::Capacity::read(&cluster.path("agent-1"));
+    let reserved = machine.memory_bytes.unsigned_abs() - PODS_MEMORY;
+    let flags = [
+        "--pod-max-pids=40",
+        &format!("--system-reserved=memory={reserved}"),
+        &format!("--eviction-hard={THRESHOLDS}"),
+        "--eviction-pressure-transition-period=10s",
+    ];
+    Process::agent(reckon(), cluster, &flags).on_drop(Signal::SIGUSR1)
 }

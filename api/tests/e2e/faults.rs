@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::json;
 
-use crate::wait;
+use crate::harness::wait;
 use counters::Counters;
 use servers::{ALL, Servers};
 

@@ -11,10 +11,10 @@ use nix::sys::signal::Signal;
 use raft_storage::FileDirectory;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
 use crate::members::wait_for;
-use crate::process::Process;
-use crate::wait;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 

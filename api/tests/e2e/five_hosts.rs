@@ -12,10 +12,10 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::process::Command;
 use std::time::Instant;
 
-use crate::cluster::{reckon, run, said_by};
-use crate::hosts::{Hosts, succeed};
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::hosts::{Hosts, succeed};
+use crate::harness::wait;
 use crate::virtual_ip::failover;
-use crate::wait;
 use install::{AGENTS, PROCESS, SERVERS, VIRTUAL_IP};
 use queries::{cluster_ip, containers, names, node_ports, pods, prints, remote_replica, text};
 use traffic::{DATA, MESSAGE, READ, Traffic, UPDATED, get};

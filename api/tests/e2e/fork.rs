@@ -1,20 +1,20 @@
 //! `reckon fork` of a live cluster and of a backup: the fork has the past, takes changes, and leaves its source alone.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
 
 pub struct Fork<'a> {
     source: &'a Cluster,
-    child: Child,
+    process: Process,
     /// What it printed once it was ready.
     ready: Value,
 }
@@ -23,26 +23,26 @@ impl<'a> Fork<'a> {
     pub fn start(source: &'a Cluster, arguments: &[&str]) -> Self {
         let (out, err) = (source.path("fork.out"), source.path("fork-stderr.log"));
         fs::create_dir_all(source.path("tmp")).unwrap();
-        let child = Command::new(reckon())
-            .args(["fork", "-o", "json"])
+        // Its standard output alone must be JSON.
+        fs::write(&out, "").unwrap();
+        let mut command = Command::new("sh");
+        command
+            .args(["-c", r#"exec "$@" >"$0""#])
+            .arg(&out)
+            .args([reckon(), "fork", "-o", "json"])
             .args(arguments)
             .env("KUBECONFIG", source.kubeconfig())
-            .env("TMPDIR", source.path("tmp"))
-            .stdin(Stdio::null())
-            .stdout(File::create(&out).unwrap())
-            .stderr(File::create(&err).unwrap())
-            .spawn()
-            .unwrap();
-        let mut fork = Self {
-            source,
-            child,
-            ready: Value::Null,
-        };
-        fork.ready = wait::until("the fork to be ready", 90, || {
-            assert_eq!(fork.child.try_wait().unwrap(), None);
+            .env("TMPDIR", source.path("tmp"));
+        let mut process = Process::spawn(command, err);
+        let ready = wait::until("the fork to be ready", 90, || {
+            assert!(process.is_running());
             serde_json::from_slice(&fs::read(&out).unwrap())
         });
-        fork
+        Self {
+            source,
+            process,
+            ready,
+        }
     }
 
     pub fn kubectl(&self, arguments: &[&str]) -> String {
@@ -64,16 +64,7 @@ impl<'a> Fork<'a> {
     }
 
     pub fn stop(mut self, signal: Signal) {
-        kill(Pid::from_raw(self.child.id() as i32), signal).unwrap();
-        let ended = || self.child.try_wait().unwrap().ok_or("running");
-        assert!(wait::until("the fork to stop", 60, ended).success());
-    }
-}
-
-impl Drop for Fork<'_> {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        assert!(self.process.stop(signal).success());
     }
 }
 
@@ -209,7 +200,7 @@ fn refusals(cluster: &Cluster, kept: &str, url: &str) {
 
     // Outbound calls stay disabled however the kept data is started.
     let pki = |name: &str| format!("{kept}/pki/{name}");
-    let address = format!("127.0.0.1:{}", crate::cluster::free_ports());
+    let address = format!("127.0.0.1:{}", crate::harness::cluster::free_ports());
     let output = cluster.reckon(&[
         "server",
         "--name=fork",

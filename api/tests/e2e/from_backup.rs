@@ -4,7 +4,7 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
 fn one_server(flags: &[&str]) -> Cluster {
     Cluster::start(Options {

@@ -2,9 +2,9 @@
 
 use std::process::Command;
 
-use crate::cluster::{Cluster, Options};
-use crate::hosts::succeed;
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::hosts::succeed;
+use crate::harness::wait;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/traefik");
 

@@ -2,6 +2,5 @@
 
 mod agents;
 mod certificates;
-pub mod host;
 mod packages;
 mod servers;

@@ -1,6 +1,6 @@
 //! Runs the scripts of `api/tests/investigation`: `why`, `plan`, the access history and the other questions about the past.
 
-use crate::cluster::reckon;
+use crate::harness::cluster::reckon;
 use crate::script::{TESTS, passes};
 
 #[test]

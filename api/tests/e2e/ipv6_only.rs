@@ -5,11 +5,11 @@ use std::net::Ipv6Addr;
 
 use agent::runtime::images::{build_archive, busybox_image};
 
-use crate::cluster::{reckon, run};
 use crate::five_hosts::install::data_file;
-use crate::hosts::Hosts;
-use crate::image;
-use crate::networked::{CGI, becomes, pod};
+use crate::harness::cluster::{reckon, run};
+use crate::harness::hosts::Hosts;
+use crate::harness::image;
+use crate::harness::networked::{CGI, becomes, pod};
 
 #[test]
 fn full_a_cluster_runs_on_hosts_without_ipv4() {

@@ -12,8 +12,8 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Options, run, said_by};
-use crate::image;
+use crate::harness::cluster::{Cluster, Options, run, said_by};
+use crate::harness::image;
 use crate::security::webhooks;
 use team::Team;
 

@@ -4,10 +4,10 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, Options};
-use crate::process::Process;
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 /// Of load between two killings.
 const PAUSE: Duration = Duration::from_millis(1_500);

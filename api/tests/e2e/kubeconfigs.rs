@@ -10,7 +10,7 @@ use std::thread;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
 /// `$CLUSTER` and `$USER` come from a row, and the other variables from the cluster's own kubeconfig.
 const TEMPLATE: &str = r#"apiVersion: v1

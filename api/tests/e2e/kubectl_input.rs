@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, said_by};
+use crate::harness::cluster::{Cluster, said_by};
 
 fn list(item: Value) -> String {
     json!({"apiVersion": "v1", "kind": "List", "items": [item]}).to_string()
@@ -32,7 +32,7 @@ fn check(cluster: &Cluster, command: &str, input: &str, succeeds: bool, says: &s
 
 #[test]
 fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let limited =
         json!({"name": "c", "image": "i", "resources": {"limits": {"cpu": 0.5, "memory": "1Gi"}}});
     let unknown =
@@ -81,7 +81,7 @@ fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
 
 #[test]
 fn deep_objects_keep_their_finalizers_and_no_patch_aborts_a_server() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let fields = r#"{"f:a":"#.repeat(495) + "{}" + &"}".repeat(495);
     let entry = r#""manager":"m","operation":"Update","apiVersion":"v1","fieldsType":"FieldsV1""#;
     let metadata = format!(

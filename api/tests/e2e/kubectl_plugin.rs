@@ -6,7 +6,7 @@ use std::process::{Command, Output, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
 
 /// What RECKON_CLIENT names (`make test-release`), or else the one beside the program under test.
 fn client() -> PathBuf {
@@ -134,7 +134,7 @@ fn serves_the_console(mut command: Command) {
 
 #[test]
 fn full_tarball_has_a_plugin_that_kubectl_runs() {
-    let (cluster, folder) = (Cluster::servers(), tempfile::tempdir().unwrap());
+    let (cluster, folder) = (Cluster::three_servers(), tempfile::tempdir().unwrap());
     let script = concat!(
         env!("CARGO_MANIFEST_DIR"),
         "/../../../packaging/build-client"

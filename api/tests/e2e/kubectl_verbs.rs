@@ -4,7 +4,7 @@
 
 use std::time::{Duration, Instant};
 
-use crate::cluster::{Cluster, Options, run, said_by};
+use crate::harness::cluster::{Cluster, Options, run, said_by};
 
 /// A command, what goes into it, whether it succeeds, and parts of what it says (`!` before what it must not say).
 type Row = (&'static str, &'static str, bool, &'static [&'static str]);

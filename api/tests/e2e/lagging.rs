@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
 
-use crate::cluster::{Cluster, Options};
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 /// A snapshot every 64 KiB of log; 50 entries are kept behind it.
 const FLAGS: &[&str] = &[

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options};
+use crate::harness::cluster::{Cluster, Options};
 
 const JSON: &str = "application/json";
 const YAML: &str = "application/yaml";

@@ -5,8 +5,8 @@ use std::fs;
 use http::Method;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 #[test]
 fn json_logs_have_the_audit_id_and_stay_json_through_a_panic() {

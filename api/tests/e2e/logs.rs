@@ -4,8 +4,8 @@
 use std::process::Stdio;
 use std::time::Duration;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 
 /// `talks` counts, four times a second; `restarted` ended once; `waits` never begins.
 const PODS: &str = r#"

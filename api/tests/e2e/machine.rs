@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::process::Command;
 
-use crate::cluster::{Cluster, run};
+use crate::harness::cluster::{Cluster, run};
 
 /// Folders that container runtimes make for all their containers at the first one ever, and that nobody removes again.
 const ROOTS: [&str; 3] = ["run/containerd", "run/netns", "run/runc"];

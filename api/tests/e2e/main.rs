@@ -1,13 +1,12 @@
-//! What a user does: real processes, real kubectl, real containerd, and SIGKILL. `cluster` starts and stops a `reckon up`.
+//! What a user does: real processes, real kubectl, real containerd, and SIGKILL. `harness` starts every cluster.
 //!
-//! Each test runs as root in namespaces of its own (`.ci/test-runner`). `.config/nextest.toml` names those that must run alone.
+//! The tests marked `#[ignore]` run as root in namespaces of their own (`.ci/test-runner`). The others need only loopback.
 
 #![allow(clippy::unwrap_used, reason = "all of this crate is a test")]
 
 mod adoption;
 mod agent_alone;
 mod agent_memory;
-mod api;
 mod api_endpoints;
 mod atomic_apply;
 mod audit;
@@ -18,7 +17,6 @@ mod browser;
 mod clients;
 mod clock;
 mod cloud_provider;
-mod cluster;
 mod compatibility;
 mod console;
 mod controllers;
@@ -29,20 +27,17 @@ mod databases;
 mod disaster;
 mod disk_full;
 mod disk_stalled;
-mod disks;
 mod doctor;
 mod dual_stack;
 mod ecosystem;
 mod eviction;
-mod faketime;
 mod faults;
 mod fenced;
 mod five_hosts;
 mod fork;
 mod from_backup;
-mod hosts;
+mod harness;
 mod https_proxy;
-mod image;
 mod ingress;
 mod install;
 mod investigation;
@@ -62,7 +57,6 @@ mod manifests_directory;
 mod members;
 mod monitoring;
 mod network_policy;
-mod networked;
 mod no_majority;
 mod node_benchmark;
 mod node_lease;
@@ -72,7 +66,6 @@ mod past;
 mod pod_lifecycle;
 mod pod_network;
 mod pods;
-mod process;
 mod recovery;
 mod recovery_benchmark;
 mod recovery_exact;
@@ -95,13 +88,10 @@ mod synced;
 mod tour;
 mod typed_input;
 mod uninstall;
-mod unwell;
 mod up_command;
 mod upgrade;
 mod version;
 mod virtual_ip;
 mod volumes;
-mod wait;
 mod why;
 mod workloads;
-mod writes;

@@ -8,10 +8,11 @@ use base64::engine::general_purpose::STANDARD;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use crate::cluster::said_by;
-use crate::install::host::{Daemon, Site, admin_of, stdout};
+use crate::harness::cluster::said_by;
+use crate::harness::process::Process;
+use crate::harness::site::{Site, admin_of, stdout};
+use crate::harness::wait;
 use crate::security::webhooks;
-use crate::wait;
 
 const DEFINITION: &str = "\
 apiVersion: apiextensions.k8s.io/v1
@@ -123,7 +124,7 @@ fn manifest_events(site: &Site, after: u64) -> Vec<String> {
     events.filter(|event| event.contains("manifest")).collect()
 }
 
-fn join(site: &Site, machine: u8) -> Daemon {
+fn join(site: &Site, machine: u8) -> Process {
     let token = site.read("server-1/server-token");
     site.server(machine, &format!("--join {} --token {token}", site.url(1)))
 }
@@ -402,7 +403,7 @@ fn three_servers_apply_each_version_once() {
     servers
         .iter_mut()
         .for_each(|server| server.stop(Signal::SIGKILL));
-    servers.iter_mut().for_each(Daemon::start_again);
+    servers.iter_mut().for_each(Process::start_again);
     wait_for_all();
     assert_eq!(
         [value(&site, "app"), value(&site, "equal")],

@@ -4,10 +4,10 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::process::Process;
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 #[test]
 fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {

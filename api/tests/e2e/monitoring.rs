@@ -4,9 +4,9 @@ use std::process::Command;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::hosts::succeed;
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::hosts::succeed;
+use crate::harness::wait;
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/prometheus");
 const NODE: &str = "/api/v1/nodes/agent-1/proxy";

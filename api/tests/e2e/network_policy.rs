@@ -2,8 +2,8 @@
 
 use serde_json::{Value, json};
 
-use crate::cluster::reckon;
-use crate::networked::{Networked, becomes, pod};
+use crate::harness::cluster::reckon;
+use crate::harness::networked::{Networked, becomes, pod};
 
 fn policy(name: &str, spec: Value) -> String {
     json!({"apiVersion": "networking.k8s.io/v1", "kind": "NetworkPolicy", "metadata": {"name": name}, "spec": spec}).to_string()

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 /// What a caller names its request.

@@ -15,10 +15,10 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::api::Api;
-use crate::cluster::reckon;
-use crate::image;
-use crate::networked::Networked;
+use crate::harness::api::Api;
+use crate::harness::cluster::reckon;
+use crate::harness::image;
+use crate::harness::networked::Networked;
 use kubelet::Kubelet;
 use usage::Usage;
 

@@ -5,8 +5,8 @@ use std::time::{Duration, Instant};
 use serde_json::Value;
 use types::conditions;
 
-use crate::cluster::{Cluster, Options};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::wait;
 
 const GRACE: Duration = Duration::from_secs(6);
 

@@ -6,8 +6,9 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options};
-use crate::{wait, why};
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::wait;
+use crate::why;
 
 const MANIFEST: &str = r#"
 apiVersion: apps/v1

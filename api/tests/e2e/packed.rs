@@ -6,8 +6,8 @@ use std::time::Duration;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, said_by};
+use crate::harness::wait;
 
 const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases/lock";
 const MAP: &str = "/api/v1/namespaces/default/configmaps/inventory";
@@ -81,7 +81,7 @@ impl Written {
 }
 
 fn start() -> Cluster {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "inventory"]);
     cluster.apply(LEASE_MANIFEST);
     cluster.reckon_json(&["retention", "set", "--renewals", "1s"]);

@@ -3,7 +3,7 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
 
 const MANIFEST: &str = r#"
 apiVersion: apps/v1

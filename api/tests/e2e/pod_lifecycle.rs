@@ -6,8 +6,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 use types::conditions::find;
 
-use crate::cluster::{Cluster, Options, run, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, run, said_by};
+use crate::harness::{image, wait};
 
 const PODS: &str = r#"
 apiVersion: v1

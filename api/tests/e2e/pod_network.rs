@@ -2,8 +2,8 @@
 
 use serde_json::json;
 
-use crate::cluster::reckon;
-use crate::networked::{CGI, Networked, becomes, pod};
+use crate::harness::cluster::reckon;
+use crate::harness::networked::{CGI, Networked, becomes, pod};
 
 #[test]
 fn pods_of_two_hosts_talk_through_vxlan() {

@@ -6,8 +6,8 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use crate::cluster::Cluster;
-use crate::image;
+use crate::harness::cluster::Cluster;
+use crate::harness::image;
 
 #[derive(Debug, PartialEq)]
 pub struct Pod {

@@ -7,11 +7,11 @@ use std::process::Command;
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 use crate::members::wait_for;
-use crate::process::Process;
-use crate::wait;
-use crate::writes::Writes;
 
 /// Revisions that a recovery passes over if nothing is said.
 const GAP: u64 = 1_000_000;

@@ -9,8 +9,8 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon};
-use crate::process::Process;
+use crate::harness::cluster::{Cluster, Options, reckon};
+use crate::harness::process::Process;
 
 /// The objects of one namespace, which one request writes.
 const BATCH: usize = 500;
@@ -81,7 +81,7 @@ fn full_bench_recovery_of_a_cluster() {
 
 #[test]
 fn full_bench_recovery_of_a_namespace_by_undo() {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     for start in [0, 250, 500, 750] {
         write(&cluster, 0, start..start + 250, "right");
     }

@@ -7,9 +7,9 @@ use std::os::unix::fs::symlink;
 
 use serde_json::Value;
 
-use crate::cluster::{reckon, run, said_by};
-use crate::hosts::{Host, Hosts};
-use crate::wait;
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::hosts::{Host, Hosts};
+use crate::harness::wait;
 
 const PAGE: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),

@@ -8,10 +8,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{alone, reckon};
-use crate::hosts::succeed;
-use crate::networked::{Networked, becomes, pod};
-use crate::wait;
+use crate::harness::cluster::{alone, reckon};
+use crate::harness::hosts::succeed;
+use crate::harness::networked::{Networked, becomes, pod};
+use crate::harness::wait;
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];

@@ -13,8 +13,8 @@ use raft_storage::FileDirectory;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::wait;
 
 fn replay(cluster: &Cluster, arguments: &[&str]) -> String {
     let output = cluster.reckon(&[&["replay"], arguments].concat());

@@ -12,8 +12,8 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::json;
 
-use crate::cluster::{Cluster, reckon, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, reckon, said_by};
+use crate::harness::wait;
 
 /// ConfigMaps that a long restore takes back, in six events.
 const MANY: usize = 5_000;
@@ -67,7 +67,7 @@ impl Drop for Watching {
 
 #[test]
 fn one_object_back_and_forth() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "a", "--from-literal=colour=red"]);
     let version = |cluster: &Cluster| {
         let path = "jsonpath={.metadata.resourceVersion}";
@@ -194,7 +194,7 @@ fn maps(cluster: &Cluster) -> usize {
 /// The first server dies in the middle of one, and Ctrl-C breaks off the next.
 #[test]
 fn full_a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "a"]);
     let before = revision(&cluster, 1);
     std::thread::scope(|scope| {

@@ -3,8 +3,8 @@
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 const MAP: &str = "/api/v1/namespaces/default/configmaps/counted";
 const KEPT: u64 = 300;

@@ -3,8 +3,8 @@
 use http::Method;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 fn one_server(flags: &[&str]) -> Cluster {
     Cluster::start(Options {

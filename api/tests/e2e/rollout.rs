@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::writes::Writes;
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::writes::Writes;
+use crate::harness::{image, wait};
 
 /// For a rollout of three pods on a busy machine.
 const ROLLOUT_S: u64 = 180;

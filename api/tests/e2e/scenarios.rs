@@ -1,34 +1,75 @@
-//! Runs the shell scripts of `scenarios/`, which were written from public bug reports.
+//! The shell scripts of `scenarios/`, most of them written from public bug reports. Each is a test with a cluster of its own.
 
 use std::path::Path;
-use std::process::{Command, Output};
+use std::process::Command;
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
-use crate::image;
-use crate::script::TESTS;
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::image;
+use crate::script::{TESTS, passes};
 
 /// The version of the test image that the scripts' pods run.
 const IMAGE_VERSION: &str = "v1";
 
+macro_rules! scenarios {
+    ($($name:ident: $script:literal with $cluster:ident $(, needs $tool:literal)?;)*) => {$(
+        #[test]
+        #[ignore = "system"]
+        fn $name() {
+            $(let Some(_) = prerequisites::program($tool) else { return };)?
+            pass($cluster(), $script);
+        }
+    )*};
+}
+
+scenarios! {
+    quantities_are_stored_in_canonical_form: "03-quantities.sh" with simulated_nodes;
+    the_collector_deletes_only_what_has_no_owner_left: "14-owners-that-are-odd.sh" with simulated_nodes;
+    a_pod_goes_with_its_last_finalizer_after_the_deadline: "27-finalizer-after-deadline.sh" with simulated_nodes;
+
+    a_restore_returns_a_services_free_ports: "15-restore-service-ports.sh" with simulated_nodes;
+    a_restore_links_dependents_to_their_new_owner: "17-restore-owned.sh" with simulated_nodes;
+    a_time_means_the_same_in_every_zone: "19-restore-time-zones.sh" with simulated_nodes;
+    an_operator_never_sees_a_restored_resource_without_its_dependents: "37-restore-under-an-operator.sh" with simulated_nodes;
+    a_restore_keeps_an_autoscalers_replica_count: "39-restore-under-autoscaler.sh" with simulated_nodes;
+    a_restore_across_a_recreated_statefulset_keeps_its_pods: "44-restore-across-regrown-set.sh" with simulated_nodes;
+    a_restore_leaves_a_lock_with_its_holder: "restore-moves-a-lock.sh" with simulated_nodes;
+    a_restore_can_be_taken_back: "undo-a-restore.sh" with simulated_nodes;
+    a_restored_custom_resource_has_its_status: "custom-status-restored.sh" with simulated_nodes;
+    a_restore_keeps_an_object_whose_past_a_policy_denies: "restore-deletes.sh" with simulated_nodes;
+    a_restore_obeys_limit_ranges_and_quotas: "restore-limits.sh" with simulated_nodes;
+    finished_work_does_not_come_back_as_new: "restore-forgets-finished-work.sh" with simulated_nodes;
+    a_restored_release_names_its_cluster_scoped_objects: "31-restore-uninstalled-release.sh" with simulated_nodes, needs "helm";
+    an_undo_takes_back_a_whole_helm_operation: "undo-a-release.sh" with simulated_nodes, needs "helm";
+
+    history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;
+    history_shows_the_part_of_a_value_that_changed: "history-shows-the-change.sh" with simulated_nodes;
+    hold_list_creates_no_hold: "hold-list.sh" with simulated_nodes;
+    why_names_the_refusal_of_a_deployments_pods: "why-refused-pods.sh" with simulated_nodes;
+    history_folds_an_operators_lease_renewals: "operator-noise.sh" with simulated_nodes;
+
+    yaml_aliases_count_towards_the_size_limit: "apply-aliases.sh" with limited_memory;
+    an_auditor_gets_no_secret_from_an_annotation: "secret-annotation.sh" with limited_memory;
+    a_reused_namespace_hides_its_predecessors_history: "reused-namespace.sh" with limited_memory;
+    full_a_large_template_gets_its_pods: "large-template.sh" with limited_memory;
+
+    a_recovered_custom_resource_has_its_status: "29-recover-custom-status.sh" with simulated_nodes;
+    recovered_objects_keep_their_uids_and_tokens: "32-recover-identity.sh" with simulated_nodes;
+    a_webhook_for_nodes_does_not_block_a_recovery: "33-recover-with-webhook.sh" with simulated_nodes;
+    a_hand_written_endpointslice_is_restored_and_recovered: "34-restore-own-endpointslice.sh" with simulated_nodes;
+    a_backup_without_its_keyring_does_not_verify: "verify-keyring.sh" with simulated_nodes;
+
+    long_log_lines_arrive_whole: "23-long-log-lines.sh" with an_agent;
+    only_the_readiness_probe_runs_while_a_pod_terminates: "25-probes-while-terminating.sh" with an_agent;
+    a_sidecar_neither_fails_nor_blocks_its_job: "53-sidecars-in-jobs.sh" with an_agent;
+    the_name_kube_dns_resolves: "55-resolver-by-name.sh" with an_agent;
+    a_volume_can_be_mounted_inside_a_configmap: "mount-inside-configmap.sh" with an_agent;
+    an_unused_volume_may_lack_its_secret: "unused-volume.sh" with an_agent;
+    add_ons_find_the_names_that_they_expect: "what-add-ons-look-for.sh" with a_running_pod;
+}
+
 #[test]
-fn restore_and_api_scenarios_exit_with_0() {
-    let mut cluster = Cluster::start(Options {
-        agents: 0,
-        simulated_nodes: 2,
-        flags: &[],
-    });
-    let [deleted_namespace, ..] = pass(
-        &cluster,
-        [
-            "18-restore-deleted-namespace.sh",
-            "03-quantities.sh",
-            "14-owners-that-are-odd.sh",
-            "15-restore-service-ports.sh",
-            "17-restore-owned.sh",
-            "19-restore-time-zones.sh",
-        ],
-    );
-    let said = said_by(&deleted_namespace);
+fn a_restore_waits_for_a_terminating_namespace_or_fails() {
+    let said = pass(simulated_nodes(), "18-restore-deleted-namespace.sh");
     for part in [
         "Waiting for the deletion of namespaces/",
         "did not go within 30 s",
@@ -36,166 +77,74 @@ fn restore_and_api_scenarios_exit_with_0() {
     ] {
         assert!(said.contains(part), "{said}");
     }
-    // Alone, because it adds a node.
-    pass(&cluster, ["27-finalizer-after-deadline.sh"]);
-    cluster.stop();
 }
 
-fn one_server() -> Cluster {
+#[test]
+fn keep_workloads_keeps_statuses() {
+    passes("e2e/scenarios/keep-workloads-status.sh", &[reckon()]);
+}
+
+#[test]
+fn every_script_has_a_test() {
+    for file in std::fs::read_dir(format!("{TESTS}/e2e/scenarios")).unwrap() {
+        let name = file.unwrap().file_name().into_string().unwrap();
+        let is_library = ["lib.sh", "more.sh", "team.sh"].contains(&name.as_str());
+        assert!(
+            is_library || include_str!("scenarios.rs").contains(&name),
+            "no test runs {name}"
+        );
+    }
+}
+
+fn simulated_nodes() -> Cluster {
     Cluster::start(Options {
         agents: 0,
         simulated_nodes: 2,
-        flags: &["--servers", "1"],
+        flags: &["--servers=1"],
     })
 }
 
-#[test]
-fn live_restore_scenarios_exit_with_0() {
-    let mut cluster = one_server();
-    pass(
-        &cluster,
-        [
-            "37-restore-under-an-operator.sh",
-            "39-restore-under-autoscaler.sh",
-            "44-restore-across-regrown-set.sh",
-            "restore-moves-a-lock.sh",
-            "undo-a-restore.sh",
-        ],
-    );
-    pass(
-        &cluster,
-        [
-            "custom-status-restored.sh",
-            "restore-deletes.sh",
-            "restore-limits.sh",
-        ],
-    );
-    pass(&cluster, ["restore-forgets-finished-work.sh"]);
-    if prerequisites::program("helm").is_some() {
-        pass(
-            &cluster,
-            ["31-restore-uninstalled-release.sh", "undo-a-release.sh"],
-        );
-    }
-    cluster.stop();
-}
-
-#[test]
-fn readable_history_scenarios_exit_with_0() {
-    let mut cluster = one_server();
-    pass(
-        &cluster,
-        [
-            "certificate-in-history.sh",
-            "history-shows-the-change.sh",
-            "hold-list.sh",
-            "why-refused-pods.sh",
-            "operator-noise.sh",
-        ],
-    );
-    cluster.stop();
-}
-
-#[test]
-fn guard_scenarios_exit_with_0() {
-    let mut cluster = one_server();
+fn limited_memory() -> Cluster {
+    let cluster = simulated_nodes();
     crate::isolation::limit_memory(&cluster, "server-1");
-    pass(
-        &cluster,
-        [
-            "apply-aliases.sh",
-            "secret-annotation.sh",
-            "reused-namespace.sh",
-        ],
-    );
-    cluster.stop();
+    cluster
 }
 
-#[test]
-fn full_a_large_template_gets_its_pods() {
-    let mut cluster = one_server();
-    crate::isolation::limit_memory(&cluster, "server-1");
-    pass(&cluster, ["large-template.sh"]);
-    cluster.stop();
-}
-
-#[test]
-fn recovery_scenarios_exit_with_0() {
-    let mut cluster = one_server();
-    // One after the other, because they start their second server on the same port.
-    for name in [
-        "29-recover-custom-status.sh",
-        "32-recover-identity.sh",
-        "33-recover-with-webhook.sh",
-        "keep-workloads-status.sh",
-        "34-restore-own-endpointslice.sh",
-        "verify-keyring.sh",
-    ] {
-        pass(&cluster, [name]);
-    }
-    cluster.stop();
-}
-
-#[test]
-fn log_and_probe_scenarios_exit_with_0() {
+fn an_agent() -> Cluster {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,
         simulated_nodes: 0,
-        flags: &[],
+        flags: &["--servers=1"],
     });
     image::provide(&cluster, IMAGE_VERSION);
     cluster.up();
-    // One after the other, because the second must see a state that lasts three seconds.
-    pass(&cluster, ["23-long-log-lines.sh"]);
-    pass(&cluster, ["25-probes-while-terminating.sh"]);
-    cluster.stop();
+    cluster
 }
 
-#[test]
-fn add_on_scenarios_exit_with_0() {
-    let mut cluster = Cluster::prepare(Options {
-        agents: 1,
-        simulated_nodes: 0,
-        flags: &["--servers", "1"],
-    });
-    image::provide(&cluster, IMAGE_VERSION);
-    cluster.up();
-    // Some series exist only for a pod that runs.
+/// Some series exist only for a pod that runs.
+fn a_running_pod() -> Cluster {
+    let cluster = an_agent();
     cluster.apply(&image::deployment(1, IMAGE_VERSION, ""));
-    pass(
-        &cluster,
-        [
-            "53-sidecars-in-jobs.sh",
-            "55-resolver-by-name.sh",
-            "mount-inside-configmap.sh",
-            "unused-volume.sh",
-        ],
-    );
-    pass(&cluster, ["what-add-ons-look-for.sh"]);
-    cluster.stop();
+    cluster.kubectl(&["rollout", "status", "deployment/web", "--timeout=120s"]);
+    cluster
 }
 
-/// Runs the scripts at the same time, each in its own namespace, and asserts that all exit with 0.
-fn pass<const N: usize>(cluster: &Cluster, names: [&str; N]) -> [Output; N] {
+/// Returns the output of a script, which must exit with 0.
+fn pass(mut cluster: Cluster, script: &str) -> String {
     let programs = Path::new(reckon()).parent().unwrap().display();
-    let path = format!("{programs}:{}", std::env::var("PATH").unwrap());
-    let commands = names.map(|name| {
-        let mut bash = Command::new("bash");
-        bash.arg(format!("{TESTS}/e2e/scenarios/{name}"))
-            .env("PATH", &path)
-            // So that kubectl has no cached discovery of another cluster.
-            .env("HOME", cluster.path(""))
-            .env("KUBECONFIG", cluster.kubeconfig())
-            .env("IMAGE", image::reference(IMAGE_VERSION))
-            .env("PATIENCE", "3");
-        bash
-    });
-    let outputs = std::thread::scope(|scope| {
-        let running = commands.map(|mut bash| scope.spawn(move || run(&mut bash, "")));
-        running.map(|thread| thread.join().unwrap())
-    });
-    for (name, output) in names.iter().zip(&outputs) {
-        assert!(output.status.success(), "{name}: {}", said_by(output));
-    }
-    outputs
+    let mut bash = Command::new("bash");
+    bash.arg(format!("{TESTS}/e2e/scenarios/{script}"))
+        .env(
+            "PATH",
+            format!("{programs}:{}", std::env::var("PATH").unwrap()),
+        )
+        // So that kubectl has no cached discovery of another cluster.
+        .env("HOME", cluster.path(""))
+        .env("KUBECONFIG", cluster.kubeconfig())
+        .env("IMAGE", image::reference(IMAGE_VERSION))
+        .env("PATIENCE", "3");
+    let output = run(&mut bash, "");
+    assert!(output.status.success(), "{script}: {}", said_by(&output));
+    cluster.stop();
+    said_by(&output)
 }

@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::cluster::{run, said_by};
+use crate::harness::cluster::{run, said_by};
 
 /// The folder `api/tests`.
 pub const TESTS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests");

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use crate::cluster::{Cluster, Options};
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::writes::Writes;
+use crate::harness::{image, wait};
 use crate::pods::{Asking, running};
-use crate::writes::Writes;
-use crate::{image, wait};
 
 #[test]
 fn all_servers_at_once_and_then_the_agent() {

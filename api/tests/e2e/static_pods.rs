@@ -4,9 +4,9 @@ use std::fs;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{reckon, run};
-use crate::networked::{Networked, becomes};
-use crate::{image, wait};
+use crate::harness::cluster::{reckon, run};
+use crate::harness::networked::{Networked, becomes};
+use crate::harness::{image, wait};
 
 const NODE: &str = "node-1";
 const MIRROR: &str = "web-node-1";
@@ -28,7 +28,7 @@ fn manifest(text: &str) -> String {
 
 /// Bound without the scheduler.
 fn bound(name: &str, change: impl FnOnce(&mut Value)) -> String {
-    let mut pod = crate::networked::pod(name, NODE);
+    let mut pod = crate::harness::networked::pod(name, NODE);
     change(&mut pod["spec"]);
     pod.to_string()
 }

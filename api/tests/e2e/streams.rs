@@ -11,8 +11,8 @@ use std::process::{Child, Command, Stdio};
 use std::sync::mpsc;
 use std::time::Duration;
 
-use crate::cluster::{Cluster, Options, run, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, run, said_by};
+use crate::harness::{image, wait};
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const PATIENCE: Duration = Duration::from_secs(60);

@@ -2,8 +2,8 @@
 
 use std::fs;
 
-use crate::cluster::{Cluster, Options};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options};
+use crate::harness::wait;
 
 #[test]
 fn a_failed_background_task_ends_its_process() {

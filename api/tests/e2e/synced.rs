@@ -4,16 +4,16 @@
 use http::Method;
 use serde_json::json;
 
-use crate::api::Api;
-use crate::cluster::Cluster;
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::cluster::Cluster;
+use crate::harness::wait;
 
 const WRITES: usize = 30;
 const METRIC: &str = "reckon_raft_log_syncs_total";
 
 #[test]
 fn every_acknowledgement_follows_a_sync_on_a_majority() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let servers = [1, 2, 3].map(|server| cluster.api(server));
     // The first writes of a cluster, its namespaces and what goes with them, are over.
     cluster.kubectl(&[

@@ -5,8 +5,8 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 use std::process::{Command, Output};
 
-use crate::cluster::{Cluster, Options, reckon, run, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, reckon, run, said_by};
+use crate::harness::{image, wait};
 
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 

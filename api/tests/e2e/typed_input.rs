@@ -1,6 +1,6 @@
 //! `diff`, `blame`, `why` and `hold` with input as people type it, and text that hides Secrets and cannot be forged.
 
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
 
 /// `hunter2` in base64, and the value that replaces it.
 const SECRETS: [&str; 2] = ["aHVudGVyMg==", "c3dvcmRmaXNo"];

@@ -7,13 +7,13 @@ use std::process::{Command, Output};
 
 use nix::sys::signal::Signal;
 
-use crate::cluster::{alone, run, said_by};
-use crate::disks::Disk;
 use crate::doctor::{fake_program, on_root, path_with_fakes, write};
-use crate::hosts::succeed;
-use crate::install::host::{Site, admin_of, stdout};
-use crate::process::Process;
-use crate::{image, wait};
+use crate::harness::cluster::{alone, run, said_by};
+use crate::harness::disks::Disk;
+use crate::harness::hosts::succeed;
+use crate::harness::process::Process;
+use crate::harness::site::{Site, admin_of, stdout};
+use crate::harness::{image, wait};
 
 const SERVER: &str = "root/var/lib/reckon";
 const AGENT: &str = "root/var/lib/reckon-agent";
@@ -79,7 +79,7 @@ fn assert_says(output: &Output, succeeds: bool, parts: &[&str]) {
 fn start(site: &Site, role: &str, flags: &str) -> Process {
     let line = format!("{role} --config root/etc/reckon/{role}.toml {flags}");
     let log = site.path(&format!("{role}.log"));
-    let process = Process::spawn(&mut site.command(&site.program, &line), log);
+    let process = Process::spawn(site.command(&site.program, &line), log);
     write(
         site,
         &format!("reckon-{role}.service.pid"),

@@ -12,9 +12,11 @@ use std::process::{Child, Command, Output, Stdio};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::{Pid, User, chown};
 
-use crate::cluster::{Cluster, Options, free_ports, reckon, run, said_by};
-use crate::install::host::Site;
-use crate::{image, machine, pods, wait};
+use crate::harness::cluster::{Cluster, Options, free_ports, reckon, run, said_by};
+use crate::harness::process::DISK_RESERVE;
+use crate::harness::site::Site;
+use crate::harness::{image, wait};
+use crate::{machine, pods};
 
 #[test]
 fn a_port_that_is_taken() {
@@ -38,7 +40,7 @@ fn a_port_that_is_taken() {
 
 #[test]
 fn a_directory_in_use() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let output = up(&cluster.path("."), free_ports());
     let holder = fs::read_to_string(cluster.path("up.lock")).unwrap();
     check_refused(
@@ -78,7 +80,7 @@ fn bad_flags() {
 /// The same objects, the same certificates, the same ports.
 #[test]
 fn a_second_start_carries_on() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "kept", "--from-literal=a=b"]);
     let before = cluster.wait_until_level();
     let kubeconfig = fs::read_to_string(cluster.kubeconfig()).unwrap();
@@ -187,6 +189,7 @@ fn nobody_reads_what_it_says() {
     });
     let mut command = Command::new("nohup");
     command
+        .envs([DISK_RESERVE])
         .args([reckon(), "up", "--agents", "0", "--data-dir"])
         .arg(cluster.path(""))
         .args(["--api-port", &cluster.port.to_string()])
@@ -225,18 +228,7 @@ fn nobody_reads_what_a_server_says() {
         simulated_nodes: 0,
         flags: &["--servers", "1", "--no-restart"],
     });
-    let pid = cluster.pid("server-1").unwrap();
-    let command_line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
-    // What `up` adds to them would end it at once.
-    let arguments = command_line
-        .split('\0')
-        .skip(1)
-        .take_while(|argument| *argument != "--follow-parent");
-    cluster.signal(pid, Signal::SIGTERM);
-    wait::until("server-1 to end", 30, || {
-        cluster.pid("server-1").map_or(Ok(()), Err)
-    });
-
+    let arguments = cluster.stop_member("server-1");
     let mut command = Command::new(reckon());
     command
         .args(arguments)

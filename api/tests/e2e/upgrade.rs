@@ -4,16 +4,17 @@
 mod manual;
 
 use std::fs;
-use std::process::{Child, Command};
+use std::process::Command;
 use std::thread;
 use std::time::Duration;
 
 use nix::sys::signal::Signal;
 use serde_json::Value;
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 /// The highest log level of this program.
 const LEVEL: u64 = 7;
@@ -49,7 +50,7 @@ fn server_by_server_to_the_next_level() {
         writes.check_go_on(&format!("before server-{number} is upgraded"));
         let command = stop(&cluster, number);
         writes.check_go_on(&format!("while server-{number} is away"));
-        servers.push(Server::start(&without_max_level(&command)));
+        servers.push(Server::start(&cluster, &without_max_level(&command)));
         cluster.wait_until_serving(number);
     }
     rises(&cluster);
@@ -68,8 +69,8 @@ fn server_by_server_to_the_next_level() {
     // An old program on the new log stops before it applies any of it, and says what to do.
     let third = servers.pop().unwrap();
     let command = third.end();
-    let old = Command::new(&command[0])
-        .args(&command[1..])
+    let old = Command::new(reckon())
+        .args(&command)
         .args(["--max-level", "1"])
         .output()
         .unwrap();
@@ -80,7 +81,7 @@ fn server_by_server_to_the_next_level() {
             && said.contains("upgrade this server"),
         "{said}"
     );
-    servers.push(Server::start(&command));
+    servers.push(Server::start(&cluster, &command));
     cluster.wait_until_serving(3);
     cluster.wait_until_level();
     acknowledged.check_present(&cluster);
@@ -96,7 +97,7 @@ fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
     let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
     let leader = cluster.leader();
     let old = ["--max-level", "1"].map(str::to_owned);
-    servers.push(Server::start(&[&commands[2][..], &old].concat()));
+    servers.push(Server::start(&cluster, &[&commands[2][..], &old].concat()));
     for number in 1..=3 {
         cluster.wait_until_serving(number);
     }
@@ -106,7 +107,7 @@ fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
     cluster.wait_until_level();
 
     servers.pop().unwrap().end();
-    servers.push(Server::start(&commands[2]));
+    servers.push(Server::start(&cluster, &commands[2]));
     rises(&cluster);
     cluster.kubectl(&["get", "configmap", "early"]);
     cluster.wait_until_level();
@@ -131,7 +132,11 @@ fn a_new_cluster_with_a_late_member_gets_the_default_retention() {
     for server in servers {
         server.end();
     }
-    servers = Vec::from_iter(commands.iter().map(|command| Server::start(command)));
+    servers = Vec::from_iter(
+        commands
+            .iter()
+            .map(|command| Server::start(&cluster, command)),
+    );
     let recorded = wait::until("the default retention", 60, || match policy() {
         policy if policy["recorded"] == true => Ok(policy),
         policy => Err(policy),
@@ -158,7 +163,7 @@ fn two_of_three_on_empty_disks() -> (Cluster, Vec<Vec<String>>, Vec<Server>) {
     }
     let servers: Vec<_> = commands[..2]
         .iter()
-        .map(|command| Server::start(command))
+        .map(|command| Server::start(&cluster, command))
         .collect();
     (cluster, commands, servers)
 }
@@ -181,28 +186,7 @@ fn levels(cluster: &Cluster) -> Vec<u64> {
 
 /// Asks one of `up`'s servers to stop, and tells how it was started.
 fn stop(cluster: &Cluster, number: u16) -> Vec<String> {
-    let pid = cluster.pid(&format!("server-{number}")).unwrap();
-    let command = fs::read(format!("/proc/{pid}/cmdline")).unwrap();
-    cluster.signal(pid, Signal::SIGTERM);
-    wait::until("the server to end", 30, || {
-        match cluster.pid(&format!("server-{number}")) {
-            None => Ok(()),
-            Some(pid) => Err(pid),
-        }
-    });
-    let own = std::process::id().to_string();
-    let words = command
-        .split(|byte| *byte == 0)
-        .filter(|word| !word.is_empty());
-    let mut words: Vec<String> = words
-        .map(|word| String::from_utf8(word.to_vec()).unwrap())
-        .collect();
-    words[0] = reckon().to_owned();
-    // It ends with this test, and not with `up`.
-    if let Some(at) = words.iter().position(|word| word == "--follow-parent") {
-        words[at + 1] = own;
-    }
-    words
+    cluster.stop_member(&format!("server-{number}"))
 }
 
 fn without_max_level(command: &[String]) -> Vec<String> {
@@ -215,33 +199,24 @@ fn without_max_level(command: &[String]) -> Vec<String> {
 
 struct Server {
     command: Vec<String>,
-    child: Child,
+    process: Process,
 }
 
 impl Server {
-    fn start(command: &[String]) -> Self {
-        let child = Command::new(&command[0])
-            .args(&command[1..])
-            .stderr(std::process::Stdio::null())
-            .spawn()
+    fn start(cluster: &Cluster, command: &[String]) -> Self {
+        let name = command
+            .iter()
+            .skip_while(|it| *it != "--name")
+            .nth(1)
             .unwrap();
         Self {
             command: command.to_vec(),
-            child,
+            process: cluster.start_member(name, reckon(), command),
         }
     }
 
     fn end(mut self) -> Vec<String> {
-        let pid = nix::unistd::Pid::from_raw(self.child.id() as i32);
-        nix::sys::signal::kill(pid, Signal::SIGTERM).unwrap();
-        assert!(self.child.wait().unwrap().success());
-        std::mem::take(&mut self.command)
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
+        assert!(self.process.stop(Signal::SIGTERM).success());
+        self.command
     }
 }

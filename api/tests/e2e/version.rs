@@ -1,6 +1,6 @@
 //! The program's version and commit, wherever an operator looks for them.
 
-use crate::cluster::{Cluster, Options, said_by};
+use crate::harness::cluster::{Cluster, Options, said_by};
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 

@@ -8,10 +8,10 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::cluster::{reckon, run, said_by};
 use crate::five_hosts::install::{PROCESS, SERVERS, VIRTUAL_IP, data_file};
-use crate::hosts::Hosts;
-use crate::wait;
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::hosts::Hosts;
+use crate::harness::wait;
 use failover::{FAULTS, Fault, first_write, holders, settled_holder, survive};
 
 const HAPROXY: &str = include_str!("../../../examples/haproxy/haproxy.cfg");

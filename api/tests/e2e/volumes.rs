@@ -9,8 +9,8 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 
 /// Waits until a JSONPath of an object or a list gives this text.
 pub fn becomes(cluster: &Cluster, object: &str, path: &str, expected: &str) {

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::audit::{has_row, run};
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 const NODES: &str = r#"
 apiVersion: v1

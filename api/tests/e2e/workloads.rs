@@ -4,9 +4,9 @@ use std::process::{Command, Stdio};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, run, said_by};
+use crate::harness::cluster::{Cluster, Options, run, said_by};
+use crate::harness::{image, wait};
 use crate::volumes::{becomes, directory_of};
-use crate::{image, wait};
 
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/postgres");
 

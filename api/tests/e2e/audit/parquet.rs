@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::VALUES;
-use crate::cluster::{Cluster, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, reckon, run, said_by};
 
 const DOC: &str = include_str!("../../../../docs/history/export.md");
 

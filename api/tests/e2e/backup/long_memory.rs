@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, reckon, said_by};
+use crate::harness::cluster::{Cluster, Options, reckon, said_by};
 
 fn words(line: &str) -> Vec<&str> {
     line.split(' ').collect()

@@ -7,9 +7,9 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tempfile::TempDir;
 
-use crate::cluster::{Cluster, Options, free_ports, reckon, said_by};
-use crate::wait;
-use crate::writes::Writes;
+use crate::harness::cluster::{Cluster, Options, free_ports, reckon, said_by};
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 
 /// A real S3 server in a process of its own.
 struct S3 {

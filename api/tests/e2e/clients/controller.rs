@@ -14,8 +14,8 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use crate::cluster::Cluster;
-use crate::wait;
+use crate::harness::cluster::Cluster;
+use crate::harness::wait;
 
 const FINALIZER: &str = "kube.example.com/cleanup";
 const MANAGER: &str = "beacon-controller";

@@ -5,7 +5,7 @@ use std::process::{Command, Output};
 use serde_json::Value;
 
 use super::fixture;
-use crate::cluster::{Cluster, run, said_by};
+use crate::harness::cluster::{Cluster, run, said_by};
 
 pub fn installs_upgrades_and_rolls_back(cluster: &Cluster, program: &str) {
     let attempt = |line: &str| helm(cluster, program, line);

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use types::conditions;
 use types::json::{items, text};
 
-use crate::api::Api;
+use crate::harness::api::Api;
 
 pub const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
 pub const CLEANUP: &str = "service.kubernetes.io/load-balancer-cleanup";

@@ -5,9 +5,9 @@ use serde_json::{Value, json};
 
 use super::webhook_server::{Behaviour, WebhookServer};
 use super::{assert_contains, kubectl, reckon, revision, wait_for_code};
-use crate::api::{Answer, Api};
-use crate::cluster::Cluster;
-use crate::wait;
+use crate::harness::api::{Answer, Api};
+use crate::harness::cluster::Cluster;
+use crate::harness::wait;
 
 const CRD: &str = "crd/routes.example.com";
 const V1: &str = "/apis/example.com/v1/namespaces/default/routes";
@@ -72,7 +72,7 @@ fn assert_fails(answer: &Answer, part: &str) {
 
 #[test]
 fn versions_are_converted() {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     let (api, webhook) = (
         cluster.api(2),
         WebhookServer::start("127.0.0.1", "127.0.0.1", false),

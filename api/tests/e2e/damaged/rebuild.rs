@@ -3,7 +3,6 @@
 use std::fs::{self, File};
 use std::io::Write;
 use std::path::PathBuf;
-use std::process::{Child, Command};
 use std::time::{Duration, Instant};
 
 use nix::sys::signal::Signal;
@@ -11,12 +10,12 @@ use nix::sys::statvfs::statvfs;
 use serde_json::{Value, json};
 
 use super::{MAPS, address, database, files, find, flip, put, text, wait_for_text};
-use crate::cluster::{Cluster, Options, said_by};
-use crate::disks::Disk;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::disks::Disk;
+use crate::harness::process::Process;
+use crate::harness::wait;
+use crate::harness::writes::Writes;
 use crate::members::wait_for;
-use crate::process::Process;
-use crate::wait;
-use crate::writes::Writes;
 
 /// State reaches its files soon, and a pass begins every 10 s.
 const CHECKED: [&str; 2] = ["--snapshot-log-bytes=65536", "--scrub-rate=1Gi"];
@@ -371,16 +370,6 @@ fn full_the_check_keeps_to_its_rate_and_continues_after_kill_9() {
     cluster.stop();
 }
 
-/// A server of the released program.
-struct Released(Child);
-
-impl Drop for Released {
-    fn drop(&mut self) {
-        let _ = self.0.kill();
-        let _ = self.0.wait();
-    }
-}
-
 #[test]
 fn full_a_damaged_leader_among_servers_of_0_2_hands_over_and_asks_for_an_upgrade() {
     let Some(program) = prerequisites::build("released", "RECKON_RELEASED") else {
@@ -389,26 +378,13 @@ fn full_a_damaged_leader_among_servers_of_0_2_hands_over_and_asks_for_an_upgrade
     let mut cluster = prepare(&[&CHECKED[..], &["--max-level=5", "--no-restart"]].concat());
     cluster.up();
     let old = OldVersion::write(&cluster);
-    let members = (1..=3).map(|number| format!("server-{number}={}", address(&cluster, number)));
-    let members = Vec::from_iter(members).join(",");
     let _released = [2, 3].map(|number| {
         let name = format!("server-{number}");
         cluster.kill_9(&[&name]);
         wait::until("it to be gone", 10, || {
             cluster.pid(&name).map_or(Ok(()), Err)
         });
-        let mut command = Command::new(&program);
-        command.args(["server", "--name", &name, "--initial-cluster", &members]);
-        command.args(["--listen", &address(&cluster, number)]);
-        command.arg("--data-dir").arg(cluster.path(&name));
-        command.arg("--ca").arg(cluster.path("pki/ca.crt"));
-        command
-            .arg("--cert")
-            .arg(cluster.path(&format!("pki/{name}.crt")));
-        command
-            .arg("--key")
-            .arg(cluster.path(&format!("pki/{name}.key")));
-        let server = Released(command.spawn().unwrap());
+        let server = Process::start_first_with(&program, &cluster, number, &name);
         cluster.wait_until_serving(number);
         server
     });

@@ -4,8 +4,8 @@ use serde_json::json;
 
 use super::MAPS;
 use super::small_cluster::{SmallCluster, create, noise, patch, revision_of};
-use crate::api::{Answer, Api};
-use crate::wait;
+use crate::harness::api::{Answer, Api};
+use crate::harness::wait;
 
 const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/default/leases";
 const WRITE_BYTES: usize = 100_000;

@@ -7,9 +7,9 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::api::{Answer, Api};
-use crate::cluster::{Cluster, Options, said_by};
-use crate::disks::Disk;
+use crate::harness::api::{Answer, Api};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::disks::Disk;
 
 pub struct SmallCluster {
     // In this order, because a disk must be unmounted before what it lies in.

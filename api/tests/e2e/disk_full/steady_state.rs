@@ -4,7 +4,7 @@ use serde_json::json;
 
 use super::MAPS;
 use super::small_cluster::{SmallCluster, create, noise, patch, revision_of};
-use crate::wait;
+use crate::harness::wait;
 
 const DISK_MIB: u64 = 512;
 /// Counts the random bytes before their encoding, so that no compression can make the writes smaller.
@@ -57,7 +57,7 @@ fn full_disks_take_five_times_their_size_and_the_archive_keeps_the_past() {
     assert_eq!(apis[0].get(&format!("/at/{red}{MAPS}/early")).code, 410);
     let line = format!("diff cm/early --from {red} --to {green} --backup {url}");
     let diff = small.cluster.reckon(&Vec::from_iter(line.split(' ')));
-    let said = crate::cluster::said_by(&diff);
+    let said = crate::harness::cluster::said_by(&diff);
     assert!(
         said.contains("colour: red") && said.contains("colour: green"),
         "{said}"

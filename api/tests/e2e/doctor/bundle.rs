@@ -8,8 +8,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 use super::{Report, fake_program, on_root, write};
-use crate::cluster::{run, said_by};
-use crate::install::host::{Site, admin_of, stdout};
+use crate::harness::cluster::{run, said_by};
+use crate::harness::site::{Site, admin_of, stdout};
 
 /// The names of the archive's files, and all their text.
 fn unpack(site: &Site, name: &str) -> [String; 2] {

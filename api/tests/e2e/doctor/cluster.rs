@@ -8,11 +8,11 @@ use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, DnType, IsCa, 
 use security::authority::{SERVED_NAMES, SERVERS_GROUP};
 
 use super::{Report, wait_for};
-use crate::cluster::alone;
-use crate::disks::Disk;
-use crate::faketime::WallClock;
-use crate::install::host::{Site, admin_of};
-use crate::process::Process;
+use crate::harness::cluster::alone;
+use crate::harness::disks::Disk;
+use crate::harness::faketime::WallClock;
+use crate::harness::process::Process;
+use crate::harness::site::{Site, admin_of};
 
 #[test]
 fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
@@ -35,7 +35,8 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
         site.address(3)
     );
     let mut third = site.command(&site.program, &line);
-    let mut third = Process::spawn(third.envs(clock.environment()), site.path("server-3.log"));
+    third.envs(clock.environment());
+    let mut third = Process::spawn(third, site.path("server-3.log"));
     let line = format!(
         "agent --name worker --data-dir agent --server {} --token-file server-1/agent-token",
         site.url(1)

@@ -5,12 +5,12 @@ use std::net::{TcpListener, UdpSocket};
 use std::process::Command;
 
 use super::{Report, fake_program, on_root, wait_for, write};
-use crate::cluster::{alone, run, said_by};
-use crate::disks::Disk;
-use crate::faketime::WallClock;
-use crate::hosts::succeed;
-use crate::install::host::Site;
-use crate::wait;
+use crate::harness::cluster::{alone, run, said_by};
+use crate::harness::disks::Disk;
+use crate::harness::faketime::WallClock;
+use crate::harness::hosts::succeed;
+use crate::harness::site::Site;
+use crate::harness::wait;
 
 /// For the tests that do not concern the disk's speed.
 const SERVER: &str = "--role server --skip disk-latency";

@@ -11,8 +11,8 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::servers::{ALL, Servers};
-use crate::api::Api;
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::wait;
 
 const COLLECTIONS: [&str; 3] = [
     "/api/v1/namespaces/default/configmaps",

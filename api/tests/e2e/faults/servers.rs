@@ -9,12 +9,12 @@ use std::process::Command;
 use http::Method;
 use serde_json::Value;
 
-use crate::api::Api;
-use crate::cluster::{reckon, run, said_by};
-use crate::faketime::WallClock;
 use crate::five_hosts::install::{PROCESS, SERVERS, data_file};
-use crate::hosts::{Host, Hosts};
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::faketime::WallClock;
+use crate::harness::hosts::{Host, Hosts};
+use crate::harness::wait;
 
 /// The servers' indexes in [`SERVERS`].
 pub const ALL: [usize; 3] = [0, 1, 2];

@@ -5,9 +5,9 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
-use crate::cluster::{reckon, run, said_by};
-use crate::hosts::{Host, Hosts};
-use crate::wait;
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::hosts::{Host, Hosts};
+use crate::harness::wait;
 
 const PAGE: &str = include_str!("../../../../docs/start/install.md");
 pub const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
@@ -76,7 +76,7 @@ fn command_line(hosts: &Hosts, host: &Host, command: &str) -> Vec<String> {
 }
 
 fn check(host: &Host, script: &str) -> Result<(), String> {
-    let kubectl = std::env::var("RECKON_KUBECTL").unwrap_or_else(|_| "kubectl".to_string());
+    let kubectl = crate::harness::kubectl::program();
     let script = format!(
         "reckon() {{ '{}' \"$@\"; }}; kubectl() {{ HOME='{}' command '{kubectl}' \"$@\"; }}\n{}",
         reckon(),

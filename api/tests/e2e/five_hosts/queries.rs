@@ -5,8 +5,8 @@ use std::net::SocketAddr;
 use serde_json::Value;
 
 use super::install::AGENTS;
-use crate::cluster::{run, said_by};
-use crate::hosts::Hosts;
+use crate::harness::cluster::{run, said_by};
+use crate::harness::hosts::Hosts;
 
 /// Whether a command in a pod prints exactly this.
 pub fn prints(hosts: &Hosts, pod: &str, command: &[&str], expected: &str) -> Result<(), String> {

@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader};
 use std::process::{Child, Stdio};
 
 use super::traffic::{DATA, READ, get};
-use crate::cluster::{run, said_by};
-use crate::hosts::Hosts;
+use crate::harness::cluster::{run, said_by};
+use crate::harness::hosts::Hosts;
 
 pub fn exec(hosts: &Hosts, pod: &str) {
     let arguments = ["exec", "-i", pod, "--", "sh", "-c", "hostname; cat; exit 7"];

@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
-use crate::wait;
+use crate::harness::wait;
 
 /// Below TCP's first retransmission, after one second, so that a dropped SYN is a failure. The kernel answers, whatever the load.
 const CONNECT: Duration = Duration::from_millis(900);

@@ -6,9 +6,9 @@ use std::process::Command;
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use super::host::{Site, admin_of, stdout};
-use crate::cluster::{Cluster, Options, run};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, run};
+use crate::harness::site::{Site, admin_of, stdout};
+use crate::harness::{image, wait};
 
 #[test]
 fn an_agent_joins_through_one_server_and_follows_the_others() {

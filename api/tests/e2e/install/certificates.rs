@@ -10,8 +10,9 @@ use rcgen::{
 };
 use security::authority::{NODES_GROUP, SERVED_NAMES, SERVERS_GROUP};
 
-use super::host::{Daemon, Site};
-use crate::cluster::{run, said_by};
+use crate::harness::cluster::{run, said_by};
+use crate::harness::process::Process;
+use crate::harness::site::Site;
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 type Edit = fn(&mut CertificateParams);
@@ -56,7 +57,7 @@ fn issue(site: &Site, authority: &Authority, name: &str, group: &str, edit: Edit
     format!("--ca ca.crt --cert {name}.crt --key {name}.key")
 }
 
-fn server(site: &Site, authority: &Authority, machine: u8, edit: Edit) -> Daemon {
+fn server(site: &Site, authority: &Authority, machine: u8, edit: Edit) -> Process {
     let name = format!("server-{machine}");
     let files = issue(site, authority, &name, SERVERS_GROUP, edit);
     let members = format!("server-1={},server-2={}", site.address(1), site.address(2));

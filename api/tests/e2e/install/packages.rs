@@ -4,9 +4,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use super::host::{Site, stdout};
-use crate::cluster::{run, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{run, said_by};
+use crate::harness::site::{Site, stdout};
+use crate::harness::{image, wait};
 
 /// Builds the packages of the program under test, and returns the one whose name ends so.
 fn build(site: &Site, suffix: &str) -> PathBuf {

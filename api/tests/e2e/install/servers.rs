@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 
-use super::host::{Site, admin_of, stdout};
-use crate::cluster::said_by;
+use crate::harness::cluster::said_by;
+use crate::harness::site::{Site, admin_of, stdout};
 
 fn column(rows: &Value, field: &str) -> Vec<Value> {
     let rows = rows.as_array().unwrap().iter();

@@ -1,7 +1,7 @@
 //! A LoadBalancer Service asks for a port on which the node's host listens.
 
-use crate::cluster::reckon;
-use crate::networked::{Networked, becomes, pod};
+use crate::harness::cluster::reckon;
+use crate::harness::networked::{Networked, becomes, pod};
 
 #[test]
 fn a_load_balancer_leaves_a_port_to_the_host() {

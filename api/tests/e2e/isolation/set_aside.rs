@@ -3,8 +3,8 @@
 use std::fs;
 
 use super::{MEMBERS, kubectl};
-use crate::cluster::{Cluster, Options, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 
 fn wait_for(expected: &str, look: impl Fn() -> String) {
     wait::until(expected, 120, || {

@@ -9,11 +9,11 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{self, HandshakeError, WebSocket};
 
 use super::kubectl;
-use crate::api::Api;
-use crate::cluster::{Cluster, free_ports, said_by};
+use crate::harness::api::Api;
+use crate::harness::cluster::{Cluster, free_ports, said_by};
+use crate::harness::process::Process;
+use crate::harness::{image, wait};
 use crate::limits::field;
-use crate::process::Process;
-use crate::{image, wait};
 
 const JSON: &str = "application/json";
 const PODS: &str = "/api/v1/namespaces/team/pods";
@@ -287,7 +287,7 @@ impl<'a> Team<'a> {
             &format!("--port={port}"),
         ];
         let proxy = Process::spawn(
-            &mut self.cluster.kubectl_command(&arguments),
+            self.cluster.kubectl_command(&arguments),
             self.cluster.path("proxy.log"),
         );
         let mut open = Vec::new();

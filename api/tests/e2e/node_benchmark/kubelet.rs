@@ -3,9 +3,9 @@
 use std::fs;
 use std::time::{Duration, Instant};
 
-use crate::cluster::run;
-use crate::hosts::Host;
-use crate::networked::Networked;
+use crate::harness::cluster::run;
+use crate::harness::hosts::Host;
+use crate::harness::networked::Networked;
 
 const SCRIPT: &str = concat!(
     env!("CARGO_MANIFEST_DIR"),

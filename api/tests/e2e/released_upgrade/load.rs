@@ -13,9 +13,9 @@ use http::Method;
 use serde_json::{Value, json};
 
 use super::SERVERS;
-use crate::api::Api;
-use crate::networked::Networked;
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::networked::Networked;
+use crate::harness::wait;
 
 const RESOURCES: [&str; 2] = ["secrets", "configmaps"];
 const PAUSE: Duration = Duration::from_millis(20);

@@ -6,9 +6,9 @@ use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
 
 use super::{NODES, SERVERS};
-use crate::cluster::reckon;
-use crate::hosts::{Host, succeed};
-use crate::networked::Networked;
+use crate::harness::cluster::reckon;
+use crate::harness::hosts::{Host, succeed};
+use crate::harness::networked::Networked;
 
 const PAGE: &str = include_str!("../../../../docs/operate/upgrade.md");
 const RELEASED_PACKAGE: &str = "./reckon_0.1.0_amd64.deb";

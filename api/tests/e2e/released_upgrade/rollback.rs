@@ -7,9 +7,9 @@ use serde_json::{Value, json};
 use super::load::Load;
 use super::page::Page;
 use super::{NODES, Release, SERVERS, containers, json_of, level, start_released};
-use crate::cluster::{reckon, run, said_by};
-use crate::networked::{Networked, becomes, pod};
-use crate::wait;
+use crate::harness::cluster::{reckon, run, said_by};
+use crate::harness::networked::{Networked, becomes, pod};
+use crate::harness::wait;
 
 /// Under the load, this many writes make enough snapshots for RocksDB to compact, which 0.2 and 0.3 do in different styles.
 const WRITES_TO_COMPACT: usize = 1_200;

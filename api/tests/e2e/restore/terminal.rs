@@ -2,7 +2,7 @@
 
 use std::process::{Command, Output};
 
-use crate::cluster::{Cluster, reckon, run, said_by};
+use crate::harness::cluster::{Cluster, reckon, run, said_by};
 
 /// Runs `reckon restore` on a pseudo-terminal, with util-linux's `script`, and types `input`.
 fn on_terminal(cluster: &Cluster, arguments: &str, input: &str) -> Output {
@@ -18,7 +18,7 @@ fn on_terminal(cluster: &Cluster, arguments: &str, input: &str) -> Output {
 
 #[test]
 fn restore_asks_before_deleting_and_prints_safe_text() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     let version = "-o=jsonpath={.metadata.resourceVersion}";
     let at = cluster.kubectl(&[
         "create",

@@ -11,9 +11,10 @@ use security::authority::renewal::is_issued_by;
 use security::authority::{Issued, SERVED_NAMES};
 use serde_json::json;
 
-use crate::cluster::said_by;
-use crate::install::host::{Daemon, Site, admin_of, stdout};
-use crate::wait;
+use crate::harness::cluster::said_by;
+use crate::harness::process::Process;
+use crate::harness::site::{Site, admin_of, stdout};
+use crate::harness::wait;
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 
@@ -84,7 +85,7 @@ impl Site {
 }
 
 /// Two servers with the CA's key, one without it, and an agent.
-fn start(site: &Site) -> [Daemon; 4] {
+fn start(site: &Site) -> [Process; 4] {
     let first = site.server(1, "--init");
     site.read("server-1/server-token");
     let with_key = format!("--join {} --token-file server-1/server-token", site.url(1));
@@ -99,7 +100,7 @@ fn start(site: &Site) -> [Daemon; 4] {
     [first, second, third, agent]
 }
 
-fn without_key(site: &Site, machine: u8) -> Daemon {
+fn without_key(site: &Site, machine: u8) -> Process {
     let address = site.address(machine);
     let added = site.admin_json(
         1,
@@ -171,7 +172,7 @@ fn revoke_users(site: &Site, ann: &str) {
         fs::write(site.path("bob"), site.admin(1, &line)).unwrap();
     };
     issue();
-    let kubectl = std::env::var_os("RECKON_KUBECTL").unwrap_or("kubectl".into());
+    let kubectl = crate::harness::kubectl::program();
     let line = "get --raw /api/v1/namespaces?watch=1 --kubeconfig bob";
     let mut watch = site.command(kubectl.as_ref(), line);
     let events = fs::File::create(site.path("events")).unwrap();
@@ -199,7 +200,7 @@ fn revoke_users(site: &Site, ann: &str) {
 }
 
 /// Gives a server without the CA's key, and the agent, certificates that expire in an hour.
-fn renew_before_expiry(site: &Site, server: &Daemon, agent: &Daemon) {
+fn renew_before_expiry(site: &Site, server: &Process, agent: &Process) {
     let ca_key = KeyPair::from_pem(&site.read("server-1/pki/ca.key")).unwrap();
     let ca = Issuer::from_ca_cert_pem(&site.read("server-1/pki/ca.crt"), ca_key).unwrap();
     let now = SystemTime::UNIX_EPOCH.elapsed().unwrap();
@@ -232,7 +233,7 @@ fn renew_before_expiry(site: &Site, server: &Daemon, agent: &Daemon) {
 }
 
 /// The procedure of docs/security/certificates.md.
-fn replace_the_ca(site: &Site, agent: &Daemon) {
+fn replace_the_ca(site: &Site, agent: &Process) {
     let mut params = subject("new-ca", "test", Vec::new());
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
     let key = KeyPair::generate().unwrap();

@@ -10,9 +10,9 @@ use eventstore_disk::backup::{Base, Segment};
 use nix::sys::signal::Signal;
 use serde_json::json;
 
-use crate::cluster::{Cluster, Options, said_by};
 use crate::fork::Fork;
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 
 /// They have no repeated part, so that compression leaves them as they are.
 const CREATED: &str = "q8Zr3LmX0vTb7KdW";
@@ -24,7 +24,7 @@ const CONTROL: &str = "w2JpO5bIr8TnKv6Z";
 
 #[test]
 fn secrets_are_encrypted_on_disk_and_in_a_backup_across_a_key_rotation() {
-    let mut cluster = Cluster::servers();
+    let mut cluster = Cluster::three_servers();
     write_secrets(&cluster);
     rotate(&cluster);
     let backup = format!(

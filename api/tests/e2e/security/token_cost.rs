@@ -9,7 +9,7 @@ use kube::config::{AuthInfo, KubeConfigOptions, Kubeconfig};
 use kube::{Api, Client, Config};
 use serde_json::json;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 const CLIENTS: usize = 16;
 /// The two users take turns, so that both meet the same growth of the store and the same noise.
@@ -18,7 +18,7 @@ const TURN: Duration = Duration::from_secs(1);
 
 #[test]
 fn full_bench_creates_with_a_token() {
-    let cluster = Cluster::servers();
+    let cluster = Cluster::three_servers();
     let kubectl = |line: &str| cluster.kubectl(&Vec::from_iter(line.split(' ')));
     kubectl("create serviceaccount writer");
     kubectl("create role writer --verb=create --resource=configmaps");

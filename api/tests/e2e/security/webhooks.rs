@@ -10,8 +10,8 @@ use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer};
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::image;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::image;
 
 const TEST: &str = "security::webhooks::a_webhook_in_a_pod_injects_a_sidecar";
 /// Set in the pod: the webhook's certificate and key.

@@ -8,7 +8,7 @@ use rustls_pki_types::PrivateKeyDer;
 use sha2::{Digest, Sha256};
 
 use super::{Kubectl, connect, noise};
-use crate::wait;
+use crate::harness::wait;
 
 const NAMESPACE: &str = "/api/v1/namespaces/default";
 

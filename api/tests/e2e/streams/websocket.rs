@@ -8,8 +8,8 @@ use tokio_tungstenite::tungstenite::client::IntoClientRequest;
 use tokio_tungstenite::tungstenite::{self, Message, WebSocket};
 
 use super::connect;
-use crate::cluster::Cluster;
-use crate::wait;
+use crate::harness::cluster::Cluster;
+use crate::harness::wait;
 
 const V4: &str = "v4.channel.k8s.io";
 

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{
     LEVEL, LOOK, Server, levels, rises, stop, two_of_three_on_empty_disks, without_max_level,
 };
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 const FLAG: &str = "--manual-upgrade";
 
@@ -24,7 +24,7 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     let upgrade = |number: u16, flag: &[&str]| {
         let mut command = without_max_level(&stop(&cluster, number));
         command.extend(flag.iter().map(|it| it.to_string()));
-        let server = Server::start(&command);
+        let server = Server::start(&cluster, &command);
         cluster.wait_until_serving(number);
         server
     };
@@ -55,7 +55,7 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     let third = servers.pop().unwrap().command.clone();
     next_step_becomes(&cluster, "startServers", &["server-3"]);
     is_refused(&cluster, &[], "server-3 does not answer");
-    servers.push(Server::start(&third));
+    servers.push(Server::start(&cluster, &third));
     cluster.wait_until_serving(3);
     next_step_becomes(&cluster, "finish", &[]);
     assert_eq!(levels(&cluster), [5; 3]);
@@ -98,6 +98,7 @@ fn a_new_cluster_with_a_late_member_is_not_held() {
     cluster.wait_until_serving(1);
     assert_eq!(levels(&cluster).first(), Some(&1));
     servers.push(Server::start(
+        &cluster,
         &[&commands[2][..], &[FLAG.to_owned()]].concat(),
     ));
     rises(&cluster);

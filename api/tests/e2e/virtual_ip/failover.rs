@@ -5,8 +5,8 @@ use std::process::{Child, Stdio};
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use crate::five_hosts::install::{PROCESS, SERVERS};
-use crate::hosts::{Host, Hosts, succeed};
-use crate::wait;
+use crate::harness::hosts::{Host, Hosts, succeed};
+use crate::harness::wait;
 
 /// kubectl is started this often, without waiting for the one before, which may hang on the former holder.
 const PROBE_EVERY: Duration = Duration::from_millis(250);

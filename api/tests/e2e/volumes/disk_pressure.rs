@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::*;
-use crate::disks::Disk;
+use crate::harness::disks::Disk;
 
 #[test]
 fn full_disk_pressure_deletes_the_oldest_kept_volume_and_evicts_no_pod() {

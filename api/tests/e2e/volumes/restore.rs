@@ -5,8 +5,9 @@ use std::process::{Child, Command, Stdio};
 use nix::sys::signal::Signal;
 
 use super::*;
-use crate::cluster::{reckon, said_by};
 use crate::fork::Fork;
+use crate::harness::cluster::{reckon, said_by};
+use crate::harness::process::Process;
 
 fn revision(cluster: &Cluster) -> String {
     let list = cluster.kubectl(&["get", "--raw", "/api/v1/namespaces"]);
@@ -253,22 +254,6 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
     cluster.stop();
 }
 
-fn released_agent(cluster: &Cluster, program: &str) -> Child {
-    let server = format!("https://127.0.0.1:{}", cluster.port);
-    let mut command = Command::new(program);
-    command.args(["agent", "--name", "agent-1", "--server", &server]);
-    for (flag, path) in [
-        ("--data-dir", "agent-1"),
-        ("--images", "images"),
-        ("--ca", "pki/ca.crt"),
-        ("--cert", "pki/agent-1.crt"),
-        ("--key", "pki/agent-1.key"),
-    ] {
-        command.arg(flag).arg(cluster.path(path));
-    }
-    command.stderr(Stdio::null()).spawn().unwrap()
-}
-
 #[test]
 fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
@@ -277,14 +262,10 @@ fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
     let mut cluster = with_agent(&["--no-restart"]);
     stop_agent(&cluster);
     apply(&cluster, &[claim("old"), pod("old")]);
-    let mut agent = released_agent(&cluster, &released);
-    let refused = std::panic::catch_unwind(std::panic::AssertUnwindSafe(|| {
-        wait_for_event(&cluster, "old", "this kind of volume is not supported");
-        becomes(&cluster, "pod/old", "{.status.phase}", "Pending");
-    }));
-    cluster.signal(agent.id() as i32, Signal::SIGTERM);
-    agent.wait().unwrap();
-    assert!(refused.is_ok());
+    let agent = Process::agent(&released, &cluster, &[]);
+    wait_for_event(&cluster, "old", "this kind of volume is not supported");
+    becomes(&cluster, "pod/old", "{.status.phase}", "Pending");
+    drop(agent);
 
     // The upgraded agent takes over.
     cluster.stop();

@@ -1,45 +1,27 @@
 //! A Secret that no server can decrypt stops only the pods that need it, and running containers keep its files.
 
-use std::process::{Child, Command};
-
 use nix::sys::signal::Signal;
 
 use super::*;
-use crate::cluster::reckon;
+use crate::harness::cluster::reckon;
+use crate::harness::process::Process;
 
 /// `reckon up` gives these to an agent, each with a value.
 const FLAGS_SINCE_0_3: [&str; 2] = ["--tls-cert-file", "--tls-private-key-file"];
 
-/// A server or an agent that `reckon up` no longer runs.
-struct Process<'a>(&'a Cluster, Child, Signal);
-
-impl<'a> Process<'a> {
-    /// Ends a member, and starts `program` with its arguments. `stop` is sent on drop.
-    fn replace(cluster: &'a Cluster, member: &str, program: &str, stop: Signal) -> Self {
-        let pid = cluster.pid(member).unwrap();
-        let line = fs::read_to_string(format!("/proc/{pid}/cmdline")).unwrap();
-        cluster.signal(pid, Signal::SIGTERM);
-        wait::until("the process to end", 30, || {
-            cluster.pid(member).map_or(Ok(()), Err)
-        });
-        let mut command = Command::new(program);
-        let mut arguments = line.split_terminator('\0').skip(1);
-        while let Some(argument) = arguments.next().filter(|it| *it != "--follow-parent") {
-            if program != reckon() && FLAGS_SINCE_0_3.contains(&argument) {
-                arguments.next();
-            } else {
-                command.arg(argument);
-            }
-        }
-        Self(cluster, command.spawn().unwrap(), stop)
+/// Ends a member, and starts `program` with its arguments. `stop` is sent on drop.
+fn replace(cluster: &Cluster, member: &str, program: &str, stop: Signal) -> Process {
+    let mut arguments = cluster.stop_member(member);
+    while program != reckon()
+        && let Some(at) = arguments
+            .iter()
+            .position(|it| FLAGS_SINCE_0_3.contains(&it.as_str()))
+    {
+        arguments.drain(at..at + 2);
     }
-}
-
-impl Drop for Process<'_> {
-    fn drop(&mut self) {
-        self.0.signal(self.1.id() as i32, self.2);
-        let _ = self.1.wait();
-    }
+    cluster
+        .start_member(member, program, &arguments)
+        .on_drop(stop)
 }
 
 fn pod_with(name: &str, volume: &Value) -> Value {
@@ -56,8 +38,8 @@ fn lose_the_key(agent_program: &str) {
     shell(&cluster, "running", "touch /same-container");
     let (key, copy) = (cluster.path("pki/secrets.key"), cluster.path("copy.key"));
     fs::rename(&key, &copy).unwrap();
-    let _server = Process::replace(&cluster, "server-1", reckon(), Signal::SIGTERM);
-    let _agent = Process::replace(&cluster, "agent-1", agent_program, Signal::SIGUSR1);
+    let _server = replace(&cluster, "server-1", reckon(), Signal::SIGTERM);
+    let _agent = replace(&cluster, "agent-1", agent_program, Signal::SIGUSR1);
 
     becomes(&cluster, "pod/running", "{.status.phase}", "Running");
     let empty = json!({"name": "data", "emptyDir": {}});

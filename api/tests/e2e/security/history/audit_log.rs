@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::webhooks::Webhooks;
 use super::{Teams, assert_no_past_value, text_of};
-use crate::wait;
+use crate::harness::wait;
 
 const POLICY: &str = "
 apiVersion: audit.k8s.io/v1

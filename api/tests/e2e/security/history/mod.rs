@@ -10,9 +10,9 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Output;
 
-use crate::api::Api;
-use crate::cluster::{Cluster, Options, said_by};
-use crate::wait;
+use crate::harness::api::Api;
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::wait;
 
 /// In the name of everything that belongs to the namespace `rival` or to the cluster.
 const FOREIGN: &str = "zebra";

@@ -1,7 +1,7 @@
 //! A restore by a user of one namespace makes only the writes that the user's own requests could.
 
 use super::{Teams, assert_no_leak};
-use crate::wait;
+use crate::harness::wait;
 
 pub fn check(teams: &Teams) {
     teams.kubectl("create role all -n shop --verb=* --resource=resourcequotas");

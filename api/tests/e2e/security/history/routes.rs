@@ -8,9 +8,9 @@ use protocol::routes::PREFIX;
 use serde_json::{Value, json};
 
 use super::{Teams, assert_no_leak};
-use crate::api::{Answer, Api};
-use crate::cluster::reckon;
-use crate::wait;
+use crate::harness::api::{Answer, Api};
+use crate::harness::cluster::reckon;
+use crate::harness::wait;
 
 const OWN: [&str; 3] = [
     "resource=secrets&namespace=shop&name=db",

@@ -15,7 +15,7 @@ use rustls_pki_types::{CertificateDer, pem::PemObject};
 use serde_json::Value;
 use tokio::runtime::Runtime;
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 pub struct Bearer {
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,

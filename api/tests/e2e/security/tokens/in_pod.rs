@@ -6,8 +6,8 @@ use std::process::Output;
 use serde_json::json;
 
 use super::{review, wait_until_refused};
-use crate::cluster::{Cluster, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, said_by};
+use crate::harness::{image, wait};
 
 const TOKEN: &str = "/var/run/secrets/kubernetes.io/serviceaccount/token";
 

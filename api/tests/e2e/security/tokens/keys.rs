@@ -7,8 +7,8 @@ use nix::sys::signal::Signal;
 use serde_json::Value;
 
 use super::{Bearer, ISSUER, MAPS, create_token, wait_until_refused};
-use crate::cluster::{Cluster, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, said_by};
+use crate::harness::wait;
 
 /// The ids of the keys that sign, once every server has one.
 fn signing_keys(cluster: &Cluster) -> Vec<String> {

@@ -10,8 +10,8 @@ use std::time::Instant;
 use bearer::Bearer;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Options, said_by};
-use crate::{image, wait};
+use crate::harness::cluster::{Cluster, Options, said_by};
+use crate::harness::{image, wait};
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 const ISSUER: &str = "https://issuer.example.com";

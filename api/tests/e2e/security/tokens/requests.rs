@@ -4,8 +4,8 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 
 use super::{Bearer, MAPS, create_token, review, wait_until_refused};
-use crate::cluster::{Cluster, said_by};
-use crate::wait;
+use crate::harness::cluster::{Cluster, said_by};
+use crate::harness::wait;
 
 pub fn request_and_review(cluster: &Cluster) {
     let long = cluster.kubectl_with(&["create", "token", "robot", "--duration=3h"], "");

@@ -1,30 +1,27 @@
 //! Several hosts on one link. Each is a network namespace with its own host name; a bridge in the test's namespace joins them, so the
 //! test is one more machine on that link. They share the file system, and each has a directory in it.
 //!
-//! Dropping `Hosts` removes the agents' containers and ends all processes. If the test failed, it first prints their logs.
+//! Dropping `Hosts` removes the agents' containers and ends all processes. If the test failed, it prints their logs.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::path::PathBuf;
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::sync::{Mutex, MutexGuard};
-use std::time::{Duration, Instant};
 
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{alone, run, said_by};
-use crate::{unwell, wait};
+use crate::harness::cluster::{alone, run, said_by};
+use crate::harness::process::Process;
+use crate::harness::{kubectl, wait};
 
 /// The test's own address on the link, and the hosts' default gateway. No route leads on from it.
 pub const WORKSTATION: Ipv4Addr = Ipv4Addr::new(198, 51, 100, 254);
 const WORKSTATION_IPV6: Ipv6Addr = Ipv6Addr::new(0x2001, 0xdb8, 0, 0, 0, 0, 0, 0xfe);
 const BRIDGE: &str = "hosts";
-/// An agent may take a minute to stop its pods.
-const STOP: Duration = Duration::from_secs(100);
-/// Lines of each log that a failed test shows.
-const SHOWN_LINES: usize = 40;
 
 pub struct Hosts {
     hosts: Vec<Host>,
@@ -43,9 +40,7 @@ pub struct Host {
 /// A process that was started in the background, and may have ended since.
 struct Daemon {
     command_line: Vec<String>,
-    child: Child,
-    /// As written to `NAME.pid`.
-    pid: String,
+    process: Process,
 }
 
 impl Hosts {
@@ -110,14 +105,7 @@ impl Hosts {
 
     /// kubectl on the workstation, not yet started.
     pub fn kubectl_command(&self, arguments: &[&str]) -> Command {
-        let kubectl = std::env::var("RECKON_KUBECTL").unwrap_or_else(|_| "kubectl".to_string());
-        let mut command = Command::new(kubectl);
-        command
-            .env("HOME", self.folder.path())
-            .env("KUBECONFIG", self.kubeconfig())
-            .env_remove("KUBERC")
-            .args(arguments);
-        command
+        kubectl::command(self.folder.path(), &self.kubeconfig(), arguments)
     }
 
     /// The standard output of a kubectl that must succeed.
@@ -133,34 +121,12 @@ impl Hosts {
     pub fn apply(&self, manifest: &str) {
         succeed(&mut self.kubectl_command(&["apply", "-f", "-"]), manifest);
     }
-
-    /// Runs while the test panics, so it must not panic itself.
-    fn print_diagnostics(&self) {
-        let list = |kind: &str| -> Value {
-            let arguments = ["get", kind, "-A", "-o", "json", "--request-timeout=5s"];
-            let output = self.kubectl_command(&arguments).output();
-            let listed = output.map(|output| output.stdout).unwrap_or_default();
-            serde_json::from_slice(&listed).unwrap_or_default()
-        };
-        if self.kubeconfig().exists() {
-            let unhealthy = unwell::say(&list("nodes"), &list("pods"));
-            eprintln!("--- unhealthy nodes and pods:\n{unhealthy}");
-        }
-        for host in &self.hosts {
-            for name in host.daemons().keys() {
-                let log = host.log(name);
-                let lines: Vec<&str> = log.lines().collect();
-                let end = lines[lines.len().saturating_sub(SHOWN_LINES)..].join("\n");
-                eprintln!("--- the end of the log of {name} on {}:\n{end}", host.name);
-            }
-        }
-    }
 }
 
 impl Drop for Hosts {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.print_diagnostics();
+            kubectl::print_unhealthy(self.folder.path(), &self.kubeconfig());
         }
         std::thread::scope(|scope| {
             for host in &self.hosts {
@@ -199,32 +165,22 @@ impl Host {
     /// Starts a process in the background under this name. Its output is appended to `NAME.log`.
     pub fn start(&self, name: &str, command_line: &[impl AsRef<str>]) {
         let command_line: Vec<String> = command_line.iter().map(|w| w.as_ref().into()).collect();
-        let pid_file = self.path(&format!("{name}.pid"));
-        fs::write(&pid_file, "").unwrap();
-        let mut options = File::options();
-        let log = options.create(true).append(true);
-        let log = log.open(self.path(&format!("{name}.log"))).unwrap();
-        let child = self
-            .command("sh")
-            .args(["-c", r#"echo $$ > "$0"; exec "$@""#, &pid_file])
-            .args(&command_line)
-            .stdin(Stdio::null())
-            .stdout(log.try_clone().unwrap())
-            .stderr(log)
-            .spawn()
-            .unwrap();
-        let pid = wait::until("the pid file", 30, || {
-            let text = fs::read_to_string(&pid_file).unwrap();
-            text.strip_suffix('\n').map(str::to_string).ok_or("empty")
-        });
-        let daemon = Daemon {
-            command_line,
-            child,
-            pid,
-        };
-        let before = self.daemons().insert(name.to_string(), daemon);
-        let was_running = before.is_some_and(|mut before| before.end("KILL"));
-        assert!(!was_running, "{name} was still running on {}", self.name);
+        assert!(!self.is_running(name), "{name} still runs on {}", self.name);
+        let mut command = self.command(&command_line[0]);
+        command.args(&command_line[1..]);
+        let process = Process::spawn(command, self.folder.join(format!("{name}.log")));
+        fs::write(
+            self.path(&format!("{name}.pid")),
+            format!("{}\n", process.pid()),
+        )
+        .unwrap();
+        self.daemons().insert(
+            name.to_string(),
+            Daemon {
+                command_line,
+                process,
+            },
+        );
     }
 
     /// Starts a process that has ended with the command line that it had.
@@ -235,24 +191,27 @@ impl Host {
 
     /// Sends a signal (`TERM`, `KILL`) to a running process and waits for its end.
     pub fn stop(&self, name: &str, signal: &str) {
-        let was_running = self.daemons().get_mut(name).unwrap().end(signal);
-        assert!(was_running, "{name} had already ended on {}", self.name);
+        self.signal(name, signal);
+        self.daemons().get_mut(name).unwrap().process.wait();
     }
 
     /// Sends a signal (`STOP`, `CONT`) to a running process, and does not wait.
     pub fn signal(&self, name: &str, signal: &str) {
         assert!(self.is_running(name), "{name} has ended on {}", self.name);
-        self.daemons()[name].signal(signal);
+        let signal = format!("SIG{signal}").parse().unwrap();
+        self.daemons().get_mut(name).unwrap().process.signal(signal);
     }
 
     pub fn is_running(&self, name: &str) -> bool {
-        self.daemons().get_mut(name).is_some_and(Daemon::is_running)
+        self.daemons()
+            .get_mut(name)
+            .is_some_and(|it| it.process.is_running())
     }
 
     /// Kills a process if it still runs, and never panics.
     pub fn kill(&self, name: &str) {
         if let Some(daemon) = self.daemons().get_mut(name) {
-            daemon.end("KILL");
+            daemon.process.kill_9();
         }
     }
 
@@ -308,8 +267,10 @@ impl Host {
             let (program, arguments) = (daemon.command_line[0].clone(), &daemon.command_line[1..]);
             let arguments = arguments.to_vec();
             if arguments.first().is_none_or(|command| command != "agent") {
-                daemon.end("KILL");
-            } else if !daemon.end("USR1") || !daemon.succeeded() {
+                daemon.process.kill_9();
+            } else if !daemon.process.is_running()
+                || !daemon.process.stop(Signal::SIGUSR1).success()
+            {
                 let mut remove = self.command(&program);
                 let _ = remove.args(arguments).arg("--remove").output();
             }
@@ -319,37 +280,6 @@ impl Host {
             .output();
         let namespaces = [self.path("net"), self.path("uts")];
         let _ = Command::new("umount").args(namespaces).output();
-    }
-}
-
-impl Daemon {
-    /// Signals the process and waits for its end; kills it if that takes too long. False if it had ended before.
-    fn end(&mut self, signal: &str) -> bool {
-        if !self.is_running() {
-            return false;
-        }
-        self.signal(signal);
-        let deadline = Instant::now() + STOP;
-        while self.is_running() {
-            if Instant::now() > deadline {
-                self.signal("KILL");
-            }
-            std::thread::sleep(Duration::from_millis(20));
-        }
-        true
-    }
-
-    fn signal(&self, signal: &str) {
-        let script = format!("kill -{signal} {}", self.pid);
-        let _ = Command::new("sh").args(["-c", &script]).output();
-    }
-
-    fn is_running(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(None))
-    }
-
-    fn succeeded(&mut self) -> bool {
-        matches!(self.child.try_wait(), Ok(Some(status)) if status.success())
     }
 }
 

@@ -3,28 +3,23 @@
 //! Dropping it stops it; when the test has failed, what is not well with its nodes and pods is printed, and its logs.
 
 use std::fs;
-use std::io::{BufRead, BufReader, Read, Write};
-use std::net::TcpListener;
+use std::io::Write;
+use std::net::TcpStream;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::net::{SocketAddr, UnixListener};
 use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
-use std::process::{Child, Command, Output, Stdio};
-use std::sync::atomic::{AtomicU16, Ordering};
-use std::sync::{Arc, LazyLock, Mutex, MutexGuard};
-use std::time::{Duration, Instant};
+use std::process::{Command, Output, Stdio};
+use std::sync::{LazyLock, Mutex, MutexGuard};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::api::Api;
-use crate::{unwell, wait};
-
-/// From start to `ready:`, images imported; from SIGTERM to the end of the process.
-const READY_S: u64 = 180;
-const STOP_S: u64 = 100;
-/// Bytes of each log that are shown of a cluster whose test failed.
-const SHOWN_LOG: usize = 6_000;
+use crate::harness::api::Api;
+use crate::harness::process::{Process, print_end_of};
+use crate::harness::{kubectl, wait};
 
 static MACHINE: Mutex<()> = Mutex::new(());
 static PROGRAM: LazyLock<String> = LazyLock::new(|| {
@@ -56,15 +51,22 @@ pub struct Cluster {
     pub port: u16,
     arguments: Vec<String>,
     environment: Vec<(String, String)>,
-    up: Option<Child>,
-    /// What `up` said so far.
-    said: Arc<Mutex<String>>,
+    up: Option<Process>,
     _alone: MutexGuard<'static, ()>,
 }
 
 impl Cluster {
-    /// Servers alone.
-    pub fn servers() -> Self {
+    /// For a test of the API alone.
+    pub fn one_server() -> Self {
+        Self::start(Options {
+            agents: 0,
+            simulated_nodes: 0,
+            flags: &["--servers=1"],
+        })
+    }
+
+    /// Without nodes.
+    pub fn three_servers() -> Self {
         Self::start(Options {
             agents: 0,
             simulated_nodes: 0,
@@ -109,7 +111,6 @@ impl Cluster {
             arguments,
             environment: Vec::new(),
             up: None,
-            said: Arc::default(),
             _alone: alone,
         }
     }
@@ -144,35 +145,17 @@ impl Cluster {
         how(&mut command);
         command
             .args(&self.arguments)
-            .envs(self.environment.iter().cloned())
-            .stdin(Stdio::null())
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped());
-        let mut child = command.spawn().unwrap();
-        self.said.lock().unwrap().clear();
-        follow(child.stdout.take().unwrap(), self.said.clone());
-        follow(child.stderr.take().unwrap(), self.said.clone());
-        self.up = Some(child);
-        let deadline = Instant::now() + Duration::from_secs(READY_S);
-        while !self.said().lines().any(|line| line.starts_with("ready: ")) {
-            let ended = self.up.as_mut().unwrap().try_wait().unwrap();
-            assert!(
-                ended.is_none(),
-                "reckon up ended with {ended:?}:\n{}",
-                self.said()
-            );
-            assert!(
-                Instant::now() < deadline,
-                "reckon up is not ready after {READY_S} s:\n{}",
-                self.said()
-            );
-            std::thread::sleep(Duration::from_millis(50));
-        }
+            .envs(self.environment.iter().cloned());
+        let log = self.folder.path().join("up.log");
+        fs::write(&log, "").unwrap();
+        self.up
+            .insert(Process::spawn(command, log).on_drop(Signal::SIGTERM))
+            .wait_until_ready();
     }
 
     /// What `up` printed, both streams.
     pub fn said(&self) -> String {
-        self.said.lock().unwrap().clone()
+        fs::read_to_string(self.folder.path().join("up.log")).unwrap_or_default()
     }
 
     pub fn path(&self, name: &str) -> PathBuf {
@@ -201,15 +184,7 @@ impl Cluster {
 
     /// Not yet started.
     pub fn kubectl_command(&self, arguments: &[&str]) -> Command {
-        let kubectl = std::env::var("RECKON_KUBECTL").unwrap_or_else(|_| "kubectl".to_string());
-        let mut command = Command::new(kubectl);
-        // A home of its own, so that no discovery of another cluster is cached.
-        command
-            .env("HOME", self.folder.path())
-            .env("KUBECONFIG", self.kubeconfig())
-            .env_remove("KUBERC")
-            .args(arguments);
-        command
+        kubectl::command(self.folder.path(), &self.kubeconfig(), arguments)
     }
 
     pub fn kubectl_json(&self, arguments: &[&str]) -> Value {
@@ -355,99 +330,40 @@ impl Cluster {
         })
     }
 
-    /// What is not well with its nodes and pods, as far as it still answers. For a test that fails already: it must not panic.
-    fn unwell(&self) -> String {
-        let list = |arguments: &[&str]| -> Value {
-            let mut kubectl = self.kubectl_command(arguments);
-            let output = kubectl
-                .args(["-o", "json", "--request-timeout=5s"])
-                .output();
-            let output = output.map_or_else(|_| Vec::new(), |output| output.stdout);
-            serde_json::from_slice(&output).unwrap_or_default()
-        };
-        let said = unwell::say(
-            &list(&["get", "nodes"]),
-            &list(&["get", "pods", "--all-namespaces"]),
-        );
-        if said.is_empty() {
-            return said;
-        }
-        format!("--- not well:\n{said}")
-    }
-
     /// SIGTERM to `up`, and its end. It must be clean.
     pub fn stop(&mut self) {
-        self.stop_by(self.up_pid(), Signal::SIGTERM);
+        if let Some(mut up) = self.up.take() {
+            let status = up.stop(Signal::SIGTERM);
+            assert!(status.success(), "reckon up ended with {status}");
+        }
     }
 
     /// Ctrl-C where `up_in_foreground` runs.
     pub fn interrupt(&mut self) {
-        self.stop_by(-self.up_pid(), Signal::SIGINT);
-    }
-
-    fn stop_by(&mut self, pid: i32, signal: Signal) {
-        let Some(mut up) = self.up.take() else { return };
-        self.signal(pid, signal);
-        let status = end_of(&mut up, STOP_S);
-        assert!(
-            status.is_some_and(|status| status.success()),
-            "reckon up ended with {status:?}:\n{}",
-            self.said()
-        );
-    }
-
-    /// SIGKILL to `up` itself, which can tell nobody.
-    pub fn kill_up(&mut self) {
         let mut up = self.up.take().unwrap();
-        self.signal(self.up_pid(), Signal::SIGKILL);
-        end_of(&mut up, 10);
+        self.signal(-(up.pid() as i32), Signal::SIGINT);
+        let status = up.wait();
+        assert!(status.success(), "reckon up ended with {status}");
     }
 
-    fn up_pid(&self) -> i32 {
-        fs::read_to_string(self.path("up.lock"))
-            .unwrap()
-            .trim()
-            .parse()
-            .unwrap()
+    /// SIGKILL to `up` itself, which then cannot stop its members.
+    pub fn kill_up(&mut self) {
+        self.up.take().unwrap().kill_9();
     }
 }
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let failed = std::thread::panicking();
-        if let Some(mut up) = self.up.take() {
-            if failed {
-                eprint!("{}", self.unwell());
-            }
-            self.signal(self.up_pid(), Signal::SIGTERM);
-            if end_of(&mut up, STOP_S).is_none() {
-                self.signal(self.up_pid(), Signal::SIGKILL);
-            }
+        if std::thread::panicking() {
+            kubectl::print_unhealthy(self.folder.path(), &self.kubeconfig());
+            let files = fs::read_dir(self.path("")).into_iter().flatten().flatten();
+            let logs = files
+                .map(|file| file.path())
+                .filter(|path| path.extension() == Some("log".as_ref()));
+            logs.for_each(|log| print_end_of(&log));
         }
-        if failed {
-            eprintln!("--- reckon up said:\n{}", self.said());
-            for entry in fs::read_dir(self.folder.path().join("data"))
-                .into_iter()
-                .flatten()
-                .flatten()
-            {
-                if entry
-                    .path()
-                    .extension()
-                    .is_some_and(|extension| extension == "log")
-                {
-                    let text = fs::read_to_string(entry.path()).unwrap_or_default();
-                    let start = (text.len().saturating_sub(SHOWN_LOG)..text.len())
-                        .find(|at| text.is_char_boundary(*at))
-                        .unwrap_or(0);
-                    eprintln!(
-                        "--- the end of {}:\n{}",
-                        entry.path().display(),
-                        &text[start..]
-                    );
-                }
-            }
-        }
+        // Before the directory is deleted.
+        self.up = None;
     }
 }
 
@@ -477,39 +393,20 @@ pub fn run(command: &mut Command, input: &str) -> Output {
     output
 }
 
-/// The first of three free ports in a row, below those that the kernel gives to outgoing connections. Nobody else in this process is given
-/// them: it may take whoever asked a while until he listens.
+/// The first of ten free ports, below those that the kernel gives to outgoing connections. An abstract socket reserves them among all
+/// tests until this process ends, also while their server is down. `launcher.py` follows the same convention.
 pub fn free_ports() -> u16 {
-    static GIVEN: AtomicU16 = AtomicU16::new(0);
-    let seed = std::process::id() as u16 % 3_000 * 3;
-    loop {
-        let first = 20_000 + seed + GIVEN.fetch_add(3, Ordering::Relaxed);
-        if (first..first + 3).all(|port| TcpListener::bind(("127.0.0.1", port)).is_ok()) {
-            return first;
-        }
-    }
+    let reserve = |first: u16| {
+        let name = SocketAddr::from_abstract_name(format!("reckon-test-ports-{first}")).ok()?;
+        std::mem::forget(UnixListener::bind_addr(&name).ok()?);
+        // A listener that tried the port could live on in a child that another thread is starting.
+        let is_free = |port| TcpStream::connect(("127.0.0.1", port)).is_err();
+        (first..first + 10).all(is_free).then_some(first)
+    };
+    (20_000..26_000).step_by(10).find_map(reserve).unwrap()
 }
 
 #[test]
 fn ports_are_given_once() {
     assert_ne!(free_ports(), free_ports());
-}
-
-fn follow(stream: impl Read + Send + 'static, said: Arc<Mutex<String>>) {
-    std::thread::spawn(move || {
-        for line in BufReader::new(stream).lines().map_while(Result::ok) {
-            said.lock().unwrap().push_str(&(line + "\n"));
-        }
-    });
-}
-
-fn end_of(child: &mut Child, limit_s: u64) -> Option<std::process::ExitStatus> {
-    let deadline = Instant::now() + Duration::from_secs(limit_s);
-    while Instant::now() < deadline {
-        if let Some(status) = child.try_wait().unwrap() {
-            return Some(status);
-        }
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    None
 }

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 use http::Method;
 use serde_json::{Value, json};
 
-use crate::api::{Answer, Api};
-use crate::cluster::Cluster;
+use crate::harness::api::{Answer, Api};
+use crate::harness::cluster::Cluster;
 
 const WRITERS: u16 = 6;
 /// No single answer is waited for longer: the next server may be up.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use agent::runtime::images::{build_archive, busybox_image};
 
-use crate::cluster::Cluster;
+use crate::harness::cluster::Cluster;
 
 /// Puts `reckon.test/web:VERSION` where agents import images from.
 pub fn provide(cluster: &Cluster, version: &str) {

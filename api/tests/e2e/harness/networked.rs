@@ -10,9 +10,9 @@ use rcgen::{
 };
 use serde_json::{Value, json};
 
-use crate::cluster::run;
-use crate::hosts::{Host, Hosts};
-use crate::{image, wait};
+use crate::harness::cluster::run;
+use crate::harness::hosts::{Host, Hosts};
+use crate::harness::{image, wait};
 
 /// Makes `/www/cgi-bin/peer`, which answers with the client's address, `get?URL`, which fetches, and `cat?FILE`.
 pub const CGI: &str = r#"mkdir -p "$0/cgi-bin" && cd "$0/cgi-bin" || exit

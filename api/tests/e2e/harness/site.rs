@@ -1,29 +1,22 @@
 //! Machines as directories with a loopback address each, and the commands that run on them.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Command, Output};
 
-use nix::sys::signal::{Signal, kill};
-use nix::unistd::Pid;
+use nix::sys::signal::Signal;
 use serde_json::Value;
 use tempfile::TempDir;
 
-use crate::cluster::{free_ports, reckon, run, said_by};
-use crate::wait;
+use crate::harness::cluster::{free_ports, reckon, run, said_by};
+use crate::harness::process::Process;
+use crate::harness::wait;
 
 /// A temporary directory, outside the checkout, in which all commands run.
 pub struct Site {
     folder: TempDir,
     pub program: PathBuf,
     port: u16,
-}
-
-/// A command that keeps running.
-pub struct Daemon {
-    command: Command,
-    child: Child,
-    log: PathBuf,
 }
 
 impl Site {
@@ -65,24 +58,20 @@ impl Site {
     }
 
     /// `reckon LINE`, with its output in `NAME.log`.
-    pub fn start(&self, name: &str, line: &str) -> Daemon {
+    pub fn start(&self, name: &str, line: &str) -> Process {
         let log = self.path(&format!("{name}.log"));
-        let file = File::create(&log).unwrap();
-        let mut command = self.command(&self.program, line);
-        command
-            .stdin(Stdio::null())
-            .stdout(file.try_clone().unwrap())
-            .stderr(file);
-        let child = command.spawn().unwrap();
-        Daemon {
-            command,
-            child,
-            log,
-        }
+        fs::write(&log, "").unwrap();
+        let is_agent = line.split_whitespace().any(|word| word == "agent");
+        let signal = if is_agent {
+            Signal::SIGUSR1
+        } else {
+            Signal::SIGTERM
+        };
+        Process::spawn(self.command(&self.program, line), log).on_drop(signal)
     }
 
     /// `server-N`, on machine N and in the directory of its name.
-    pub fn server(&self, machine: u8, flags: &str) -> Daemon {
+    pub fn server(&self, machine: u8, flags: &str) -> Process {
         let (name, listen) = (format!("server-{machine}"), self.address(machine));
         let line = format!("server --name {name} --data-dir {name} --listen {listen} {flags}");
         self.start(&name, &line)
@@ -112,7 +101,7 @@ impl Site {
     }
 
     pub fn kubectl(&self, line: &str) -> Output {
-        let kubectl = std::env::var_os("RECKON_KUBECTL").unwrap_or("kubectl".into());
+        let kubectl = crate::harness::kubectl::program();
         run(&mut self.command(Path::new(&kubectl), line), "")
     }
 
@@ -150,44 +139,4 @@ pub fn admin_of(machine: u8) -> String {
 pub fn stdout(output: Output) -> String {
     assert!(output.status.success(), "{}", said_by(&output));
     String::from_utf8(output.stdout).unwrap()
-}
-
-impl Daemon {
-    pub fn log(&self) -> String {
-        fs::read_to_string(&self.log).unwrap_or_default()
-    }
-
-    /// Until one line of the log has all of these parts.
-    pub fn wait_for_line(&self, parts: &[&str]) {
-        wait::until(&format!("{parts:?} in {:?}", self.log), 120, || {
-            let has_all = |line: &str| parts.iter().all(|part| line.contains(part));
-            self.log().lines().any(has_all).then_some(()).ok_or(())
-        });
-    }
-
-    pub fn stop(&mut self, signal: Signal) {
-        if let Ok(None) = self.child.try_wait() {
-            let _ = kill(Pid::from_raw(self.child.id() as i32), signal);
-            let _ = self.child.wait();
-        }
-    }
-
-    /// With the same command line.
-    pub fn start_again(&mut self) {
-        self.child = self.command.spawn().unwrap();
-    }
-}
-
-impl Drop for Daemon {
-    fn drop(&mut self) {
-        if std::thread::panicking() {
-            eprintln!("--- {}:\n{}", self.log.display(), self.log());
-        }
-        let signal = match self.command.get_args().any(|argument| argument == "agent") {
-            // It removes its containers and its containerd.
-            true => Signal::SIGUSR1,
-            false => Signal::SIGTERM,
-        };
-        self.stop(signal);
-    }
 }
