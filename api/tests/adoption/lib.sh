@@ -73,8 +73,7 @@ user() {
 start_kubernetes() {
     start_server
     prepare_kubelet
-    kill "$(<server.pid)"
-    wait "$(<server.pid)"
+    terminate server
     # The last step of the clean-up was to stop that server, and the one before to remove the agent.
     undo=()
     mkdir -p /etc/kubernetes "$dir/var"

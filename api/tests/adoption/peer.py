@@ -1,6 +1,5 @@
 """A real Kubernetes control plane and a mirror of it, on loopback."""
 
-import base64
 import contextlib
 import http.client
 import json
@@ -8,12 +7,15 @@ import os
 import pathlib
 import re
 import signal
-import ssl
 import subprocess
+import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+import launcher
 
 CLUSTER = pathlib.Path(__file__).parents[3] / "simulations/benchmarks/peers/cluster.sh"
 Json = dict[str, Any]
@@ -36,11 +38,7 @@ class Api:
 
     def __init__(self, kubeconfig: pathlib.Path) -> None:
         self.kubeconfig, self.warning, text = kubeconfig, "", kubeconfig.read_text()
-        pem = {name: base64.b64decode(data).decode() for name, data in re.findall(r"([a-z-]+)-data: (\S+)", text)}
-        tls = ssl.create_default_context(cadata=pem["certificate-authority"])
-        with tempfile.NamedTemporaryFile("w") as file:
-            print(pem["client-certificate"] + pem["client-key"], file=file, flush=True)
-            tls.load_cert_chain(file.name)
+        tls = launcher.client_tls(kubeconfig)
         self.connection = http.client.HTTPSConnection(re.findall(r"https://([\d.:]+)", text)[0], context=tls, timeout=90)
         self.used = 0.0
 
@@ -73,19 +71,11 @@ class Peer:
         self.source = Api(pathlib.Path("admin.kubeconfig").resolve())
         self.pids = {name: int(pid) for pid, name in map(str.split, pathlib.Path("pids").read_text().splitlines())}
 
-    def spawn(self, *command: str) -> subprocess.Popen[bytes]:
-        with open(f"{command[0]}.log", "ab") as log:
-            process = self.cleanup.enter_context(subprocess.Popen(command, stdout=log, stderr=log))
-        self.cleanup.callback(process.kill)
-        return process
+    def spawn(self, *command: str, wait: bool = False) -> subprocess.Popen[bytes]:
+        return self.cleanup.enter_context(launcher.running(pathlib.Path(f"{command[0]}.log"), *command, wait=wait, stop_with=signal.SIGKILL))
 
     def start_mirror(self, kubeconfig: str, *flags: str) -> None:
-        log = pathlib.Path("reckon.log")
-        log.touch()
-        starts = log.read_text().count("ready: ")
-        self.process = self.spawn("reckon", "mirror", "--kubeconfig", kubeconfig, *flags)
-        wait_until("the mirror is ready", lambda: log.read_text().count("ready: ") > starts or self.process.poll() is not None, 300)
-        assert self.process.poll() is None, "the mirror has exited"
+        self.process = self.spawn("reckon", "mirror", "--kubeconfig", kubeconfig, *flags, wait=True)
         self.mirror = Api(pathlib.Path("reckon-mirror/admin.kubeconfig").resolve())
         self.catch_up()
 

@@ -1,6 +1,6 @@
 """Runs Kubernetes' end-to-end tests, each in a process of its own, and prints the count by SIG.
 
-Without --phase it chooses the tests, and calls itself under ../with-cluster for each phase that has any. [Serial] tests get a cluster
+Without --phase it chooses the tests, and calls itself under ../launcher.py for each phase that has any. [Serial] tests get a cluster
 of their own, because they wait for all that other tests have left behind.
 """
 
@@ -184,7 +184,7 @@ def main() -> int:
     is_complete = True
     for phase in PHASES:
         if phases[phase] and is_complete and time.time() < until:
-            command = [str(Path(__file__).resolve().parent.with_name("with-cluster")), args.reckon, sys.executable, *sys.argv, f"--phase={phase}", f"--until={until}"]
+            command = [str(Path(__file__).resolve().parent.with_name("launcher.py")), "run", args.reckon, sys.executable, *sys.argv, f"--phase={phase}", f"--until={until}"]
             cluster_logs = args.logs / time.strftime(f"cluster-%Y%m%d-%H%M%S-{phase}")
             is_complete = subprocess.call(command, env=os.environ | {"RECKON_LOGS": str(cluster_logs)}) == 0
     record = Record(args.logs)

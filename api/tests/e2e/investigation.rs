@@ -23,12 +23,12 @@ fn plans_cover_volumes_rights_and_past_changes() {
 #[test]
 fn full_a_hundred_random_plans_come_true() {
     let (cluster, script) = (
-        format!("{TESTS}/with-cluster"),
+        format!("{TESTS}/launcher.py"),
         format!("{TESTS}/investigation/random_plans.py"),
     );
     let mut command = std::process::Command::new(cluster);
     command
-        .args([reckon(), &script, reckon(), "1", "100"])
+        .args(["run", reckon(), &script, reckon(), "1", "100"])
         .env("RECKON_UP", "--servers 1 --agents 0 --simulated-nodes 4");
     assert!(command.status().unwrap().success());
 }

@@ -19,6 +19,7 @@ pub fn passes(script: &str, arguments: &[&str]) {
     });
     command.arg(Path::new(TESTS).join(script)).args(arguments);
     command.envs([("HOME", folder.path()), ("RECKON_LOGS", folder.path())]);
+    command.env("PYTHONDONTWRITEBYTECODE", "1");
     let output = run(&mut command, "");
     println!("{}", said_by(&output));
     assert!(
@@ -36,4 +37,9 @@ fn the_conformance_runner_passes_its_tests() {
 #[test]
 fn the_fetcher_and_the_test_runner_pass_their_tests() {
     passes("../../.ci/tools_test.py", &[]);
+}
+
+#[test]
+fn the_scripts_launcher_passes_its_tests() {
+    passes("launcher_test.py", &[]);
 }

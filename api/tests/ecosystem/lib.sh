@@ -46,10 +46,15 @@ pod() {
         spec: ({terminationGracePeriodSeconds: 1, containers: [{name: "main", $image, imagePullPolicy: "Never"}]} | '"${2:-.}"')}' | kubectl create -f -
 }
 
+# launch NAME COMMAND…: runs it in the background until `terminate NAME [SIGNAL]` or the end, with the files $dir/NAME.{log,pid}.
+launch() {
+    "$repository/api/tests/launcher.py" start "$dir/$1" "${@:2}"
+    later terminate "$1"
+}
+terminate() { "$repository/api/tests/launcher.py" stop "$dir/$1" "${@:2}"; }
+
 start_server() {
-    "$reckon" server --init --name server --data-dir "$dir/server" "${server_flags[@]}" &>>"$dir/server.log" &
-    echo $! >"$dir/server.pid"
-    later "kill $!; wait $!"
+    launch server "$reckon" server --init --name server --data-dir "$dir/server" "${server_flags[@]}"
     expect 'the server starts' token ls "$dir/server"
     expect 'the default account exists' '^default$' field serviceaccount/default .metadata.name
 }
@@ -65,12 +70,11 @@ separate_node() {
 
 agent_flags=(--server https://192.0.2.1:6443 --token-file "$dir/server/agent-token" --name node --data-dir "$dir/agent" --images "$dir/images")
 start_agent() {
-    [ -e "$dir/agent.log" ] || later 'stop_agent; remove_agent'
-    "${on_node[@]}" "$reckon" agent "${agent_flags[@]}" &>>"$dir/agent.log" &
-    agent=$!
+    [ -e "$dir/agent.log" ] || later remove_agent
+    launch agent "${on_node[@]}" "$reckon" agent "${agent_flags[@]}"
     ready node/node
 }
-stop_agent() { [ -z "$agent" ] || { kill "$agent"; wait "$agent"; agent=; }; }
+stop_agent() { terminate agent; }
 remove_agent() { "${on_node[@]}" "$reckon" agent "${agent_flags[@]}" --remove; }
 
 # Prepares what kubelet-node needs. The server must be running.

@@ -35,16 +35,15 @@ app() {
         | {apiVersion: "v1", metadata: {name: "web", $namespace}} + .]}' | as founder create -f - >/dev/null
 }
 
-# simulate COUNT: starts the simulated nodes spare-1 and so on, in the process $spare.
+# simulate COUNT: starts the simulated nodes spare-1 and so on, as the process `spare`.
 simulate() {
     reckon kubeconfig --user spare --group system:simulated-nodes >"$dir/spare.kubeconfig"
     local part
     for part in certificate-authority client-certificate client-key; do
         kubectl --kubeconfig "$dir/spare.kubeconfig" config view --raw --minify -o "jsonpath={..$part-data}" | base64 -d >"$dir/$part"
     done
-    "$reckon" agent --simulated "$1" --name spare --server https://127.0.0.1:6443 \
-        --ca "$dir/certificate-authority" --cert "$dir/client-certificate" --key "$dir/client-key" &>>"$dir/spare.log" &
-    spare=$!
-    later "kill -9 $spare"
+    launch spare "$reckon" agent --simulated "$1" --name spare --server https://127.0.0.1:6443 \
+        --ca "$dir/certificate-authority" --cert "$dir/client-certificate" --key "$dir/client-key"
+    later terminate spare KILL
     ready "node/spare-$1"
 }

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Plans random changes, makes them on simulated nodes, and compares the counts: random_plans.py RECKON SEED CHANGES.
 
-It runs under with-cluster, with four simulated nodes. All pods ask for the same CPU, so the counts of pods do not depend on ties.
+It runs under launcher.py, with four simulated nodes. All pods ask for the same CPU, so the counts of pods do not depend on ties.
 """
 import collections
 import json

@@ -1,17 +1,18 @@
 """A cluster on the released data, and a record of its answers in which values that vary between runs are replaced by their meaning."""
 
-import base64
 import contextlib
 import http.client
 import json
 import re
-import ssl
-import subprocess
+import sys
 import time
 from collections.abc import Callable
 from datetime import datetime
 from pathlib import Path
 from typing import Any
+
+sys.path.append(str(Path(__file__).resolve().parents[1]))
+import launcher
 
 # The released membership has this port.
 PORT = 27443
@@ -23,29 +24,18 @@ class Session(contextlib.ExitStack):
         super().__init__()
         self.program, self.folder, self.started = program, folder, time.time()
         self.last_released: int = json.loads((folder / "expected.json").read_text())["last"]
-        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
         # Texts that differ in each run, with the names under which they are recorded.
         self.aliases = {str(folder): "<folder>"}
         self.records: list[tuple[str, Any, list[str]]] = []
 
-    def spawn(self, command: str, *flags: str) -> Path:
-        log = self.folder / f"{command}.out"
-        with log.open("w") as output:
-            process = subprocess.Popen([self.program, command, *flags], stdout=output, stderr=output)
-        self.callback(process.wait, 100)
-        self.callback(process.terminate)
-        return log
+    def spawn(self, command: str, *flags: str) -> None:
+        self.enter_context(launcher.running(self.folder / f"{command}.out", self.program, command, *flags))
 
     def start(self) -> None:
         # The nodes have no agents and must stay ready. A busy machine must not cause an election.
         flags = ["--agents=0", f"--api-port={PORT}", "--disk-reserve=104857600", "--node-grace=1h", "--election-timeout=1500ms"]
-        log = self.spawn("up", f"--data-dir={self.folder}", f"--archive=file://{self.folder}/archive", *flags)
-        said = until(log.read_text, lambda text: "ready: " in text or "error: " in text)
-        assert "ready: " in said, said
-        pems = re.findall(r"client-\w+-data: (\S+)", (self.folder / "admin.kubeconfig").read_text())
-        (self.folder / "admin.pem").write_bytes(b"".join(map(base64.b64decode, pems)))
-        self.tls.load_cert_chain(self.folder / "admin.pem")
-        self.tls.load_verify_locations(self.folder / "pki/ca.crt")
+        self.spawn("up", f"--data-dir={self.folder}", f"--archive=file://{self.folder}/archive", *flags)
+        self.tls = launcher.client_tls(self.folder / "admin.kubeconfig")
         for name in ["ca.crt", "ca.key"]:
             self.aliases[(self.folder / "pki" / name).read_text()] = f"<{name}>"
 

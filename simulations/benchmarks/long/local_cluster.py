@@ -1,18 +1,18 @@
 """Three servers and simulated nodes on this machine, and a client for them."""
 
-import base64
 import contextlib
 import http.client
 import json
 import pathlib
-import re
-import ssl
-import subprocess
+import sys
 import tempfile
 import threading
 import time
 from collections.abc import Callable, Iterator
 from typing import Any
+
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
+import launcher
 
 SERVERS = range(3)
 FIRST_PORT = 26543
@@ -23,10 +23,7 @@ class Cluster:
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
         self.kubeconfig = folder / "admin.kubeconfig"
-        pem = {name: base64.b64decode(data).decode() for name, data in re.findall(r"([a-z-]+)-data: (\S+)", self.kubeconfig.read_text())}
-        (folder / "client.pem").write_text(pem["client-certificate"] + pem["client-key"])
-        self.tls = ssl.create_default_context(cadata=pem["certificate-authority"])
-        self.tls.load_cert_chain(folder / "client.pem")
+        self.tls = launcher.client_tls(self.kubeconfig)
         self.connections: dict[tuple[int, int], tuple[http.client.HTTPSConnection, float]] = {}
 
     def connect(self, server: int) -> http.client.HTTPSConnection:
@@ -62,13 +59,8 @@ class Cluster:
 def start(program: str, nodes: int) -> Iterator[Cluster]:
     with tempfile.TemporaryDirectory() as folder:
         flags = ["--agents=0", f"--simulated-nodes={nodes}", f"--api-port={FIRST_PORT}", "--no-restart"]
-        with subprocess.Popen([program, "up", "--data-dir", folder, *flags], stdout=subprocess.PIPE, text=True) as up:
-            try:
-                if not any(line.startswith("ready: ") for line in up.stdout or ()):
-                    raise RuntimeError("reckon up did not get ready")
-                yield Cluster(pathlib.Path(folder))
-            finally:
-                up.terminate()
+        with launcher.up(program, pathlib.Path(folder), *flags):
+            yield Cluster(pathlib.Path(folder))
 
 
 def wait_until(what: str, holds: Callable[[], bool], seconds: float = 600) -> None:

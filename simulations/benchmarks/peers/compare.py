@@ -6,6 +6,9 @@ Reckon has three servers. A ratio above 1 means that Reckon is better.
 """
 import argparse, contextlib, json, os, pathlib, statistics, subprocess, sys, tempfile, time
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
+import launcher
+
 HERE = pathlib.Path(__file__).resolve().parent
 # (row, kubebench arguments, field, whether more is better)
 LOADS = {
@@ -56,15 +59,8 @@ def kubernetes(folder):
 
 @contextlib.contextmanager
 def reckon(folder, program):
-    up = subprocess.Popen([program, "up", "--data-dir", folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h"],
-                          stdout=subprocess.PIPE, stderr=subprocess.DEVNULL, text=True)
-    try:
-        if not any(line.startswith("ready: ") for line in up.stdout):
-            sys.exit("reckon up did not get ready")
+    with launcher.up(str(program), folder, "--agents", "0", "--api-port", "26543", "--node-grace", "1h"):
         yield [file.read_text().strip() for file in folder.glob("server-*.pid")]
-    finally:
-        up.terminate()
-        up.wait(30)
 
 
 def resident_mb(pids):

@@ -1,29 +1,37 @@
 // A real cluster for the browser: `reckon up`, kubectl, and `reckon console` as any user.
 
-import { type ChildProcess, execFileSync, spawn } from "node:child_process";
+import { type ChildProcess, execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { promisify } from "node:util";
 
 const RECKON = process.env.RECKON_PROGRAM ?? "reckon";
 const KUBECTL = process.env.RECKON_KUBECTL ?? "kubectl";
+/** Playwright runs in the package's folder. */
+const LAUNCHER = "../../tests/launcher.py";
 
 export class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), "reckon-console-"));
   readonly kubeconfig = join(this.folder, "data/admin.kubeconfig");
-  /** Below the ports that the kernel gives to outgoing connections. */
-  readonly port = 20_000 + Math.floor(Math.random() * 10_000);
-  readonly server = `https://127.0.0.1:${this.port}`;
+  /** The first server's URL, once the cluster has started. */
+  server = "";
   private readonly children: ChildProcess[] = [];
 
   async start(flags: string[]) {
-    await this.spawn(["up", "--data-dir", join(this.folder, "data"), "--api-port", String(this.port), ...flags], /^ready: /m);
+    await this.launcher("start", RECKON, "up", "--data-dir", join(this.folder, "data"), "--api-port=free", ...flags);
+    this.server = this.kubectl("config view --minify -o jsonpath={..server}");
   }
 
   async stop() {
     for (const child of this.children.toReversed()) await stop(child);
+    if (this.server) await this.launcher("stop");
     rmSync(this.folder, { recursive: true, force: true });
+  }
+
+  private launcher(verb: "start" | "stop", ...command: string[]) {
+    return promisify(execFile)(LAUNCHER, [verb, join(this.folder, "up"), ...command]);
   }
 
   /** Resolves with the first text of the output that matches. */
