@@ -48,7 +48,6 @@ RELEASE_PGO := $(CARGO_TARGET_DIR)/optimized/reckon
 CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 # Flags for `reckon up`: make up ARGS='--agents 0 --simulated-nodes 100'
 ARGS :=
-AGENTLESS := $(filter --agents=0,$(subst --agents 0,--agents=0,$(ARGS)))
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up test test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
@@ -94,11 +93,11 @@ help:
 	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
 	@echo "make clean             remove what was built from this clone ($(CARGO_TARGET_DIR))"
 
-# The tutorial finds kubectl beside the program.
-up: $(if $(AGENTLESS),,packages-run) build
-	@$(if $(AGENTLESS),,$(FETCH) containerd)
-	@$(FETCH) kubectl && ln -sfr "$$(command -v kubectl)" $(dir $(RECKON))kubectl || echo "starting without kubectl"
-	@$(if $(AGENTLESS),,$(SUDO) env PATH="$$PATH:/usr/sbin:/sbin") $(RECKON) up $(ARGS)
+up:
+	@.ci/up $(RECKON) $(ARGS)
+
+demo: build
+	@examples/demo $(RECKON)
 
 test: build-tests
 	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
@@ -254,9 +253,6 @@ bench-console: release tools
 packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release: packages-%:
 	@.ci/packages $*
 
-# Asks for the password once, and keeps it valid until make ends, because a test cannot ask.
+# A test cannot ask for the password.
 sudo:
-ifneq ($(SUDO),)
-	@sudo -n true 2>/dev/null || { echo "sudo: containers and network namespaces need root"; sudo -v; }
-	@while kill -0 $$PPID && sudo -n true; do sleep 50; done >/dev/null 2>&1 &
-endif
+	@.ci/sudo $$PPID 'containers and network namespaces need root'

@@ -53,6 +53,7 @@ mod limits;
 mod log_format;
 mod logs;
 mod machine;
+mod make_up;
 mod manifests_directory;
 mod members;
 mod monitoring;

@@ -2,9 +2,9 @@
 
 use std::net::IpAddr;
 use std::path::Path;
+use std::process::Command;
 
 use anyhow::{Context, Result, bail};
-use nix::unistd::geteuid;
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::port;
@@ -53,11 +53,6 @@ pub async fn check(request: &Request, root: &Path) -> Result<ClusterLayout> {
         recorded.service_cidr.as_deref(),
     )?;
     if request.agents > 0 {
-        if !geteuid().is_root() {
-            bail!(
-                "agents need root to run containers: run 'sudo reckon up …', or start without agents with --agents 0"
-            );
-        }
         agents()?;
     }
     orphans::wait_for_exit(root).await?;
@@ -133,8 +128,22 @@ fn resolve_layout(request: &Request, recorded: Option<ClusterLayout>) -> Result<
 
 /// What the machine must have for containers.
 fn agents() -> Result<()> {
-    agent::preflight()
-        .context("this machine cannot run containers (use --agents 0 to start without agents)")
+    const INSTEAD: &str = "start simulated nodes with --agents 0 --simulated-nodes 3";
+    let check = Command::new("/bin/sh")
+        .args(["-c", include_str!("check-containers.sh")])
+        .output();
+    let check = check.context("failed to check whether this machine can run containers")?;
+    let reason = match check.status.code() {
+        Some(0) => match agent::preflight() {
+            Ok(()) => return Ok(()),
+            Err(error) => error.to_string(),
+        },
+        Some(2) => {
+            bail!("agents need root to run containers: run 'sudo reckon up …', or {INSTEAD}")
+        }
+        _ => String::from_utf8_lossy(&check.stdout).trim().to_owned(),
+    };
+    bail!("this machine cannot run containers ({reason}): {INSTEAD}")
 }
 
 #[cfg(test)]
