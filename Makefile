@@ -20,6 +20,8 @@ export RECKON_CACHE := $(CACHE)
 # shown in the clone as `target`, where one looks for it. A new one begins with others' packages from another clone's (`.ci/target`).
 export CARGO_TARGET_DIR := $(CACHE)/target/$(shell printf %s '$(CURDIR)' | cksum | cut -d' ' -f1)
 export ROCKSDB_STATIC := 1
+# Plain cargo leaves the console out if npm is missing.
+export RECKON_CONSOLE ?= on
 # Where .ci/fetch puts the tools.
 export PATH := $(CACHE)/bin:$(subst $(CACHE)/bin:,,$(PATH))
 # Each test runs in its package's folder.

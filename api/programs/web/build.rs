@@ -1,6 +1,7 @@
 //! Bundles `ui/` with npm, and writes `assets.rs`, the table of files that the binary embeds.
 //!
-//! It works on a copy in `OUT_DIR`, because `cargo install` must not change its sources. `RECKON_CONSOLE=off` builds without npm.
+//! It works on a copy in `OUT_DIR`, because `cargo install` must not change its sources.
+//! Without npm it leaves the console out, unless `RECKON_CONSOLE` is `on`. `off` always does.
 
 use flate2::Compression;
 use flate2::write::GzEncoder;
@@ -45,6 +46,9 @@ fn build() -> Result<()> {
     let mut table = String::new();
     match env::var("RECKON_CONSOLE").unwrap_or_default().as_str() {
         "off" => {}
+        "" if Command::new("npm").arg("--version").output().is_err() => println!(
+            "cargo:warning=npm was not found, so the web console is left out. To include it, install npm and build with RECKON_CONSOLE=on"
+        ),
         "" | "on" => {
             bundle(&out)?;
             for (folder, name, content_type) in FILES {
@@ -53,6 +57,15 @@ fn build() -> Result<()> {
         }
         other => return Err(format!("RECKON_CONSOLE must be on or off, not {other:?}").into()),
     }
+    println!("cargo:rustc-check-cfg=cfg(without_console)");
+    if table.is_empty() {
+        println!("cargo:rustc-cfg=without_console");
+    }
+    // For the test of this script.
+    println!(
+        "cargo:rustc-env=BUILD_SCRIPT={}",
+        env::current_exe()?.display()
+    );
     Ok(fs::write(out.join("assets.rs"), format!("&[{table}]"))?)
 }
 

@@ -27,7 +27,7 @@ struct Asset {
     gzip: &'static [u8],
 }
 
-/// Empty in a build with `RECKON_CONSOLE=off`.
+/// Empty in a build without the console.
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
 /// An OpenID Connect provider at which the console is registered as a public client.
@@ -95,7 +95,7 @@ impl Site {
             Some(asset) => asset.response(headers),
             None if ASSETS.is_empty() => text(
                 StatusCode::NOT_FOUND,
-                "this program was built without the console (RECKON_CONSOLE=off)",
+                "this program was built without the console (npm was missing, or RECKON_CONSOLE=off was set)",
             ),
             None => text(StatusCode::NOT_FOUND, "the console has no such file"),
         };
@@ -158,6 +158,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(without_console, ignore = "the console is left out")]
     fn paths_below_console_get_a_file_and_the_policy() {
         let site = Site::of_server(None);
         for (method, path, expected) in [
@@ -193,6 +194,7 @@ mod tests {
     }
 
     #[test]
+    #[cfg_attr(without_console, ignore = "the console is left out")]
     fn a_file_is_compressed_and_revalidated() {
         let (site, path) = (Site::of_proxy(None), "/console/console.js");
         let mut headers = HeaderMap::new();
