@@ -35,8 +35,9 @@ WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb-prebuilt) && export ROCKSDB
 WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR &&
 COMMA := ,
 WAIVED := $(subst $(COMMA), ,$(RECKON_SKIP))
-WITH_RELEASED := $(if $(filter released,$(WAIVED)),,RECKON_RELEASED=$$(packaging/build-commit 242065c4) && \
-	RECKON_RELEASED_0_1=$$(packaging/build-commit b235368) && export RECKON_RELEASED RECKON_RELEASED_0_1 &&)
+RELEASES := 0_3=ba7ad3fa 0_2=242065c4 0_1=b235368
+WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); do \
+	program=$$(packaging/build-commit "$$(cut -d= -f2 <<<"$$release")") || exit; export "RECKON_RELEASED_$${release%=*}=$$program"; done &&)
 WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
 FETCH := .ci/fetch >/dev/null
 # The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.

@@ -1,4 +1,4 @@
-//! A running cluster of each release is upgraded one process at a time, and no pod restarts. The own API answers as 0.2 did.
+//! A running cluster of each release is upgraded one process at a time, and no pod restarts. The own API answers as the releases did.
 
 mod load;
 mod page;
@@ -8,10 +8,11 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 
-use crate::harness::cluster::{alone, reckon};
+use crate::harness::cluster::reckon;
 use crate::harness::hosts::succeed;
 use crate::harness::networked::{Networked, becomes, pod};
 use crate::harness::wait;
+use crate::script::passes;
 
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
@@ -20,13 +21,21 @@ const NODES: [&str; 3] = ["node-1", "node-2", "node-3"];
 enum Release {
     V0_1,
     V0_2,
+    V0_3,
 }
 
 impl Release {
+    fn program(self) -> Option<String> {
+        let number = self.name()[..3].replace('.', "_");
+        prerequisites::build("released", &format!("RECKON_RELEASED_{number}"))
+    }
+
+    /// As `reckon upgrade status` shows it.
     fn name(self) -> &'static str {
         match self {
             Self::V0_1 => "0.1",
             Self::V0_2 => "0.2",
+            Self::V0_3 => "0.3.0",
         }
     }
 
@@ -35,35 +44,40 @@ impl Release {
         match self {
             Self::V0_1 => 2,
             Self::V0_2 => 5,
+            Self::V0_3 => 7,
         }
     }
 }
 
 #[test]
+fn every_field_of_the_own_api_is_as_in_0_3() {
+    passes("own_api/check.py", &["0.3", reckon()]);
+}
+
+#[test]
 fn every_field_of_the_own_api_is_as_in_0_2() {
-    let _alone = alone();
-    let check = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/own_api/check.py");
-    print!(
-        "{}",
-        succeed(Command::new("python3").args(["-B", check, reckon()]), "")
-    );
+    passes("own_api/check.py", &["0.2", reckon()]);
+}
+
+#[test]
+fn full_a_cluster_of_0_3_is_upgraded_one_process_at_a_time() {
+    upgrade(Release::V0_3);
 }
 
 #[test]
 fn full_a_cluster_of_0_2_is_upgraded_one_process_at_a_time() {
-    if let Some(program) = prerequisites::build("released", "RECKON_RELEASED") {
-        upgrade(Release::V0_2, &program);
-    }
+    upgrade(Release::V0_2);
 }
 
 #[test]
 fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
-    if let Some(program) = prerequisites::build("released", "RECKON_RELEASED_0_1") {
-        upgrade(Release::V0_1, &program);
-    }
+    upgrade(Release::V0_1);
 }
 
-fn upgrade(release: Release, released: &str) {
+fn upgrade(release: Release) {
+    let Some(released) = &release.program() else {
+        return;
+    };
     let cluster = Networked::new(&[SERVERS, NODES].concat());
     let [a, b] = start_released(&cluster, release, released, |_| released.to_owned());
     commands_work(&cluster, reckon());
@@ -82,7 +96,7 @@ fn upgrade(release: Release, released: &str) {
             // The leader considers raising the level every five seconds.
             std::thread::sleep(std::time::Duration::from_secs(7));
             assert_eq!(level(&cluster), release.level());
-            versions_become(&cluster, [true, true, false]);
+            versions_become(&cluster, release, [true, true, false]);
         }
         cluster.hosts.host(name).stop("reckon", "TERM");
         if name.starts_with("server") {
@@ -99,7 +113,7 @@ fn upgrade(release: Release, released: &str) {
         assert_eq!(self::containers(&cluster), containers, "after {name}");
     }
 
-    versions_become(&cluster, [true; 3]);
+    versions_become(&cluster, release, [true; 3]);
     commands_work(&cluster, released);
     wait::until("the newest log level", 60, || {
         let level = level(&cluster);
@@ -123,7 +137,7 @@ fn upgrade(release: Release, released: &str) {
     let names = "--output=jsonpath={.items[*].involvedObject.name}";
     let colliding = match release {
         Release::V0_1 => "node-1 node-3",
-        Release::V0_2 => "",
+        Release::V0_2 | Release::V0_3 => "",
     };
     becomes("the nodes with a collision", colliding, || {
         cluster.hosts.kubectl(&[&events[..], &[names]].concat())
@@ -157,14 +171,14 @@ fn upgrade(release: Release, released: &str) {
 }
 
 /// Returns the addresses of the pods `a` on the first node and `b` on the second. With 0.1, the third node has the first one's
-/// pod CIDR, as two of its agents can choose. With 0.2, Secrets are encrypted. `program` gives what starts a host's process.
+/// pod CIDR, as two of its agents can choose. From 0.2 on, Secrets are encrypted. `program` gives what starts a host's process.
 fn start_released(
     cluster: &Networked,
     release: Release,
     released: &str,
     program: impl Fn(&str) -> String,
 ) -> [String; 2] {
-    if release == Release::V0_2 {
+    if release != Release::V0_1 {
         let key = cluster.hosts.path("secrets.key");
         succeed(
             Command::new(released).args(["secrets", "new-key"]).arg(key),
@@ -273,9 +287,13 @@ fn commands_work(cluster: &Networked, program: &str) {
     }
 }
 
-/// Only an upgraded server reports its version and commit.
-fn versions_become(cluster: &Networked, upgraded: [bool; 3]) {
-    let expected = upgraded.map(|is| json!([is.then_some(env!("CARGO_PKG_VERSION")), is]));
+/// A server before 0.3 reports neither its version nor its commit.
+fn versions_become(cluster: &Networked, release: Release, upgraded: [bool; 3]) {
+    let expected = upgraded.map(|is_upgraded| match (is_upgraded, release) {
+        (true, _) => json!([env!("CARGO_PKG_VERSION"), true]),
+        (false, Release::V0_3) => json!([release.name(), true]),
+        (false, Release::V0_1 | Release::V0_2) => json!([null, false]),
+    });
     for line in ["status", "member list"] {
         becomes(line, &json!(expected).to_string(), || {
             let answer = json_of(cluster, line);
@@ -297,7 +315,7 @@ fn secret_is_shared(cluster: &Networked, release: Release, step: &str) {
             assert_eq!(cluster.eventually(&Vec::from_iter(get.split(' '))), "dg==");
         }
     }
-    if release == Release::V0_2 {
+    if release != Release::V0_1 {
         let status = json_of(cluster, "secrets status");
         assert_eq!(status["state"], "on", "{status}");
         assert_eq!(status["unencryptedSecrets"], 0, "{status}");

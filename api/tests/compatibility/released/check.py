@@ -63,6 +63,11 @@ def main():
             key = old / "pki/secrets.key"
             with_key = ["--secrets-key-file", key] if key.exists() else []
             run(reckon, "restore", "--from", f"file://{old}/backup", "--data-dir", new / "server-1", *with_key)
+            if (old / "pki/recovery.key").exists():
+                recovered = pathlib.Path(scratch, "recovered")
+                run(reckon, "recover", "--from", f"file://{old}/backup", "--recovery-key-file", old / "pki/recovery.key", "--data-dir", recovered / "server-1")
+                with cluster(reckon, recovered, "--servers", "1") as env:
+                    compare(reckon, env, expected)
             with cluster(reckon, old) as env:
                 objects = compare(reckon, env, expected)
             with cluster(reckon, new, "--servers", "1") as env:

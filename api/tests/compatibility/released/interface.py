@@ -7,7 +7,8 @@ def interface(program, command=()):
     text = subprocess.run([program, *command, "--help"], capture_output=True, text=True, timeout=20).stdout.split("\nExamples:")[0]
     for short, long in re.findall(r"(?m)^ {2,6}(?:(-\w), )?(--[\w-]+)", text):
         yield from (" ".join([*command, flag]) for flag in (short, long) if flag)
-    if listed := re.search(r"(?ms)^Commands:\n(.*?)\n\n", text):
+    # The top level groups its commands under several headings.
+    if listed := re.search(r"(?ms)^Commands:\n(.*?)\n\n" if command else r"(?ms)^Usage:(.*?)^Options:", text):
         for name in re.findall(r"(?m)^  ([a-z][\w-]*)", listed[1]):
             if name != "help":
                 yield from interface(program, (*command, name))

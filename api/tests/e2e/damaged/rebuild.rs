@@ -372,7 +372,7 @@ fn full_the_check_keeps_to_its_rate_and_continues_after_kill_9() {
 
 #[test]
 fn full_a_damaged_leader_among_servers_of_0_2_hands_over_and_asks_for_an_upgrade() {
-    let Some(program) = prerequisites::build("released", "RECKON_RELEASED") else {
+    let Some(program) = prerequisites::build("released", "RECKON_RELEASED_0_2") else {
         return;
     };
     let mut cluster = prepare(&[&CHECKED[..], &["--max-level=5", "--no-restart"]].concat());

@@ -1,4 +1,4 @@
-//! Carries out docs/operate/upgrade.md on a cluster of 0.2: upgrade, roll back, upgrade again and finish, under writes.
+//! Carries out docs/operate/upgrade.md on a released cluster: upgrade, roll back, upgrade again and finish, under writes.
 
 use std::process::Command;
 
@@ -15,19 +15,38 @@ use crate::harness::wait;
 const WRITES_TO_COMPACT: usize = 1_200;
 
 #[test]
+fn full_a_cluster_of_0_3_is_upgraded_rolled_back_and_finished() {
+    upgrade_and_roll_back(Release::V0_3);
+}
+
+#[test]
 fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED") else {
+    upgrade_and_roll_back(Release::V0_2);
+}
+
+fn upgrade_and_roll_back(release: Release) {
+    let Some(released) = release.program() else {
         return;
     };
+    let (old_level, newest) = (
+        release.level(),
+        u64::from(eventstore::MAX_SUPPORTED_VERSION),
+    );
+    let raises_level = old_level < newest;
+    let last_step = if raises_level { "finish" } else { "none" };
     let cluster = Networked::new(&[SERVERS, NODES].concat());
     let archive = format!("file://{}", cluster.hosts.path("archive").display());
     let settings = format!("archive = '{archive}'\nsnapshot-log-bytes = '128Ki'\n");
     let page = Page::install(&cluster, &released, &settings);
     let unit = |name: &str| page.unit(name);
-    let [a, b] = start_released(&cluster, Release::V0_2, &released, unit);
+    let [a, b] = start_released(&cluster, release, &released, unit);
     cluster.hosts.apply(&only_a_reaches_b().to_string());
     let before = containers(&cluster);
     let load = Load::start(&cluster);
+    let status_becomes = |versions: &str, next: &str| {
+        let versions = versions.replace("OLD", release.name());
+        upgrade_status_becomes(&cluster, &format!("{old_level} {versions} {next}"));
+    };
     let check = |stage: &str| {
         load.wait_for(50);
         load.check_present(&cluster);
@@ -35,30 +54,37 @@ fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
         assert_eq!(containers(&cluster), before, "{stage}");
     };
 
-    upgrade_status_becomes(&cluster, "5 0.2 0.2 0.2 0.2 0.2 0.2 upgradeServers");
-    finish_is_refused(&cluster, "a release before 0.3");
+    status_becomes("OLD OLD OLD OLD OLD OLD", "upgradeServers");
+    if release == Release::V0_2 {
+        finish_is_refused(&cluster, "a release before 0.3");
+    }
     page.follow("1. Back up");
     // The page's other way to set the flag, which 0.2 refuses.
     page.use_configuration_key("server-3");
     page.follow_on("2. Upgrade the servers", &SERVERS[..1]);
-    upgrade_status_becomes(&cluster, "5 NEW 0.2 0.2 0.2 0.2 0.2 upgradeServers");
-    finish_is_refused(&cluster, "server-2 supports log levels up to 5");
+    status_becomes("NEW OLD OLD OLD OLD OLD", "upgradeServers");
+    if raises_level {
+        finish_is_refused(
+            &cluster,
+            &format!("server-2 supports log levels up to {old_level}"),
+        );
+    }
     page.follow_on("2. Upgrade the servers", &SERVERS[1..]);
-    upgrade_status_becomes(&cluster, "5 NEW NEW NEW 0.2 0.2 0.2 upgradeAgents");
+    status_becomes("NEW NEW NEW OLD OLD OLD", "upgradeAgents");
     page.follow("3. Upgrade the agents");
-    upgrade_status_becomes(&cluster, "5 NEW NEW NEW NEW NEW NEW finish");
+    status_becomes("NEW NEW NEW NEW NEW NEW", last_step);
     load.wait_for(WRITES_TO_COMPACT);
     check("upgraded");
-    assert_eq!(level(&cluster), 5);
-    let started_by_0_3 = container_of(&cluster, "upgraded");
+    assert_eq!(level(&cluster), old_level);
+    let started_by_new_agent = container_of(&cluster, "upgraded");
 
-    // 0.2 then replays a log that 0.3 wrote, and finds what a crash leaves.
+    // The release then replays a log that this program wrote, and finds what a crash leaves.
     cluster.hosts.host("server-1").stop("reckon", "KILL");
     page.follow("Roll back");
-    upgrade_status_becomes(&cluster, "5 0.2 0.2 0.2 0.2 0.2 0.2 upgradeServers");
+    status_becomes("OLD OLD OLD OLD OLD OLD", "upgradeServers");
     load.wait_for(WRITES_TO_COMPACT);
     check("rolled-back");
-    assert_eq!(container_of(&cluster, "upgraded"), started_by_0_3);
+    assert_eq!(container_of(&cluster, "upgraded"), started_by_new_agent);
     cluster.eventually(&["delete", "pod", "upgraded", "--ignore-not-found"]);
     for line in ["verify", &format!("backup verify --from {archive}")] {
         super::command(&cluster, &released, line);
@@ -66,10 +92,14 @@ fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
 
     page.follow("2. Upgrade the servers");
     page.follow("3. Upgrade the agents");
-    upgrade_status_becomes(&cluster, "5 NEW NEW NEW NEW NEW NEW finish");
+    status_becomes("NEW NEW NEW NEW NEW NEW", last_step);
     let said = page.follow("4. Finish");
-    assert!(said.contains("There is no way back"), "{said}");
-    let newest = eventstore::MAX_SUPPORTED_VERSION;
+    let outcome = if raises_level {
+        "There is no way back"
+    } else {
+        "nothing changed"
+    };
+    assert!(said.contains(outcome), "{said}");
     upgrade_status_becomes(&cluster, &format!("{newest} NEW NEW NEW NEW NEW NEW none"));
     check("finished");
     println!("{} writes were acknowledged", load.finish(&cluster));
@@ -78,7 +108,11 @@ fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
     let server = cluster.hosts.host("server-1");
     server.stop("reckon", "TERM");
     cluster.start_server("server-1", &released);
-    wait::until("0.2 to refuse the data", 60, || {
+    if !raises_level {
+        cluster.eventually(&["--context=server-1", "get", "pod", "finished"]);
+        return;
+    }
+    wait::until("the release to refuse the data", 60, || {
         (!server.is_running("reckon"))
             .then_some(())
             .ok_or("it runs")

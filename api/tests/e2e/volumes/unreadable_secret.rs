@@ -76,7 +76,7 @@ fn full_a_lost_key_stops_only_the_pods_that_need_a_secret() {
 
 #[test]
 fn full_a_lost_key_stops_only_those_pods_of_a_released_agent() {
-    if let Some(released) = prerequisites::build("released", "RECKON_RELEASED") {
+    if let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_2") {
         lose_the_key(&released);
     }
 }
