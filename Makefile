@@ -1,7 +1,7 @@
-# Two commands for everyone: `make up` and `make test`. Each installs what is missing from the distribution, builds, and runs.
+# Three commands for everyone: `make up`, `make demo` and `make test`. Each installs what is missing from the distribution, builds, and runs.
 #
 # The build cache is outside the clone, so that all clones share RocksDB and a fresh clone in the same place builds quickly. Everything is
-# built as the calling user; agents and the tests' network namespaces take root, through sudo. docs/internals/development.md has the details.
+# built as the calling user; only agents and the system tests take root, through sudo. docs/internals/development.md has the details.
 
 ifneq ($(shell uname -s),Linux)
 ifneq ($(filter-out client package-client,$(or $(MAKECMDGOALS),help)),)
@@ -40,9 +40,7 @@ WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); 
 	program=$$(packaging/build-commit "$$(cut -d= -f2 <<<"$$release")") || exit; export "RECKON_RELEASED_$${release%=*}=$$program"; done &&)
 WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
 FETCH := .ci/fetch >/dev/null
-# The log's benchmarks need etcd's client and other features of common dependencies, so only `test-full` builds them.
-PACKAGES := --workspace --exclude reckon-benchmarks
-END_TO_END := .ci/tests $(PACKAGES) --locked --test e2e
+END_TO_END := .ci/tests --locked --run-ignored all --test e2e
 HUNDRED_SEEDS := test(=seeds::full_a_hundred_seeds_pass)
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
@@ -53,19 +51,21 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up test test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up demo test test-system check-tiers test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
 	compatibility conformance release release-pgo package client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
-	@echo "make test              lint, build, and run the tests, end-to-end ones included"
-	@echo "make test-full         the same, and the long suites: 100 seeds, the rolling upgrade, the packages, the browser"
+	@echo "make demo              kill a leader, undo a bad change and recover a lost cluster; needs no root"
+	@echo "make test              run the tests that need no root and no tool, as 'cargo test' does"
+	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
+	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
 	@echo "make test-seeds        run 100 seeds of the simulation, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make test-host         install the package in an emulated Debian with systemd, reboot it and cut its power"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
-	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter)"
+	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter; SYSTEM=1: its system tests too)"
 	@echo "make build             build the programs, target/debug/reckon and kubectl-reckon"
 	@echo "make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or clang"
 	@echo "make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
@@ -102,20 +102,27 @@ up:
 demo: build
 	@examples/demo $(RECKON)
 
-test: build-tests
-	@$(WITH_ROCKSDB) .ci/tests --beside 'make lint' $(PACKAGES) --locked
+test: packages-build target
+	@$(WITH_ROCKSDB) .ci/tests --locked
+	@echo "The tests of containers, networks, the browser and real clients need root and downloaded tools: make test-system"
+
+test-system: build-tests
+	@$(WITH_ROCKSDB) .ci/tests $(if $(BESIDE),--beside '$(BESIDE)') --locked --profile system --run-ignored only
+
+check-tiers:
+	@$(WITH_ROCKSDB) .ci/tiers
 
 test-full: build-tests
 	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy
-	@$(WITH_ROCKSDB) cargo check --locked
+	@$(WITH_ROCKSDB) cargo check --locked --package reckon
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
-	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' $(PACKAGES) --locked --profile full -E 'not $(HUNDRED_SEEDS)'
+	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' --locked --run-ignored all --profile full -E 'not $(HUNDRED_SEEDS)'
 	@make test-seeds
 
 test-seeds: packages-build target
 	@$(FETCH) nextest
-	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --profile full -E '$(HUNDRED_SEEDS)'
+	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(HUNDRED_SEEDS)'
 
 test-host: build packages-run packages-test packages-host sudo
 	@$(FETCH) kubectl qemu
@@ -133,18 +140,18 @@ compatibility: build tools
 
 # With the package `reckon` selected too, the dependencies have the same features as in `make test`. Its end-to-end tests run
 # kubectl-reckon, which cargo builds only for that package's own tests.
-quick: tools target $(if $(filter reckon api/programs/cli api/programs/cli/,$(P)),build)
+quick: packages-build target $(if $(SYSTEM),tools build)
 	@selection=$$(cargo metadata --no-deps --format-version 1 | python3 api/tests/quick_targets.py '$(P)' $(ARGS)) && \
-	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $$selection $(ARGS)
+	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $(if $(SYSTEM),--profile system --run-ignored all) $$selection $(ARGS)
 
 # --examples makes cargo resolve the features of the tests, so that `make test` compiles nothing again.
 build: packages-build target
-	@$(WITH_ROCKSDB) cargo build $(PACKAGES) --bin reckon --bin kubectl-reckon --examples --locked
+	@$(WITH_ROCKSDB) cargo build --bin reckon --bin kubectl-reckon --examples --locked
 
 # The tools are downloaded during the build.
 build-tests: sudo packages-build target
 	@$(FETCH) nextest
-	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run $(PACKAGES) --locked --no-run && wait $$!
+	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run --locked --no-run && wait $$!
 
 tools: sudo packages-build packages-run packages-test packages-browser
 	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
@@ -152,7 +159,7 @@ tools: sudo packages-build packages-run packages-test packages-browser
 
 lint: packages-build packages-test target
 	@.ci/lint
-	@$(WITH_ROCKSDB) cargo clippy $(PACKAGES) --all-targets --locked -- -D warnings
+	@$(WITH_ROCKSDB) cargo clippy --all-targets --locked -- -D warnings
 
 docs: target
 	@.ci/docs build $(CARGO_TARGET_DIR)/book
@@ -186,7 +193,7 @@ fuzz: packages-build target
 	@simulations/fuzz/run $(SECONDS_EACH) $(ARGS)
 
 release: packages-build target
-	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked
+	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked --package reckon
 	@echo $(RELEASE)
 
 release-pgo: packages-build packages-release target
@@ -207,7 +214,7 @@ package: release package-client
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
 test-release test-release-pgo: test-%: % client tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END)
+	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 bench bench-kubernetes: release kubebench packages-run packages-test sudo
@@ -228,7 +235,7 @@ bench-log: release-pgo
 
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools
-	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --profile bench --no-capture
+	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --run-ignored all --profile bench --no-capture
 	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation --skip full_bench_failover
 
 bench-node: release tools

@@ -37,7 +37,7 @@ class Tools(unittest.TestCase):
         (self.folder / "tools.lock").write_text(f'[greet]\npypi = ["greet==1"]\nsha256."greet==1" = ["{self.checksum}"]\n')
 
     def call(self, *command: str | Path, **variables: str) -> tuple[int, str]:
-        own = {"RECKON_CACHE": "cache", "RECKON_SKIP": "", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(self.folder)}
+        own = {"RECKON_CACHE": "cache", "RECKON_SKIP": "", "RECKON_SKIPPED": "", "PIP_NO_INDEX": "1", "PIP_FIND_LINKS": str(self.folder)}
         done = subprocess.run(command, cwd=self.folder, env=os.environ | own | variables, capture_output=True, text=True, check=False)
         return done.returncode, done.stderr + done.stdout
 
@@ -83,6 +83,19 @@ class Tools(unittest.TestCase):
             status, output = self.call(HERE / "tests", "--beside", beside, tests, PATH=f"{self.folder}:{os.environ['PATH']}")
             self.assertEqual(status, code, output)
             self.assertRegex(output, text)
+
+    def test_a_test_that_no_tier_has_run_is_named(self) -> None:
+        faults = runpy.run_path(str(HERE / "tiers"))["test_faults"]
+        for name, is_ignored, has_run, expected in [
+            ("a::b", False, True, []),
+            ("a::b", True, True, []),
+            ("a::full_b", True, False, []),
+            ("a::b", True, False, ["p a::b ran in no tier"]),
+            ("disk_full_a::b", False, False, ["p disk_full_a::b ran in no tier"]),
+            ("a::full_b", False, True, ["p a::full_b is named as a long test, but lacks #[ignore]"]),
+        ]:
+            suites = {"p": {"testcases": {name: {"ignored": is_ignored}}}}
+            self.assertEqual(list(faults(suites, {f"p {name}"} if has_run else set())), expected)
 
 
 @unittest.skipIf({"mdbook", "lychee"} & set(os.environ.get("RECKON_SKIP", "").split(",")), "RECKON_SKIP names mdbook or lychee")

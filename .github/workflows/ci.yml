@@ -18,8 +18,6 @@ concurrency:
 
 env:
   CARGO_INCREMENTAL: "0"
-  # Other projects' manifests and Kubernetes' recorded documents are not in the repository.
-  RECKON_SKIP: reference
 
 jobs:
   test:
@@ -38,7 +36,7 @@ jobs:
             ~/.cache/reckon/target/*/debug/build
             ~/.cache/reckon/target/*/debug/deps/lib*
           key: test-${{ runner.arch }}-${{ hashFiles('Cargo.lock', 'Cargo.toml', 'rust-toolchain.toml') }}
-      - run: make test
+      - run: .ci/run
 
   docs:
     runs-on: ubuntu-24.04

@@ -33,7 +33,7 @@ jobs:
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      - run: make test-release RECKON_SKIP=reference
+      - run: make test-release
 
   package:
     name: make ${{ matrix.target }} on ${{ matrix.runner }}

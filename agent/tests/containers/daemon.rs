@@ -11,6 +11,7 @@ use crate::node::{Node, eventually, with_node};
 use crate::{container, get, is_ready};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "system"]
 async fn containerd_is_managed() {
     with_node(async |node| {
         compressed_archives_are_imported(node).await;

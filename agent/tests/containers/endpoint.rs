@@ -26,6 +26,7 @@ fn start(config: &AgentConfig, server: &Server) -> Running {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "system"]
 async fn another_runtime_is_checked_and_its_other_containers_are_left_alone() {
     with_node(async |node| {
         let script = "trap exit TERM; sleep 1000 & wait";

@@ -11,6 +11,7 @@ use crate::node::{Node, with_node};
 use crate::{IMAGE, container};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "system"]
 async fn pods_are_isolated_from_the_host() {
     with_node(async |node| {
         proc_is_masked_and_read_only(node).await;

@@ -34,6 +34,7 @@ fn cgroup_file(cgroup: &str, controller: &str, v1: &str, v2: &str) -> Option<Str
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "system"]
 async fn limits_are_enforced() {
     with_node(async |node| {
         let within = node.server.create("within", writer("/v/f", "5Mi", "5Mi"));

@@ -151,6 +151,7 @@ fn processes(dir: &Path) -> Vec<String> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "system"]
 async fn pods_run_in_real_containers() {
     agent::preflight().unwrap_or_else(|error| panic!("{error}"));
     let _ = tracing_subscriber::fmt()

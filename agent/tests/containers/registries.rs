@@ -18,6 +18,7 @@ const REGISTRY: &str = "127.0.0.1:5443";
 const UPSTREAM: &str = "127.0.0.1:5444";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "system"]
 async fn images_come_from_private_registries_and_mirrors() {
     if prerequisites::program("docker-registry").is_none() {
         return;

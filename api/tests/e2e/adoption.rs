@@ -19,26 +19,37 @@ fn run(script: &str, arguments: &[&str], needed: &[&str]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_mirror_equals_its_source_and_undoes_a_rollout() {
     run("mirror.py", &["short"], &[]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_mirror_equals_its_source_and_undoes_a_rollout() {
     run("mirror.py", &["full"], &[]);
 }
 
 #[test]
+#[ignore = "system"]
+fn a_mirror_of_0_3_opens_and_goes_on_recording() {
+    run("released_mirror.py", &[], &[]);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_the_trial_page_and_the_chart_work() {
     run("try", &[], &["kubelet", "helm"]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_moves_in_and_out_without_a_restart() {
     run("migrate", &[], &["kubelet"]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_the_mirror_benchmark_reports() {
     run(
         "benchmark.py",

@@ -12,6 +12,7 @@ use crate::machine;
 use crate::pods::{Asking, running};
 
 #[test]
+#[ignore = "system"]
 fn pods_outlive_their_agents() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

@@ -11,6 +11,7 @@ use crate::harness::wait;
 const PODS: usize = 100;
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_agent_memory() {
     let cluster = Networked::new(&["server-1", "node-1"]);
     cluster.start_server("server-1", reckon());

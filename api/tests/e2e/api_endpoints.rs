@@ -39,6 +39,7 @@ fn wait_until_listed(cluster: &Cluster, servers: &[u16]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_api_service_lists_the_live_servers() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

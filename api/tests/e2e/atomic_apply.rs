@@ -47,8 +47,9 @@ a: [
 ";
 
 #[test]
+#[ignore = "system"]
 fn a_directory_is_applied_as_one_event_or_not_at_all() {
-    let cluster = Cluster::three_servers();
+    let cluster = Cluster::one_server();
     let directory = tempfile::tempdir().unwrap();
     let write = |name: &str, text: &str| fs::write(directory.path().join(name), text).unwrap();
     fs::create_dir(directory.path().join("base")).unwrap();

@@ -22,6 +22,7 @@ stringData: {password: VALUE}
 const VALUES: [&str; 4] = ["hush-1", "hush-2", "aHVzaC0x", "aHVzaC0y"];
 
 #[test]
+#[ignore = "system"]
 fn three_audit_questions_and_an_export() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

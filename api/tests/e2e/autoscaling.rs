@@ -44,6 +44,7 @@ spec:
 "#;
 
 #[test]
+#[ignore = "system"]
 fn an_autoscaler_follows_the_cpu_load_of_real_containers() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,
@@ -101,6 +102,7 @@ fn an_autoscaler_follows_the_cpu_load_of_real_containers() {
 }
 
 #[test]
+#[ignore = "system"]
 fn every_server_answers_for_every_node() {
     let mut cluster = Cluster::prepare(Options {
         agents: 0,

@@ -67,6 +67,7 @@ spec:
 "#;
 
 #[test]
+#[ignore = "system"]
 fn a_cluster_as_of_a_moment() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().join("backups").display());
@@ -335,6 +336,7 @@ fn its_backup_lies_beside(cluster: &Cluster, url: &str, old: &Value, of_old: &Va
 
 /// By cron, where nobody else looks after the files: each backup asks for every one of them.
 #[test]
+#[ignore = "system"]
 fn made_often_it_has_few_files() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().join("backups").display());
@@ -359,6 +361,7 @@ fn made_often_it_has_few_files() {
 
 /// Archiving was broken off for longer than history is kept.
 #[test]
+#[ignore = "system"]
 fn a_moment_from_before_a_gap() {
     const MAP: &str = "/api/v1/namespaces/default/configmaps/a";
     let place = tempfile::tempdir().unwrap();

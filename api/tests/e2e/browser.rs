@@ -3,7 +3,7 @@
 use crate::harness::cluster::reckon;
 use crate::script;
 
-/// Matches the titles of the tests that `make test` runs.
+/// Matches the titles of the tests that `make test-system` runs.
 const SHORT: &str = "takes a token|a user of one namespace|a bad rollout|an outage";
 
 fn playwright(selection: &str) {
@@ -13,11 +13,13 @@ fn playwright(selection: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_user_signs_in_and_restores_a_bad_rollout() {
     playwright("--grep");
 }
 
 #[test]
+#[ignore = "long"]
 fn full_the_other_browser_tests_pass() {
     playwright("--grep-invert");
 }

@@ -9,11 +9,12 @@ use std::process::Command;
 use crate::harness::cluster::{Cluster, Options, run, said_by};
 
 #[test]
+#[ignore = "system"]
 fn helm_kube_rs_and_python_work() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 1,
-        flags: &[],
+        flags: &["--servers=1"],
     });
     controller::reconciles_and_finalizes(&cluster);
     if let Some(python) = prerequisites::program("python-client") {

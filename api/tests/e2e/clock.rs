@@ -98,6 +98,7 @@ fn check_true_time(cluster: &Cluster) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_start_400_days_ahead_is_corrected_and_prunes_nothing() {
     let (mut cluster, clock) = start(0, &["--history-retention=90d"]);
     let (early, _) = create(&cluster, "early");
@@ -164,6 +165,7 @@ fn full_start_400_days_ahead_is_corrected_and_prunes_nothing() {
 }
 
 #[test]
+#[ignore = "system"]
 fn clock_that_is_behind_steps_forward_by_itself() {
     let (cluster, clock) = start(-8 * 3_600, &[]);
     let (early, ahead_s) = create(&cluster, "early");
@@ -185,6 +187,7 @@ fn clock_that_is_behind_steps_forward_by_itself() {
 }
 
 #[test]
+#[ignore = "system"]
 fn time_that_occurred_twice_names_its_revisions() {
     let (cluster, clock) = start(0, &[]);
     let (first, _) = create(&cluster, "first");
@@ -245,6 +248,7 @@ fn time_that_occurred_twice_names_its_revisions() {
 }
 
 #[test]
+#[ignore = "system"]
 fn correction_needs_an_upgraded_cluster() {
     let (cluster, _clock) = start(0, &["--max-level=6"]);
     check_output(

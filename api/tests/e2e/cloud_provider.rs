@@ -46,6 +46,7 @@ status: {addresses: [{type: InternalIP, address: 192.0.2.7}]}
 "#;
 
 #[test]
+#[ignore = "system"]
 fn an_external_cloud_provider_manages_nodes_routes_and_load_balancers() {
     let mut cluster = Cluster::start(Options {
         agents: 1,

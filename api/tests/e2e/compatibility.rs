@@ -6,11 +6,13 @@ use crate::harness::cluster::reckon;
 use crate::script::passes;
 
 #[test]
+#[ignore = "system"]
 fn answers_equal_those_recorded_from_kube_apiserver() {
     passes("compatibility/exchanges", &[reckon()]);
 }
 
 #[test]
+#[ignore = "system"]
 fn access_reviews_equal_those_of_a_live_kube_apiserver() {
     if program("kube-apiserver").is_some() && program("etcd").is_some() {
         passes(
@@ -21,6 +23,7 @@ fn access_reviews_equal_those_of_a_live_kube_apiserver() {
 }
 
 #[test]
+#[ignore = "system"]
 fn bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
     if program("kube-apiserver").is_some() && program("etcd").is_some() {
         passes(
@@ -31,6 +34,7 @@ fn bad_pods_selectors_and_deletions_are_answered_as_by_a_live_kube_apiserver() {
 }
 
 #[test]
+#[ignore = "system"]
 fn real_projects_manifests_are_accepted() {
     if let Some(folder) = reference("manifests")
         && program("helm").is_some()
@@ -43,6 +47,7 @@ fn real_projects_manifests_are_accepted() {
 }
 
 #[test]
+#[ignore = "system"]
 fn released_data_directories_and_backups_open() {
     passes("compatibility/released/check.py", &[reckon()]);
 }

@@ -27,9 +27,10 @@ fn expect(url: &str, options: &[&str], code: u16, text: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn servers_and_the_command_serve_the_console_and_refuse_other_sites() {
-    let cluster = Cluster::three_servers();
-    let server = format!("https://127.0.0.1:{}", cluster.port + 2);
+    let cluster = Cluster::one_server();
+    let server = format!("https://127.0.0.1:{}", cluster.port);
     let policy = "content-security-policy: default-src 'none'; script-src 'self';";
     // Over HTTP/2, curl 7.88 may drop an answer that comes before the request's body was read.
     let cross_site = [

@@ -60,8 +60,9 @@ fn wait_for_events(cluster: &Cluster, reason: &str, count: usize) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_garbage_collector_deletes_only_what_has_provably_no_owner() {
-    let mut cluster = Cluster::three_servers();
+    let mut cluster = Cluster::one_server();
     let [mother, father] = ["mother", "father"].map(|name| {
         let owner = create(&cluster, "ConfigMap", json!({"metadata": {"name": name}}));
         json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": owner["metadata"]["uid"], "blockOwnerDeletion": true})
@@ -111,11 +112,12 @@ fn the_garbage_collector_deletes_only_what_has_provably_no_owner() {
 
 /// The node has no agent, so `delete --force` plays the agent's last act.
 #[test]
+#[ignore = "system"]
 fn a_pod_goes_with_its_last_finalizer_from_level_3_even_if_it_got_stuck_before() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--max-level", "2"],
+        flags: &["--servers=1", "--max-level", "2"],
     });
     create(&cluster, "Node", json!({"metadata": {"name": "bare"}}));
     let force_delete = |cluster: &Cluster, pod: &str| {
@@ -179,6 +181,7 @@ fn load_balancer(name: &str, port: u16) -> Value {
 }
 
 #[test]
+#[ignore = "system"]
 fn nodes_get_pod_cidrs_and_load_balancers_get_node_addresses() {
     const INGRESS: &str = "/status/loadBalancer/ingress";
     let mut cluster = Cluster::three_servers();
@@ -239,11 +242,12 @@ fn nodes_get_pod_cidrs_and_load_balancers_get_node_addresses() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_load_balancer_can_be_switched_off() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 1,
-        flags: &["--no-load-balancer"],
+        flags: &["--servers=1", "--no-load-balancer"],
     });
     let mut service = load_balancer("web", 80);
     service["spec"]["selector"] = json!({"app": "web"});

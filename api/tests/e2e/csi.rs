@@ -52,6 +52,7 @@ fn patch(cluster: &Cluster, object: &str, patch: Value) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_csi_volume_is_attached_mounted_expanded_and_detached() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

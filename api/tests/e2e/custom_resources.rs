@@ -101,6 +101,7 @@ fn assert_widgets_are_back(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_definition_is_served_deleted_and_restored() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -91,6 +91,7 @@ fn start_servers(restored: &Value, data_dir: &Path) -> [Process; 3] {
 }
 
 #[test]
+#[ignore = "system"]
 fn agent_keeps_its_containers_after_all_servers_are_lost() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", text(&place.path().join("backups")));
@@ -250,6 +251,7 @@ fn agent_keeps_its_containers_after_all_servers_are_lost() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_replaced_recovery_key_follows_a_new_ca_and_a_recovery_from_disk() {
     let place = tempfile::tempdir().unwrap();
     let [old, new, backups, recovered] =
@@ -348,6 +350,7 @@ fn below_level_6_there_is_no_recovery_key() {
 }
 
 #[test]
+#[ignore = "system"]
 fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", text(&place.path().join("backups")));
@@ -426,6 +429,7 @@ fn up_starts_the_restored_cluster_with_the_ca_from_the_backup() {
 
 /// The CA's files do not keep the released program from reading the history.
 #[test]
+#[ignore = "long"]
 fn full_release_0_1_restores_a_backup_that_has_the_ca() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;

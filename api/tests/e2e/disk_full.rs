@@ -99,6 +99,7 @@ fn refused(cluster: &Cluster, leader: &str, what: &str, says: &[&str]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
     let mut cluster = Cluster::prepare(Options {
         agents: 0,
@@ -186,6 +187,7 @@ fn users_writes_stop_at_the_reserve_and_go_on_when_there_is_room() {
 /// A server whose disk is full takes no more of the log, and goes on running: the others are a majority. It says so, and with room it
 /// catches up by itself. If it leads, another takes over first.
 #[test]
+#[ignore = "system"]
 fn a_server_whose_disk_is_full_lags_and_catches_up_when_there_is_room() {
     const LARGE_ONES: usize = 150;
     let mut cluster = Cluster::prepare(Options {

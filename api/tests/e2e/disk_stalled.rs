@@ -82,6 +82,7 @@ fn stall(cluster: &Cluster, disk: &Disk) -> (Vec<String>, BTreeSet<String>) {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_server_answers_the_others_go_on_and_nothing_is_lost() {
     let mut cluster = Cluster::prepare(Options {
         agents: 0,

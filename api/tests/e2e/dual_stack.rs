@@ -8,6 +8,7 @@ use crate::harness::cluster::reckon;
 use crate::harness::networked::{CGI, Networked, becomes, pod};
 
 #[test]
+#[ignore = "long"]
 fn full_pods_services_and_policies_work_over_ipv6() {
     let cluster = Networked::new(&["server-1", "node-1", "node-2"]);
     let ranges = [

@@ -14,16 +14,19 @@ fn passes_with_manifests(script: &str, needed: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_new_node_has_the_kubelets_ports_and_directories() {
     passes("ecosystem/node-interface", &[reckon()]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_an_agent_repairs_its_host_and_restarts_its_containerd() {
     passes("ecosystem/host-repairs", &[reckon()]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_stock_kubelet_serves_streams_and_a_webhook() {
     if program("kubelet").is_some() {
         passes("ecosystem/stock-kubelet", &[reckon()]);
@@ -31,16 +34,19 @@ fn full_a_stock_kubelet_serves_streams_and_a_webhook() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_argo_cd_syncs_an_application() {
     passes_with_manifests("ecosystem/argo-cd", "argocd");
 }
 
 #[test]
+#[ignore = "long"]
 fn full_kube_prometheus_rules_have_their_series() {
     passes_with_manifests("ecosystem/kube-prometheus", "prometheus");
 }
 
 #[test]
+#[ignore = "long"]
 fn full_real_projects_pod_templates_start() {
     passes_with_manifests("ecosystem/pod-templates", "helm");
 }

@@ -17,6 +17,7 @@ const THRESHOLDS: &str = "memory.available<100Mi,nodefs.available<250Mi";
 const PODS_MEMORY: u64 = 400 << 20;
 
 #[test]
+#[ignore = "long"]
 fn full_pods_are_evicted_under_pressure() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

@@ -139,6 +139,7 @@ const FAULTS: [(&str, Majority, Inject); 16] = [
 ];
 
 #[test]
+#[ignore = "long"]
 fn full_clients_see_one_history_under_every_fault() {
     let servers = &Servers::start();
     let create = ["create", "deployment", "web", "--image=example.com/web"];

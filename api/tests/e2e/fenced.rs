@@ -19,6 +19,7 @@ use crate::members::wait_for;
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
 
 #[test]
+#[ignore = "system"]
 fn it_serves_nobody_and_is_replaced_under_an_empty_directory() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -24,6 +24,7 @@ const GUESTBOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/e2e/gu
 const FRONT_END: &str = "tier=frontend";
 
 #[test]
+#[ignore = "system"]
 fn the_guestbook_runs_on_five_hosts() {
     let Some(manifest) = prerequisites::reference("manifests/guestbook/01-guestbook.yaml") else {
         return;

@@ -98,6 +98,7 @@ fn add_nodes(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_fork_has_the_past_and_leaves_its_source_alone() {
     let cluster = Cluster::start(Options {
         agents: 0,

@@ -75,6 +75,7 @@ fn back_up_a_shop(url: &str) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_namespace_and_an_object_come_from_another_clusters_backup() {
     let folder = tempfile::tempdir().unwrap();
     let url = format!("file://{}", folder.path().display());
@@ -197,6 +198,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
 
 /// A new base leaves the archive readable by 0.1, as long as the log's level is.
 #[test]
+#[ignore = "long"]
 fn full_release_0_1_reads_an_archive_with_a_new_base() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;

@@ -81,6 +81,7 @@ fn start_peer(proxied: Targets) -> (u16, String) {
 }
 
 #[test]
+#[ignore = "system"]
 fn only_calls_that_leave_the_cluster_use_the_proxy() {
     let proxied = Targets::default();
     let (port, certificate) = start_peer(proxied.clone());
@@ -93,7 +94,11 @@ fn only_calls_that_leave_the_cluster_use_the_proxy() {
     let mut cluster = Cluster::prepare(Options {
         agents: 0,
         simulated_nodes: 1,
-        flags: &["--authentication-config", oidc.path().to_str().unwrap()],
+        flags: &[
+            "--servers=1",
+            "--authentication-config",
+            oidc.path().to_str().unwrap(),
+        ],
     });
     let proxy = format!("http://me:secret@127.0.0.1:{port}");
     cluster.environment(&[("HTTPS_PROXY", &proxy), ("NO_PROXY", "other.test")]);

@@ -9,6 +9,7 @@ use crate::harness::wait;
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/traefik");
 
 #[test]
+#[ignore = "long"]
 fn full_traefik_routes_by_ingress_and_by_gateway() {
     let Some(traefik) = prerequisites::program("traefik") else {
         return;

@@ -4,16 +4,19 @@ use crate::harness::cluster::reckon;
 use crate::script::{TESTS, passes};
 
 #[test]
+#[ignore = "system"]
 fn eleven_questions_have_an_answer_in_one_command() {
     passes("investigation/questions", &[reckon()]);
 }
 
 #[test]
+#[ignore = "system"]
 fn why_names_the_change_behind_ten_incidents() {
     passes("investigation/incidents", &[reckon()]);
 }
 
 #[test]
+#[ignore = "system"]
 fn plans_cover_volumes_rights_and_past_changes() {
     if prerequisites::program("helm").is_some() {
         passes("investigation/plans", &[reckon()]);
@@ -21,6 +24,7 @@ fn plans_cover_volumes_rights_and_past_changes() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_hundred_random_plans_come_true() {
     let (cluster, script) = (
         format!("{TESTS}/launcher.py"),

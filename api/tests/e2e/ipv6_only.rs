@@ -12,6 +12,7 @@ use crate::harness::image;
 use crate::harness::networked::{CGI, becomes, pod};
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_runs_on_hosts_without_ipv4() {
     let hosts = Hosts::with_ipv6_only(&["server-1", "server-2", "node-1", "node-2"]);
     install(&hosts);

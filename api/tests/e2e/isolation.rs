@@ -154,6 +154,7 @@ impl Site {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_one_team_hurts_neither_a_process_nor_its_neighbour() {
     let site = Site::start();
     let team = Team::new(&site.cluster);
@@ -164,6 +165,7 @@ fn full_one_team_hurts_neither_a_process_nor_its_neighbour() {
 }
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_isolation() {
     let site = Site::start();
     let team = Team::new(&site.cluster);

@@ -20,6 +20,7 @@ fn acknowledged_writes_survive_ten_seconds_of_kills() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_acknowledged_writes_survive_a_minute_of_kills() {
     kill_loop(Duration::from_secs(60), 15);
 }

@@ -110,6 +110,7 @@ struct Site<'a> {
 }
 
 #[test]
+#[ignore = "system"]
 fn commands_take_the_kubeconfigs_that_kubectl_takes() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -31,8 +31,9 @@ fn check(cluster: &Cluster, command: &str, input: &str, succeeds: bool, says: &s
 }
 
 #[test]
+#[ignore = "system"]
 fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
-    let mut cluster = Cluster::three_servers();
+    let mut cluster = Cluster::one_server();
     let limited =
         json!({"name": "c", "image": "i", "resources": {"limits": {"cpu": 0.5, "memory": "1Gi"}}});
     let unknown =
@@ -80,8 +81,9 @@ fn lists_are_applied_and_validated_and_an_unknown_kind_is_named() {
 }
 
 #[test]
+#[ignore = "system"]
 fn deep_objects_keep_their_finalizers_and_no_patch_aborts_a_server() {
-    let mut cluster = Cluster::three_servers();
+    let mut cluster = Cluster::one_server();
     let fields = r#"{"f:a":"#.repeat(495) + "{}" + &"}".repeat(495);
     let entry = r#""manager":"m","operation":"Update","apiVersion":"v1","fieldsType":"FieldsV1""#;
     let metadata = format!(

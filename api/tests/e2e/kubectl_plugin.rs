@@ -34,6 +34,7 @@ fn stdout(output: Output) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn investigates_and_repairs_through_kubectl() {
     let cluster = Cluster::start(Options {
         agents: 0,
@@ -133,6 +134,7 @@ fn serves_the_console(mut command: Command) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_tarball_has_a_plugin_that_kubectl_runs() {
     let (cluster, folder) = (Cluster::three_servers(), tempfile::tempdir().unwrap());
     let script = concat!(

@@ -604,6 +604,7 @@ const ROWS: &[Row] = &[
 ];
 
 #[test]
+#[ignore = "system"]
 fn each_verb() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -25,6 +25,7 @@ const QUICK: Duration = Duration::from_secs(10);
 type Row = (String, &'static str, Vec<u8>, u16, &'static str);
 
 #[test]
+#[ignore = "system"]
 fn input_past_a_limit_gets_a_status_that_names_it() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

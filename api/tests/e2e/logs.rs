@@ -42,6 +42,7 @@ spec:
 "#;
 
 #[test]
+#[ignore = "system"]
 fn all_tail_since_follow_previous() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

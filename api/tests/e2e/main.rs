@@ -24,6 +24,7 @@ mod csi;
 mod custom_resources;
 mod damaged;
 mod databases;
+mod demo;
 mod disaster;
 mod disk_full;
 mod disk_stalled;

@@ -8,6 +8,7 @@ use crate::harness::cluster::{reckon, run, said_by};
 use crate::script::TESTS;
 
 #[test]
+#[ignore = "system"]
 fn reckon_up_names_what_the_machine_lacks_before_it_starts_anything() {
     let folder = tempfile::tempdir().unwrap();
     for (restriction, reason) in [

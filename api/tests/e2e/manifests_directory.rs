@@ -130,6 +130,7 @@ fn join(site: &Site, machine: u8) -> Process {
 }
 
 #[test]
+#[ignore = "system"]
 fn files_are_read_as_people_save_them() {
     let site = Site::new();
     let two = |name: &str| {
@@ -222,6 +223,7 @@ fn files_are_read_as_people_save_them() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_bad_file_is_reported_once_and_blocks_no_other() {
     let site = Site::new();
     let secret = |data: &str| {
@@ -310,6 +312,7 @@ fn a_bad_file_is_reported_once_and_blocks_no_other() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_file_waits_for_its_namespace_definition_and_webhook() {
     let site = Site::new();
     let widget = |namespace: &str| {
@@ -366,6 +369,7 @@ fn a_file_waits_for_its_namespace_definition_and_webhook() {
 }
 
 #[test]
+#[ignore = "system"]
 fn three_servers_apply_each_version_once() {
     let site = Site::new();
     for machine in 1..=3 {
@@ -424,6 +428,7 @@ fn three_servers_apply_each_version_once() {
 }
 
 #[test]
+#[ignore = "system"]
 fn edits_restores_and_recoveries_last_until_the_file_changes() {
     let site = Site::new();
     let mut server = site.server(1, "--init");
@@ -498,6 +503,7 @@ fn edits_restores_and_recoveries_last_until_the_file_changes() {
 }
 
 #[test]
+#[ignore = "system"]
 fn nothing_is_applied_before_an_upgrade_is_finished() {
     let site = Site::new();
     put(&site, 1, "app.yaml", map("app", "a"));
@@ -510,6 +516,7 @@ fn nothing_is_applied_before_an_upgrade_is_finished() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_fork_and_a_mirror_apply_nothing() {
     let site = Site::new();
     let _source = site.server(1, "--init");

@@ -165,6 +165,7 @@ fn one_server_grows_to_three_under_load_and_a_dead_one_is_replaced() {
 
 /// `reckon up --servers` with a greater number lets the directory's cluster grow, and the next one starts them all.
 #[test]
+#[ignore = "system"]
 fn a_cluster_of_one_machine_grows_when_it_is_started_with_more() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -191,6 +192,7 @@ fn a_cluster_of_one_machine_grows_when_it_is_started_with_more() {
 
 /// Nobody has to tell `up`: kubectl goes on with the others, and so does the next start, for which a number is not given twice.
 #[test]
+#[ignore = "system"]
 fn a_server_that_was_removed_is_left_out_of_what_up_starts() {
     let left_out = "server-1 was removed from the cluster and will not be started again";
     let mut cluster = Cluster::start(Options {
@@ -305,6 +307,7 @@ fn what_can_not_be_is_refused_with_what_to_do() {
 
 /// What a known id on an empty disk is told brings it back, word for word.
 #[test]
+#[ignore = "system"]
 fn a_wiped_server_is_refused_and_comes_back_as_it_is_told() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -13,6 +13,7 @@ const NODE: &str = "/api/v1/nodes/agent-1/proxy";
 const API: &str = "/api/v1/namespaces/monitoring/services/prometheus:http/proxy/api/v1";
 
 #[test]
+#[ignore = "long"]
 fn full_prometheus_discovers_and_scrapes_the_cluster() {
     let Some(prometheus) = prerequisites::program("prometheus") else {
         return;

@@ -10,6 +10,7 @@ fn policy(name: &str, spec: Value) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_policy_admits_only_the_pods_that_it_selects() {
     let cluster = Networked::new(&["server-1", "node-1"]);
     cluster.start_server("server-1", reckon());
@@ -33,6 +34,7 @@ fn a_policy_admits_only_the_pods_that_it_selects() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_network_policies_decide_which_pods_connect() {
     let cluster = Networked::new(&["server-1", "node-1", "node-2"]);
     cluster.start_server("server-1", reckon());

@@ -31,6 +31,7 @@ fn leader_alone() -> (Cluster, u16) {
 }
 
 #[test]
+#[ignore = "system"]
 fn one_server_refuses_within_seconds() {
     let (mut cluster, number) = leader_alone();
     let api = cluster.api(number);
@@ -87,6 +88,7 @@ fn one_server_refuses_within_seconds() {
 
 /// A follower goes on naming its dead leader.
 #[test]
+#[ignore = "system"]
 fn a_lone_follower_says_that_there_is_no_majority() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -110,6 +112,7 @@ fn a_lone_follower_says_that_there_is_no_majority() {
 }
 
 #[test]
+#[ignore = "system"]
 fn outcomes_of_writes_without_a_majority_are_told_later() {
     let (mut cluster, number) = leader_alone();
     let (api, leader) = (cluster.api(number), format!("server-{number}"));

@@ -30,6 +30,7 @@ const SETTLE: Duration = Duration::from_secs(30);
 const WINDOW: Duration = Duration::from_secs(60);
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_node() {
     let cluster = Networked::new(&["server-1", "agent", "kubelet"]);
     let hosts = &cluster.hosts;

@@ -29,6 +29,7 @@ spec: {holderIdentity: kubelet, renewTime: "2099-01-01T00:00:00.000000Z"}
 "#;
 
 #[test]
+#[ignore = "system"]
 fn a_silent_node_is_lost_a_full_grace_period_after_a_change_of_leader() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -36,6 +36,7 @@ const NO_EVICTION_FOR: Duration = Duration::from_secs(24);
 /// Two nodes with a pod each, and the pods' names.
 fn running() -> (Cluster, BTreeSet<String>) {
     let flags = [
+        "--servers=1",
         "--no-restart",
         "--node-grace",
         "3s",
@@ -67,6 +68,7 @@ fn wait_until_lost(cluster: &Cluster, taints: &[&str]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn losing_all_nodes_evicts_nothing() {
     let (mut cluster, before) = running();
     cluster.kill_9(&["simulated-nodes"]);
@@ -85,6 +87,7 @@ fn losing_all_nodes_evicts_nothing() {
 }
 
 #[test]
+#[ignore = "system"]
 fn pods_of_lost_nodes_are_replaced() {
     let (mut cluster, before) = running();
     cluster.apply(SPARE_NODE);

@@ -99,12 +99,14 @@ fn succeed(cluster: &Cluster, arguments: &[&str]) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn renewals_expire_and_checkpoints_and_backups_hold() {
     expire(false);
 }
 
 /// A backup keeps what it has read from expiring for a minute.
 #[test]
+#[ignore = "long"]
 fn full_a_backup_continues_after_a_renewal_that_has_expired() {
     expire(true);
 }
@@ -168,6 +170,7 @@ fn expire(has_earlier_backup: bool) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_kill_9_during_packing_pruning_and_expiry_loses_nothing() {
     let (cluster, mut written) = (start(), Written::default());
     cluster.reckon_json(&["retention", "set", "--all", "1500"]);

@@ -19,6 +19,7 @@ spec:
 "#;
 
 #[test]
+#[ignore = "system"]
 fn before_and_after_a_rollout() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -43,6 +43,7 @@ spec:
 "#;
 
 #[test]
+#[ignore = "long"]
 fn full_debug_resize_restart_and_drain() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

@@ -6,6 +6,7 @@ use crate::harness::cluster::reckon;
 use crate::harness::networked::{CGI, Networked, becomes, pod};
 
 #[test]
+#[ignore = "system"]
 fn pods_of_two_hosts_talk_through_vxlan() {
     let cluster = two_nodes(&[], "1350");
     let (one, two) = (cluster.hosts.host("node-1"), cluster.hosts.host("node-2"));
@@ -23,6 +24,7 @@ fn pods_of_two_hosts_talk_through_vxlan() {
 }
 
 #[test]
+#[ignore = "system"]
 fn pods_of_two_hosts_talk_by_plain_routes() {
     let cluster = two_nodes(&["--pod-network=routes"], "1400");
     let (one, two) = (cluster.hosts.host("node-1"), cluster.hosts.host("node-2"));
@@ -87,6 +89,7 @@ fn two_nodes(flags: &[&str], pod_mtu: &str) -> Networked {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_existing_cni_configuration_gets_services_and_dns() {
     let cluster = Networked::new(&["server-1", "node-1"]);
     let node = cluster.hosts.host("node-1");
@@ -120,6 +123,7 @@ fn an_existing_cni_configuration_gets_services_and_dns() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_agent_runs_without_huge_pages_and_its_pods_with_them() {
     let cluster = Networked::new(&["server-1", "node-1"]);
     cluster.start_server("server-1", reckon());

@@ -17,6 +17,7 @@ use crate::members::wait_for;
 const GAP: u64 = 1_000_000;
 
 #[test]
+#[ignore = "system"]
 fn the_last_disk_goes_on_and_grows_back_to_three() {
     let cluster = Cluster::start(Options {
         agents: 0,
@@ -159,6 +160,7 @@ fn check_missing(made: &Value, others: &[String]) {
 /// The only disk that is left is one that had missed writes: they are gone, it says which, and no revision of theirs comes again. Clients,
 /// agents and the archive, which have seen them, go on.
 #[test]
+#[ignore = "system"]
 fn a_disk_that_lags_says_what_is_missing() {
     let cluster = Cluster::start(Options {
         agents: 0,

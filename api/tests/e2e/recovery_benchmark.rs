@@ -16,6 +16,7 @@ use crate::harness::process::Process;
 const BATCH: usize = 500;
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_recovery_of_a_cluster() {
     let objects =
         std::env::var("RECKON_BENCH_OBJECTS").map_or(100_000, |it| it.parse::<usize>().unwrap());
@@ -80,6 +81,7 @@ fn full_bench_recovery_of_a_cluster() {
 }
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_recovery_of_a_namespace_by_undo() {
     let cluster = Cluster::three_servers();
     for start in [0, 250, 500, 750] {

@@ -30,6 +30,7 @@ fn shop(cluster: &Cluster) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_backup_and_a_disk_give_the_cluster_of_the_moment() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -103,6 +104,7 @@ fn a_backup_and_a_disk_give_the_cluster_of_the_moment() {
 }
 
 #[test]
+#[ignore = "system"]
 fn former_nodes_become_ready_past_a_webhook_that_sees_all_their_writes() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -253,6 +253,7 @@ fn shape(word: &str) -> &str {
 }
 
 #[test]
+#[ignore = "system"]
 fn all_servers_are_recovered_from_a_backup() {
     let mut machines = Machines::with_cluster();
     let before = machines.objects("server-1");
@@ -262,6 +263,7 @@ fn all_servers_are_recovered_from_a_backup() {
 }
 
 #[test]
+#[ignore = "system"]
 fn all_servers_are_recovered_from_a_surviving_disk() {
     let mut machines = Machines::with_cluster();
     let before = machines.objects("server-1");

@@ -50,26 +50,31 @@ impl Release {
 }
 
 #[test]
+#[ignore = "system"]
 fn every_field_of_the_own_api_is_as_in_0_3() {
     passes("own_api/check.py", &["0.3", reckon()]);
 }
 
 #[test]
+#[ignore = "system"]
 fn every_field_of_the_own_api_is_as_in_0_2() {
     passes("own_api/check.py", &["0.2", reckon()]);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_3_is_upgraded_one_process_at_a_time() {
     upgrade(Release::V0_3);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_2_is_upgraded_one_process_at_a_time() {
     upgrade(Release::V0_2);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_1_is_upgraded_one_process_at_a_time() {
     upgrade(Release::V0_1);
 }

@@ -34,6 +34,7 @@ fn stable(text: &str) -> Vec<&str> {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_breakpoint_stops_at_the_same_decision_live_and_in_a_backup() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -208,6 +209,7 @@ async fn a_difference_is_shown_and_fails_the_command_but_another_logic_does_not(
 }
 
 #[test]
+#[ignore = "system"]
 fn the_rounds_in_the_backup_of_0_2_are_reproduced() {
     let folder = tempfile::tempdir().unwrap();
     let data = concat!(

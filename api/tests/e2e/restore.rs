@@ -66,6 +66,7 @@ impl Drop for Watching {
 }
 
 #[test]
+#[ignore = "system"]
 fn one_object_back_and_forth() {
     let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "a", "--from-literal=colour=red"]);
@@ -193,6 +194,7 @@ fn maps(cluster: &Cluster) -> usize {
 
 /// The first server dies in the middle of one, and Ctrl-C breaks off the next.
 #[test]
+#[ignore = "long"]
 fn full_a_long_one_goes_on_at_another_server_and_where_it_was_stopped() {
     let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "a"]);

@@ -11,6 +11,7 @@ const KEPT: u64 = 300;
 const UPDATES: u64 = 1_000;
 
 #[test]
+#[ignore = "system"]
 fn old_history_goes_and_held_history_stays() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -160,6 +161,7 @@ const EPHEMERAL_KEPT: u64 = 100;
 const CHANGES: u64 = 150;
 
 #[test]
+#[ignore = "long"]
 fn full_events_and_leases_may_go_before_the_rest() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

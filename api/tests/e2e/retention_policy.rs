@@ -25,6 +25,7 @@ fn says(cluster: &Cluster, command: &str, succeeds: bool, parts: &[&str]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_policy_is_set_at_run_time_and_survives_a_crash() {
     let mut cluster = one_server(&["--ephemeral-history-retention", "90d"]);
     cluster.kubectl(&["create", "configmap", "counted"]);

@@ -14,6 +14,7 @@ use crate::harness::{image, wait};
 const ROLLOUT_S: u64 = 180;
 
 #[test]
+#[ignore = "system"]
 fn deploy_roll_scale_undo_and_lose_the_leader() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

@@ -68,6 +68,7 @@ scenarios! {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_restore_waits_for_a_terminating_namespace_or_fails() {
     let said = pass(simulated_nodes(), "18-restore-deleted-namespace.sh");
     for part in [
@@ -80,6 +81,7 @@ fn a_restore_waits_for_a_terminating_namespace_or_fails() {
 }
 
 #[test]
+#[ignore = "system"]
 fn keep_workloads_keeps_statuses() {
     passes("e2e/scenarios/keep-workloads-status.sh", &[reckon()]);
 }

@@ -35,6 +35,7 @@ fn the_conformance_runner_passes_its_tests() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_fetcher_and_the_test_runner_pass_their_tests() {
     passes("../../.ci/tools_test.py", &[]);
 }

@@ -8,6 +8,7 @@ use crate::harness::{image, wait};
 use crate::pods::{Asking, running};
 
 #[test]
+#[ignore = "system"]
 fn all_servers_at_once_and_then_the_agent() {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,

@@ -34,6 +34,7 @@ fn bound(name: &str, change: impl FnOnce(&mut Value)) -> String {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_static_pods_run_without_a_server_and_the_node_admits_pods() {
     let cluster = Networked::new(&["server-1", NODE]);
     let (hosts, node) = (&cluster.hosts, cluster.hosts.host(NODE));

@@ -99,6 +99,7 @@ fn start() -> Cluster {
 }
 
 #[test]
+#[ignore = "system"]
 fn exec_attach_cp_and_port_forward() {
     let cluster = start();
     for server in SERVERS {
@@ -121,6 +122,7 @@ fn exec_attach_cp_and_port_forward() {
 /// A ping must not cost the output that is unread when the command ends. Which size leaves its end in the runtime's
 /// socket depends on the buffers on the way.
 #[test]
+#[ignore = "long"]
 fn full_a_slow_reader_gets_all_output() {
     let cluster = start();
     let kubectl = Kubectl {
@@ -146,6 +148,7 @@ fn full_a_slow_reader_gets_all_output() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_websocket_clients_proxy_and_limits() {
     let cluster = start();
     let mut proxies = Vec::new();

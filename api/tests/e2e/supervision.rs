@@ -6,6 +6,7 @@ use crate::harness::cluster::{Cluster, Options};
 use crate::harness::wait;
 
 #[test]
+#[ignore = "system"]
 fn a_failed_background_task_ends_its_process() {
     let faults = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::prepare(Options {

@@ -12,6 +12,7 @@ const WRITES: usize = 30;
 const METRIC: &str = "reckon_raft_log_syncs_total";
 
 #[test]
+#[ignore = "system"]
 fn every_acknowledgement_follows_a_sync_on_a_majority() {
     let mut cluster = Cluster::three_servers();
     let servers = [1, 2, 3].map(|server| cluster.api(server));

@@ -11,6 +11,7 @@ use crate::harness::{image, wait};
 const REPOSITORY: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../..");
 
 #[test]
+#[ignore = "system"]
 fn the_tutorial_and_the_readme_can_be_pasted() {
     let cluster = Cluster::start(Options {
         agents: 1,

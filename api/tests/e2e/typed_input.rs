@@ -6,6 +6,7 @@ use crate::harness::cluster::{Cluster, Options, said_by};
 const SECRETS: [&str; 2] = ["aHVudGVyMg==", "c3dvcmRmaXNo"];
 
 #[test]
+#[ignore = "system"]
 fn history_commands_take_typed_input_and_print_safe_text() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -107,6 +107,7 @@ impl Drop for Cleanup<'_> {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_server_and_an_agent_with_a_pod_leave_nothing() {
     let (_alone, site) = (alone(), installed());
     let config = format!(
@@ -252,6 +253,7 @@ fn data_is_deleted_only_on_request() {
 }
 
 #[test]
+#[ignore = "system"]
 fn mounts_links_and_other_files_are_not_deleted() {
     let site = installed();
     write(&site, "root/etc/reckon/server.toml", "data-dir = '/srv'");
@@ -312,6 +314,7 @@ fn mounts_links_and_other_files_are_not_deleted() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_member_is_named_and_a_debian_package_is_left_to_apt() {
     let site = Site::new();
     let of_dpkg = [

@@ -79,6 +79,7 @@ fn bad_flags() {
 
 /// The same objects, the same certificates, the same ports.
 #[test]
+#[ignore = "system"]
 fn a_second_start_carries_on() {
     let mut cluster = Cluster::three_servers();
     cluster.kubectl(&["create", "configmap", "kept", "--from-literal=a=b"]);
@@ -222,6 +223,7 @@ fn nobody_reads_what_it_says() {
 
 /// `reckon server … 2>&1 | tee log`, and tee ends: its log is lost, and nothing else.
 #[test]
+#[ignore = "system"]
 fn nobody_reads_what_a_server_says() {
     let mut cluster = Cluster::start(Options {
         agents: 0,
@@ -246,12 +248,14 @@ fn nobody_reads_what_a_server_says() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_stop_leaves_nothing_behind() {
     check_nothing_is_left(&[], |_| ());
 }
 
 /// An agent that was killed cannot clear away after itself: the stop starts it once more to do so.
 #[test]
+#[ignore = "system"]
 fn a_stop_after_an_agent_was_killed_leaves_nothing_behind() {
     check_nothing_is_left(&["--no-restart"], |cluster| {
         cluster.kill_9(&["agent-1"]);
@@ -263,6 +267,7 @@ fn a_stop_after_an_agent_was_killed_leaves_nothing_behind() {
 
 /// Ctrl-C goes to all that a terminal's foreground has; `up` alone acts on it, in order. Each agent has a network of its own.
 #[test]
+#[ignore = "system"]
 fn ctrl_c_with_two_agents_leaves_nothing_behind() {
     let mut cluster = Cluster::prepare(Options {
         agents: 2,
@@ -311,6 +316,7 @@ fn ctrl_c_with_two_agents_leaves_nothing_behind() {
 
 /// Servers that listen everywhere are reached at any of the machine's addresses, and their certificates name it.
 #[test]
+#[ignore = "system"]
 fn listening_everywhere() {
     let addresses = nix::ifaddrs::getifaddrs().unwrap();
     let mut addresses =
@@ -333,6 +339,7 @@ fn listening_everywhere() {
 
 /// Before anything is made, with the package that is missing.
 #[test]
+#[ignore = "system"]
 fn no_containerd() {
     let folder = tempfile::tempdir().unwrap();
     let data = folder.path().join("data");
@@ -352,6 +359,7 @@ fn no_containerd() {
 }
 
 #[test]
+#[ignore = "system"]
 fn under_sudo_the_files_belong_to_the_caller() {
     let nobody = User::from_name("nobody").unwrap().unwrap();
     let mut site = Site::new();
@@ -373,6 +381,7 @@ fn under_sudo_the_files_belong_to_the_caller() {
 
 /// Agents take root, servers do not: as nobody, whoever runs this test.
 #[test]
+#[ignore = "system"]
 fn without_root() {
     let nobody = User::from_name("nobody").unwrap().unwrap();
     let folder = tempfile::tempdir().unwrap();

@@ -93,6 +93,7 @@ fn server_by_server_to_the_next_level() {
 
 /// A new cluster of old and new servers: a new one founds it, and not so that the old one can't take part.
 #[test]
+#[ignore = "system"]
 fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
     let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
     let leader = cluster.leader();
@@ -118,6 +119,7 @@ fn a_new_cluster_begins_at_what_its_oldest_server_reads() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_new_cluster_with_a_late_member_gets_the_default_retention() {
     let (mut cluster, commands, mut servers) = two_of_three_on_empty_disks();
     let policy = || {

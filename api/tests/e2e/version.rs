@@ -18,6 +18,7 @@ pub fn commit() -> &'static str {
 }
 
 #[test]
+#[ignore = "system"]
 fn client_and_servers_report_version_and_commit() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

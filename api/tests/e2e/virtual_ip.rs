@@ -55,6 +55,7 @@ fn url(address: IpAddr) -> String {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_address_follows_the_leader_and_goes_with_the_majority() {
     let (hosts, address) = (&Hosts::new(&SERVERS), IpAddr::V4(VIRTUAL_IP));
     let token = init(hosts, &[&format!("--virtual-ip={address}")]);
@@ -117,6 +118,7 @@ fn the_address_follows_the_leader_and_goes_with_the_majority() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_ipv6_address_moves_too() {
     let hosts = &Hosts::with_ipv6_only(&SERVERS);
     let address = "2001:db8::10".parse().unwrap();
@@ -138,6 +140,7 @@ fn an_ipv6_address_moves_too() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_server_that_could_not_hold_the_address_does_not_start() {
     let hosts = Hosts::new(&["server-1"]);
     let host = hosts.host("server-1");
@@ -170,6 +173,7 @@ fn a_server_that_could_not_hold_the_address_does_not_start() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_the_haproxy_example_survives_each_servers_fault() {
     let Some(haproxy) = prerequisites::program("haproxy") else {
         return;
@@ -221,6 +225,7 @@ fn full_the_haproxy_example_survives_each_servers_fault() {
 }
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_failover() {
     let (hosts, address) = (&Hosts::new(&SERVERS), IpAddr::V4(VIRTUAL_IP));
     three_servers(hosts, address, &[]);

@@ -117,6 +117,7 @@ fn provided(name: &str, field: &str, source: Value) -> [Value; 2] {
 }
 
 #[test]
+#[ignore = "system"]
 fn containers_mount_claims() {
     let disk = tempfile::tempdir().unwrap();
     let (local, host) = (disk.path().join("local"), disk.path().join("host"));
@@ -175,6 +176,7 @@ fn containers_mount_claims() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_default_class_is_created_once_and_can_be_left_out() {
     let classes = |cluster: &Cluster| cluster.kubectl(&["get", "storageclasses", "-o=name"]);
     let start = |flags: &[&str]| {

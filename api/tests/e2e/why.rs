@@ -16,6 +16,7 @@ items:
 "#;
 
 #[test]
+#[ignore = "system"]
 fn why_explains_the_present_and_effects_go_forwards() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -11,6 +11,7 @@ use crate::volumes::{becomes, directory_of};
 const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/postgres");
 
 #[test]
+#[ignore = "system"]
 fn a_stateful_set_a_cron_job_a_daemon_set_and_a_budget_work_with_real_containers() {
     if prerequisites::program("postgres").is_none() {
         return;

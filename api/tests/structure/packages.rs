@@ -144,6 +144,39 @@ fn dependencies_point_one_way() {
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
 
+#[test]
+fn the_folders_of_api_are_layers() {
+    let layer = |path: &serde_json::Value| {
+        let (_, inside) = path.as_str()?.rsplit_once("/api/")?;
+        let folders = [
+            "base/",
+            "kubernetes/",
+            "control-plane/",
+            "programs/",
+            "tests/",
+        ];
+        folders.iter().position(|folder| inside.starts_with(folder))
+    };
+    let mut compared = 0;
+    for package in super::workspace_packages() {
+        let dependencies = package["dependencies"].as_array().unwrap().iter();
+        for dependency in dependencies.filter(|it| it["kind"].is_null()) {
+            if let (Some(own), Some(other)) =
+                (layer(&package["manifest_path"]), layer(&dependency["path"]))
+            {
+                assert!(
+                    other <= own,
+                    "{} must not depend on {}",
+                    package["name"],
+                    dependency["name"]
+                );
+                compared += 1;
+            }
+        }
+    }
+    assert!(compared > 0);
+}
+
 /// So that these commands can be built for a laptop.
 #[test]
 fn the_client_depends_on_no_agent_storage_engine_or_linux_call() {

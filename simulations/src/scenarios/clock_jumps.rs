@@ -334,6 +334,7 @@ fn steps_lose_no_session_pod_or_event() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_long_stop_steps_calendar_time_before_the_first_write_and_does_not_count() {
     run_scenario(async {
         let began = Instant::now();

@@ -104,7 +104,7 @@ fn low_space_on_the_leader_or_a_majority_rejects_only_user_writes() {
 /// With less than a quarter of the reserve free, a server stops appending: a follower lags until space is freed, and a leader transfers
 /// leadership.
 #[test]
-fn full_follower_lags_and_full_leader_transfers_leadership() {
+fn a_full_follower_lags_and_a_full_leader_transfers_leadership() {
     run_scenario(async {
         let harness = Harness::start(2, None).await;
         let (leader, full) = (harness.leader().unwrap(), harness.followers()[0]);

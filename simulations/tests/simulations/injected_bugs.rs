@@ -6,7 +6,7 @@ use simulations::{InjectedBug, Options, run};
 /// A bug must be caught within this many seeds.
 const SEEDS_MAX: u64 = 12;
 
-/// Tries seeds from `first` on. Any value works, but one that triggers the bug early saves time; see [`print_detection_steps`].
+/// Tries seeds from `first` on. Any value works, but one that triggers the bug early saves time; see [`full_bench_detection_steps`].
 fn check(bug: InjectedBug, first: u64, caught_by: &[&str]) {
     for seed in first..first + SEEDS_MAX {
         let Err(failure) = run(&Options::with_bug(seed, bug)) else {
@@ -115,6 +115,7 @@ fn a_log_version_raised_early_is_caught() {
 
 /// Needs a crash during a log write. `scenarios/early_ack.rs` causes such crashes deliberately.
 #[test]
+#[ignore = "long"]
 fn full_an_acknowledgement_before_the_sync_is_caught() {
     check(
         InjectedBug::ToldEarly,
@@ -166,8 +167,8 @@ fn a_change_of_holder_that_may_expire_is_caught() {
 
 /// A tool: prints the step at which each seed catches each bug, or only the bug that `RECKON_PLANTED` names.
 #[test]
-#[ignore = "only prints which seeds catch each bug early"]
-fn print_detection_steps() {
+#[ignore = "benchmark"]
+fn full_bench_detection_steps() {
     let named = std::env::var("RECKON_PLANTED").ok();
     for bug in InjectedBug::ALL {
         let name = format!("{bug:?}");

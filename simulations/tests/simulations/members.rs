@@ -9,6 +9,7 @@ const SEEDS: std::ops::Range<u64> = 1..4;
 const STEPS: u64 = 900;
 
 #[test]
+#[ignore = "long"]
 fn full_growing_to_five_servers_and_back_loses_no_write() {
     let (mut added, mut removed, mut transfers) = (0, 0, 0);
     for seed in SEEDS {

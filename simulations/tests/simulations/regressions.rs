@@ -67,6 +67,7 @@ const REGRESSIONS: &[(&str, u64, u64, (u64, u64))] = &[
 ];
 
 #[test]
+#[ignore = "long"]
 fn full_regression_seeds_pass() {
     for (bug, seed, steps, pause_ms) in REGRESSIONS {
         let options = Options {

@@ -24,11 +24,13 @@ fn seeds() -> std::ops::Range<u64> {
 }
 
 #[test]
+#[ignore = "system"]
 fn two_seeds_pass() {
     run_seeds(FEW_SEEDS);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_hundred_seeds_pass() {
     for (kind, count) in run_seeds(seeds()).rows() {
         assert!(count > 0, "over all seeds there were no {kind}");

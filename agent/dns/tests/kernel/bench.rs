@@ -87,6 +87,7 @@ fn resident_kib() -> i64 {
 }
 
 #[tokio::test]
+#[ignore = "benchmark"]
 async fn full_bench_dns() {
     let (cluster, cases) = workload();
     let (start, before) = (Instant::now(), resident_kib());

@@ -22,6 +22,7 @@ fn cluster() -> Option<Cluster> {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn outside_names_and_aliases_are_resolved_upstream() {
     let queries = upstream::start("127.1.1.2", Behaviour::Normal).await;
     let dns = Dns::start("127.1.1.1", "127.1.1.2", cluster()).await;
@@ -67,6 +68,7 @@ async fn outside_names_and_aliases_are_resolved_upstream() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn failing_upstreams_are_passed_over() {
     for (ip, behaviour) in [
         ("127.1.2.2", Behaviour::Normal),
@@ -96,6 +98,7 @@ async fn failing_upstreams_are_passed_over() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn silent_upstream_is_asked_last_afterwards() {
     let silent = upstream::start("127.1.3.2", Behaviour::Silent).await;
     upstream::start("127.1.3.3", Behaviour::Normal).await;
@@ -108,6 +111,7 @@ async fn silent_upstream_is_asked_last_afterwards() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn without_a_usable_upstream_queries_fail_at_once() {
     // No server, and one whose port is closed.
     for (ip, upstreams) in [("127.1.4.1", ""), ("127.1.4.2", "127.1.4.9")] {
@@ -121,6 +125,7 @@ async fn without_a_usable_upstream_queries_fail_at_once() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn server_never_forwards_to_itself() {
     // Each turn of a loop would ask the second server once more.
     let queries = upstream::start("127.1.5.2", Behaviour::Fail(ResponseCode::Refused)).await;
@@ -131,6 +136,7 @@ async fn server_never_forwards_to_itself() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn forwarded_queries_are_bounded_and_time_out() {
     let queries = upstream::start("127.1.6.2", Behaviour::Silent).await;
     let dns = Dns::start("127.1.6.1", "127.1.6.2", cluster()).await;
@@ -164,6 +170,7 @@ async fn forwarded_queries_are_bounded_and_time_out() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn upstreams_are_reloaded_when_the_file_changes() {
     upstream::start("127.1.7.2", Behaviour::Normal).await;
     upstream::start("127.1.7.3", Behaviour::Normal).await;

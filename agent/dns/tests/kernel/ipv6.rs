@@ -9,6 +9,7 @@ use crate::objects::{query, set_service, set_slice, summary};
 use crate::upstream::{self, Behaviour};
 
 #[tokio::test]
+#[ignore = "system"]
 async fn records_of_both_families_are_served_over_ipv6() {
     for address in ["fd00::53", "fd00::54"] {
         let mut ip = Command::new("ip");

@@ -37,6 +37,7 @@ fn cluster() -> Option<Cluster> {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn records_follow_the_cluster_and_outlive_its_watch() {
     let mut dns = Dns::start("127.0.1.1", "", None).await;
     assert_eq!(dns.ask(WEB).await, "ServFail");
@@ -55,6 +56,7 @@ async fn records_follow_the_cluster_and_outlive_its_watch() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn busybox_nslookup_reads_the_answers() {
     let _dns = Dns::start("127.0.2.1", "", cluster()).await;
     #[rustfmt::skip]
@@ -75,6 +77,7 @@ async fn busybox_nslookup_reads_the_answers() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn responses_fit_the_clients_size_limit() {
     let dns = Dns::start("127.0.3.1", "", cluster()).await;
     // Question, EDNS payload; then the size limit, TC, answers and additional records. An A record takes 16 bytes, and
@@ -106,6 +109,7 @@ async fn responses_fit_the_clients_size_limit() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn bad_requests_get_an_error_or_no_response() {
     let dns = Dns::start("127.0.4.1", "", cluster()).await;
     type Change = fn(&mut Message);
@@ -144,6 +148,7 @@ async fn bad_requests_get_an_error_or_no_response() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn tcp_connections_are_pipelined_bounded_and_timed_out() {
     let dns = Dns::start("127.0.5.1", "", cluster()).await;
     let connect = async || {
@@ -177,6 +182,7 @@ async fn tcp_connections_are_pipelined_bounded_and_timed_out() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn server_restarts_at_once_and_shares_the_port_with_a_wildcard_socket() {
     let flags = SockFlag::SOCK_CLOEXEC;
     let other = socket::socket(AddressFamily::Inet, SockType::Datagram, flags, None).unwrap();
@@ -198,6 +204,7 @@ async fn server_restarts_at_once_and_shares_the_port_with_a_wildcard_socket() {
 }
 
 #[tokio::test]
+#[ignore = "system"]
 async fn bind_errors_name_the_cause() {
     let dns = Dns::start("127.0.7.1", "", cluster()).await;
     let (free, file) = (port_53("127.0.7.2"), dns.resolv_conf());

@@ -123,6 +123,7 @@ fn add_pod(node: &Namespace, name: &'static str, subnet: u8, host: u8) -> Namesp
 }
 
 #[test]
+#[ignore = "system"]
 fn both_families_are_routed_between_nodes_and_masqueraded_towards_others() {
     for (backend, primary, node_source) in [
         (Backend::Vxlan, OVER_IPV4, "b1 fd00:1::1"),
@@ -151,6 +152,7 @@ fn both_families_are_routed_between_nodes_and_masqueraded_towards_others() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_dual_stack_service_is_served_in_each_family() {
     let (net, mut objects) = network(Backend::Vxlan, OVER_IPV4);
     let (a, b) = (Proxy::start(&net.a, "a", A), Proxy::start(&net.b, "b", B));
@@ -211,6 +213,7 @@ fn a_dual_stack_service_is_served_in_each_family() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_policy_covers_both_addresses_of_a_pod() {
     let (net, _) = network(Backend::Vxlan, OVER_IPV4);
     let mut a = Enforcer::start(&net.a, Some("pods"));

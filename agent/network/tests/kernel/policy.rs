@@ -127,6 +127,7 @@ pub fn ports(mut port: Value) -> Value {
 }
 
 #[test]
+#[ignore = "system"]
 fn ingress_is_filtered_on_the_bridge_between_nodes_and_behind_services() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let (proxy, mut a) = (Proxy::start(&net.a, "a", A), enforcer(&net));
@@ -179,6 +180,7 @@ fn ingress_is_filtered_on_the_bridge_between_nodes_and_behind_services() {
 }
 
 #[test]
+#[ignore = "system"]
 fn egress_is_filtered_towards_pods_services_the_node_and_outside() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let (proxy, mut a) = (Proxy::start(&net.a, "a", A), enforcer(&net));
@@ -215,6 +217,7 @@ fn egress_is_filtered_towards_pods_services_the_node_and_outside() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_new_pod_is_isolated_until_it_is_admitted() {
     let net = Network::new();
     let mut a = enforcer(&net);
@@ -246,6 +249,7 @@ fn a_new_pod_is_isolated_until_it_is_admitted() {
 }
 
 #[test]
+#[ignore = "system"]
 fn link_local_addresses_are_filtered_and_open_connections_are_kept() {
     let net = Network::new();
     let mut a = enforcer(&net);
@@ -274,6 +278,7 @@ fn link_local_addresses_are_filtered_and_open_connections_are_kept() {
 }
 
 #[test]
+#[ignore = "system"]
 fn rules_outlive_the_enforcer_and_are_repaired() {
     let net = Network::new();
     let mut a = enforcer(&net);
@@ -298,6 +303,7 @@ fn rules_outlive_the_enforcer_and_are_repaired() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_enforcer_that_cannot_enforce_says_so() {
     let host = Namespace::new();
     // A chain of this name with another hook makes every write fail.
@@ -340,6 +346,7 @@ fn blocks(count: u32) -> Value {
 }
 
 #[test]
+#[ignore = "system"]
 fn many_blocks_are_one_set_which_other_namespaces_leave_alone() {
     let net = Network::new();
     // The second enforcer finds the sets of the first.

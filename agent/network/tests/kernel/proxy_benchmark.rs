@@ -77,6 +77,7 @@ fn listed_elements(host: &Namespace) -> BTreeSet<String> {
 }
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_services() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let empty_mb = resident_mb("VmRSS:");

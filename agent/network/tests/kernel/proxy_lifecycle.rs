@@ -15,6 +15,7 @@ const WEB: &str = "10.96.0.1:80";
 const LIST: &str = "list table ip services-a";
 
 #[test]
+#[ignore = "system"]
 fn rules_outlive_the_proxy_and_are_replaced_without_a_gap() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);
@@ -56,6 +57,7 @@ fn rules_outlive_the_proxy_and_are_replaced_without_a_gap() {
 }
 
 #[test]
+#[ignore = "system"]
 fn damaged_table_is_rewritten() {
     let (net, mut objects) = (Network::new(), Objects::new());
     // A set of this name and another type prevents the reuse of the table.
@@ -82,6 +84,7 @@ fn damaged_table_is_rewritten() {
 }
 
 #[test]
+#[ignore = "system"]
 fn failed_write_is_retried() {
     let (net, mut objects) = (Network::new(), Objects::new());
     // No other process can change a table that has an owner, and the table goes when its owner exits.
@@ -135,6 +138,7 @@ fn contents(host: &Namespace) -> BTreeSet<Vec<String>> {
 }
 
 #[test]
+#[ignore = "system"]
 fn updates_are_incremental_and_end_in_the_same_table_as_a_rewrite() {
     let (host, mut objects) = (Namespace::new(), Objects::new());
     let a = Proxy::start(&host, "a", A);
@@ -172,6 +176,7 @@ fn updates_are_incremental_and_end_in_the_same_table_as_a_rewrite() {
 }
 
 #[test]
+#[ignore = "system"]
 fn odd_services_do_not_disturb_others() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);
@@ -206,6 +211,7 @@ fn odd_services_do_not_disturb_others() {
 }
 
 #[test]
+#[ignore = "system"]
 fn udp_flows_leave_endpoints_that_are_gone() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);

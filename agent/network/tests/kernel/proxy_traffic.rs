@@ -16,6 +16,7 @@ fn proxies(net: &Network) -> (Proxy<'_>, Proxy<'_>) {
 }
 
 #[test]
+#[ignore = "system"]
 fn cluster_ip_is_reached_from_pods_the_host_and_outside() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let (a, b) = proxies(&net);
@@ -63,6 +64,7 @@ fn cluster_ip_is_reached_from_pods_the_host_and_outside() {
 }
 
 #[test]
+#[ignore = "system"]
 fn node_ports_load_balancers_and_external_ips_capture_only_their_ports() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let (a, b) = proxies(&net);
@@ -150,6 +152,7 @@ fn terminating(pod: (&str, &str), serving: bool) -> Value {
 }
 
 #[test]
+#[ignore = "system"]
 fn local_traffic_policies_keep_the_source_and_report_health() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let (a, b) = proxies(&net);
@@ -188,6 +191,7 @@ fn local_traffic_policies_keep_the_source_and_report_health() {
 }
 
 #[test]
+#[ignore = "system"]
 fn terminating_endpoints_serve_only_when_none_is_ready() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);
@@ -204,6 +208,7 @@ fn terminating_endpoints_serve_only_when_none_is_ready() {
 }
 
 #[test]
+#[ignore = "system"]
 fn client_ip_affinity_lasts_until_its_timeout_or_its_endpoint_goes() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);
@@ -262,6 +267,7 @@ fn client_ip_affinity_lasts_until_its_timeout_or_its_endpoint_goes() {
 }
 
 #[test]
+#[ignore = "system"]
 fn agents_that_share_a_host_each_serve_their_own_pods() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let c1_pod = ("10.244.3.11", "c");
@@ -316,6 +322,7 @@ fn raw_sctp(namespace: &Namespace) -> UdpSocket {
 }
 
 #[test]
+#[ignore = "system"]
 fn sctp_init_is_translated_to_an_endpoint() {
     let (net, mut objects) = (Network::new(), Objects::new());
     let a = Proxy::start(&net.a, "a", A);

@@ -67,6 +67,7 @@ fn recovers(cluster: &Cluster, url: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_backup_answers_as_the_cluster_did() {
     let (place, temporary) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let url = format!("file://{}", place.path().display());
@@ -138,6 +139,7 @@ fn a_backup_answers_as_the_cluster_did() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_expiry_survives_kill_9() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().display());
@@ -187,6 +189,7 @@ fn an_expiry_survives_kill_9() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_the_leader_expires_its_archive() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().display());

@@ -89,6 +89,7 @@ fn made_by_hand(cluster: &Cluster, last: u64) {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_archive_in_s3_follows_and_outlives_the_leader() {
     let Some(s3) = S3::start() else { return };
     let url = "s3://backups/reckon";
@@ -187,6 +188,7 @@ fn an_archive_in_s3_follows_and_outlives_the_leader() {
 
 /// They are looked for where a cloud's machine has them, and here nobody listens.
 #[test]
+#[ignore = "system"]
 fn a_store_without_conditional_writes_takes_backups() {
     let Some(s3) = S3::start() else { return };
     let mut cluster = Cluster::prepare(Options {

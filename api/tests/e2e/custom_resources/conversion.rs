@@ -71,6 +71,7 @@ fn assert_fails(answer: &Answer, part: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn versions_are_converted() {
     let cluster = Cluster::three_servers();
     let (api, webhook) = (

@@ -128,6 +128,7 @@ fn check_verifies(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "system"]
 fn unread_damage_is_found_and_repaired_once_the_copy_fits() {
     const RESERVE: u64 = 100 << 20;
     let reserve = format!("--disk-reserve={RESERVE}");
@@ -223,6 +224,7 @@ fn a_server_joins_although_the_leaders_old_history_is_damaged() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_two_damaged_servers_keep_serving_and_rebuild_one_after_the_other() {
     let mut cluster = prepare(&[&CHECKED[..], &[UNPACKED]].concat());
     cluster.up();
@@ -274,6 +276,7 @@ fn full_two_damaged_servers_keep_serving_and_rebuild_one_after_the_other() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_kill_9_at_each_step_of_a_rebuild_loses_nothing() {
     // The log is purged soon, unless it is retained for the copy.
     let flags = [
@@ -345,6 +348,7 @@ fn full_kill_9_at_each_step_of_a_rebuild_loses_nothing() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_the_check_keeps_to_its_rate_and_continues_after_kill_9() {
     const RATE: u64 = 32 << 10;
     let mut cluster = prepare(&["--servers=1", "--scrub-rate", "0", UNPACKED]);
@@ -371,6 +375,7 @@ fn full_the_check_keeps_to_its_rate_and_continues_after_kill_9() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_damaged_leader_among_servers_of_0_2_hands_over_and_asks_for_an_upgrade() {
     let Some(program) = prerequisites::build("released", "RECKON_RELEASED_0_2") else {
         return;

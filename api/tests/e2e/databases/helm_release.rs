@@ -10,6 +10,7 @@ const EXAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../../examples/po
 const ROWS: &str = "select count(*), md5(string_agg(entry, '' order by id)) from log";
 
 #[test]
+#[ignore = "system"]
 fn undoing_a_deleted_namespace_brings_every_row_back() {
     let [Some(_), Some(program)] = ["postgres", "helm"].map(prerequisites::program) else {
         return;

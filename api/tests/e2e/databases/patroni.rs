@@ -30,6 +30,7 @@ fn wait_until_streaming(cluster: &Cluster, primary: &str, replica: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_restore_across_a_switchover_loses_no_acknowledged_row() {
     let [Some(_), Some(_)] = ["postgres", "patroni"].map(prerequisites::program) else {
         return;

@@ -94,6 +94,7 @@ fn check_controllers(small: &SmallCluster) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_prompt_pruning_at_the_reserve_frees_the_disks() {
     let mut small = start(3, 256);
     let written = fill_to_reserve(&small);
@@ -103,6 +104,7 @@ fn full_prompt_pruning_at_the_reserve_frees_the_disks() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_pruning_a_part_of_the_history_frees_that_part() {
     let mut small = start(3, 256);
     let written = fill_to_reserve(&small);
@@ -121,6 +123,7 @@ fn full_pruning_a_part_of_the_history_frees_that_part() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_late_pruning_works_at_the_floor_and_after_a_restart_there() {
     let mut small = start(3, 256);
     let written = fill_to_reserve(&small);
@@ -137,6 +140,7 @@ fn full_late_pruning_works_at_the_floor_and_after_a_restart_there() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_server_at_the_floor_serves_reads_and_prunes() {
     let mut small = start(1, 128);
     let written = fill_to_reserve(&small);
@@ -149,6 +153,7 @@ fn a_server_at_the_floor_serves_reads_and_prunes() {
 
 /// Another program takes the last block of a stopped server's disk: first beside the ballast, and then after its release.
 #[test]
+#[ignore = "long"]
 fn full_a_stopped_server_is_rescued_on_a_disk_without_a_free_block() {
     let mut small = start(1, 256);
     let written = fill_to_reserve(&small);

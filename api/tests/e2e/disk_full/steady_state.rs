@@ -16,6 +16,7 @@ const BURST_WRITES: usize = 32;
 const SPARE_BYTES: f64 = (80 << 20) as f64;
 
 #[test]
+#[ignore = "long"]
 fn full_disks_take_five_times_their_size_and_the_archive_keeps_the_past() {
     let archive = tempfile::tempdir().unwrap();
     let url = format!("file://{}", archive.path().display());

@@ -20,6 +20,7 @@ fn unpack(site: &Site, name: &str) -> [String; 2] {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_bundle_has_no_secret_value_key_or_token() {
     let site = Site::new();
     let _server = site.server(1, "--init");

@@ -15,6 +15,7 @@ use crate::harness::process::Process;
 use crate::harness::site::{Site, admin_of};
 
 #[test]
+#[ignore = "system"]
 fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
     let (_alone, site) = (alone(), Site::new());
     let archive = format!(
@@ -119,6 +120,7 @@ fn issue_certificates(site: &Site) {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_expiring_certificate_a_missing_backup_and_a_full_disk_are_named() {
     let site = Site::new();
     let disk = Disk::in_memory(site.path("server-1"));

@@ -20,6 +20,7 @@ fn nft(script: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_fit_host_has_no_finding_and_stays_as_it_was() {
     let (_alone, site) = (alone(), Site::new());
     fs::create_dir(site.path("root")).unwrap();
@@ -49,6 +50,7 @@ fn a_fit_host_has_no_finding_and_stays_as_it_was() {
 }
 
 #[test]
+#[ignore = "system"]
 fn taken_ports_and_a_broken_configuration_are_named() {
     let (_alone, site) = (alone(), Site::new());
     let _api = TcpListener::bind("0.0.0.0:6443").unwrap();
@@ -81,6 +83,7 @@ fn taken_ports_and_a_broken_configuration_are_named() {
 }
 
 #[test]
+#[ignore = "system"]
 fn firewall_rules_are_followed_to_their_verdict() {
     let (_alone, site) = (alone(), Site::new());
     let (policy, rule) = (
@@ -140,6 +143,7 @@ fn firewall_rules_are_followed_to_their_verdict() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_wrong_clock_and_an_unreachable_server_are_named() {
     let site = Site::new();
     let _server = site.server(1, "--init");
@@ -164,6 +168,7 @@ fn a_wrong_clock_and_an_unreachable_server_are_named() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_full_disk_and_a_stalled_disk_are_named() {
     let site = Site::new();
     let memory = Disk::in_memory_of(64 << 20, site.path("memory"));

@@ -295,6 +295,7 @@ fn ip(mut ip: Command, batch: &str) {
 }
 
 #[test]
+#[ignore = "system"]
 fn hosts_have_their_own_names_and_reach_each_other() {
     let hosts = Hosts::new(&["one", "two"]);
     let (one, two) = (hosts.host("one"), hosts.host("two"));

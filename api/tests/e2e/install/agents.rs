@@ -11,6 +11,7 @@ use crate::harness::site::{Site, admin_of, stdout};
 use crate::harness::{image, wait};
 
 #[test]
+#[ignore = "system"]
 fn an_agent_joins_through_one_server_and_follows_the_others() {
     let site = Site::new();
     let mut first = site.server(1, "--init");
@@ -61,6 +62,7 @@ fn an_agent_joins_through_one_server_and_follows_the_others() {
 }
 
 #[test]
+#[ignore = "system"]
 fn pods_on_each_agent_of_up_reach_the_api() {
     let mut cluster = Cluster::prepare(Options {
         agents: 2,
@@ -96,6 +98,7 @@ fn pods_on_each_agent_of_up_reach_the_api() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_second_cluster_of_up_gets_another_pod_range() {
     let site = Site::new();
     let first = site.start("first", "up --servers 1 --data-dir first");

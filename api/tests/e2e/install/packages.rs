@@ -87,6 +87,7 @@ fn runs_a_pod(site: &Site) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_deb_runs_a_pod() {
     let mut site = Site::new();
     fs::rename(build(&site, ".deb"), site.path("reckon.deb")).unwrap();
@@ -118,6 +119,7 @@ fn full_deb_runs_a_pod() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_tarball_runs_a_pod() {
     let mut site = Site::new();
     fs::rename(build(&site, ".tar.gz"), site.path("reckon.tar.gz")).unwrap();
@@ -139,6 +141,7 @@ fn full_tarball_runs_a_pod() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_cargo_install_runs_a_pod() {
     let Some(installed) = prerequisites::build("installed", "RECKON_INSTALLED") else {
         return;

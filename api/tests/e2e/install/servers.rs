@@ -17,6 +17,7 @@ fn column(rows: &Value, field: &str) -> Vec<Value> {
 }
 
 #[test]
+#[ignore = "system"]
 fn servers_join_with_one_command_and_outlive_the_first() {
     let site = Site::new();
     let mut first = site.server(1, "--init --cluster-cidr 10.60.0.0/16");
@@ -153,6 +154,7 @@ fn wrong_tokens_names_and_directories_are_refused() {
 }
 
 #[test]
+#[ignore = "system"]
 fn certificates_have_the_extra_names_and_users_get_kubeconfigs() {
     let site = Site::new();
     // Without --listen and --advertise, the server chooses the address of the default route.
@@ -215,6 +217,7 @@ fn certificates_have_the_extra_names_and_users_get_kubeconfigs() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
     let site = Site::new();
     let mut first = site.server(1, "--init");
@@ -255,6 +258,7 @@ fn a_restored_or_recovered_directory_starts_with_the_usual_command() {
 
 /// The released server leads throughout, and applies the records of tokens.
 #[test]
+#[ignore = "long"]
 fn full_servers_join_a_cluster_that_a_released_server_leads() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;

@@ -4,6 +4,7 @@ use crate::harness::cluster::reckon;
 use crate::harness::networked::{Networked, becomes, pod};
 
 #[test]
+#[ignore = "system"]
 fn a_load_balancer_leaves_a_port_to_the_host() {
     let cluster = Networked::new(&["server-1", "node-1"]);
     let node = cluster.hosts.host("node-1");

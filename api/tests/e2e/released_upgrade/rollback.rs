@@ -15,11 +15,13 @@ use crate::harness::wait;
 const WRITES_TO_COMPACT: usize = 1_200;
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_3_is_upgraded_rolled_back_and_finished() {
     upgrade_and_roll_back(Release::V0_3);
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_cluster_of_0_2_is_upgraded_rolled_back_and_finished() {
     upgrade_and_roll_back(Release::V0_2);
 }

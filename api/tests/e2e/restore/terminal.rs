@@ -17,8 +17,9 @@ fn on_terminal(cluster: &Cluster, arguments: &str, input: &str) -> Output {
 }
 
 #[test]
+#[ignore = "system"]
 fn restore_asks_before_deleting_and_prints_safe_text() {
-    let mut cluster = Cluster::three_servers();
+    let mut cluster = Cluster::one_server();
     let version = "-o=jsonpath={.metadata.resourceVersion}";
     let at = cluster.kubectl(&[
         "create",

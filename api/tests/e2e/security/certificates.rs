@@ -19,6 +19,7 @@ use crate::harness::wait;
 const SERVERS: [&str; 3] = ["server-1", "server-2", "server-3"];
 
 #[test]
+#[ignore = "system"]
 fn certificates_are_renewed_and_the_ca_is_replaced() {
     let site = Site::new();
     let [_first, _second, third, agent] = start(&site);
@@ -27,6 +28,7 @@ fn certificates_are_renewed_and_the_ca_is_replaced() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_certificates_are_signed_renewed_replaced_and_revoked() {
     let site = Site::new();
     let [mut first, mut second, third, agent] = start(&site);

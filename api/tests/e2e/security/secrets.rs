@@ -23,6 +23,7 @@ const RELEASE: &str = "Ua7MeQ4hSl0zCg9F";
 const CONTROL: &str = "w2JpO5bIr8TnKv6Z";
 
 #[test]
+#[ignore = "system"]
 fn secrets_are_encrypted_on_disk_and_in_a_backup_across_a_key_rotation() {
     let mut cluster = Cluster::three_servers();
     write_secrets(&cluster);
@@ -40,6 +41,7 @@ fn secrets_are_encrypted_on_disk_and_in_a_backup_across_a_key_rotation() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_secrets_are_encrypted_shredded_rotated_and_restored() {
     let place = tempfile::tempdir().unwrap();
     let backup = place.path().join("backup");

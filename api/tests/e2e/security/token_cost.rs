@@ -17,6 +17,7 @@ const TURNS: u32 = 10;
 const TURN: Duration = Duration::from_secs(1);
 
 #[test]
+#[ignore = "benchmark"]
 fn full_bench_creates_with_a_token() {
     let cluster = Cluster::three_servers();
     let kubectl = |line: &str| cluster.kubectl(&Vec::from_iter(line.split(' ')));

@@ -21,6 +21,7 @@ const MUTATED: &str =
     "mutated by webhook inject.example.com (configuration sidecars): spec.containers[1]";
 
 #[test]
+#[ignore = "system"]
 fn a_webhook_in_a_pod_injects_a_sidecar() {
     if let Ok(pem) = std::env::var(PEM_VARIABLE) {
         return serve(pem.as_bytes());

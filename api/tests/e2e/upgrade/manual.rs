@@ -14,6 +14,7 @@ use crate::harness::wait;
 const FLAG: &str = "--manual-upgrade";
 
 #[test]
+#[ignore = "system"]
 fn one_server_holds_the_level_until_an_administrator_finishes() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

@@ -6,6 +6,7 @@ use super::*;
 use crate::harness::disks::Disk;
 
 #[test]
+#[ignore = "long"]
 fn full_disk_pressure_deletes_the_oldest_kept_volume_and_evicts_no_pod() {
     for mount_point in ["agent-1", "agent-1/volumes"] {
         let mut cluster = Cluster::prepare(Options {

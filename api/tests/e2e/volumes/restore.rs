@@ -70,6 +70,7 @@ fn stateful_set(replicas: u32) -> Value {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_restore_retains_the_volumes_whose_claims_it_removes() {
     let cluster = Cluster::start(Options {
         agents: 0,
@@ -181,6 +182,7 @@ fn stop_agent(cluster: &Cluster) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_data_survives_restores_forks_and_an_absent_agent() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().display());
@@ -255,6 +257,7 @@ fn full_data_survives_restores_forks_and_an_absent_agent() {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_released_agent_starts_no_pod_that_has_a_claim() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;

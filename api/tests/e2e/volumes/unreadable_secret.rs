@@ -70,11 +70,13 @@ fn lose_the_key(agent_program: &str) {
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_lost_key_stops_only_the_pods_that_need_a_secret() {
     lose_the_key(reckon());
 }
 
 #[test]
+#[ignore = "long"]
 fn full_a_lost_key_stops_only_those_pods_of_a_released_agent() {
     if let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_2") {
         lose_the_key(&released);

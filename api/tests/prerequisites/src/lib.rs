@@ -44,11 +44,11 @@ pub fn build(name: &str, variable_name: &str) -> Option<String> {
     )
 }
 
-/// A path among other projects' files, below `RECKON_REFERENCE`. A clone lacks them, so outside CI an unset variable counts as a waiver.
+/// A path among other projects' files, below `RECKON_REFERENCE`. A clone lacks them, so an unset variable counts as a waiver.
 #[track_caller]
 pub fn reference(path: &str) -> Option<PathBuf> {
     let folder = variable("RECKON_REFERENCE");
-    if folder.is_none() && variable("CI").is_none() {
+    if folder.is_none() {
         record_skip("reference");
         return None;
     }

@@ -33,7 +33,7 @@ fn a_missing_prerequisite_fails_unless_it_is_waived() -> std::io::Result<()> {
         ("reference", "RECKON_REFERENCE=.", "runs"),
         ("reference", "RECKON_REFERENCE=none", "fails"),
         ("reference", "RECKON_REFERENCE=", "skips"),
-        ("reference", "CI=true", "fails"),
+        ("reference", "CI=true", "skips"),
     ] {
         File::create(&skipped)?;
         let output = Command::new(env::current_exe()?)

@@ -53,10 +53,7 @@ mod tests {
         RocksDb::open(folder, "state", &options).unwrap()
     }
 
-    /// The next test runs this one in a child process.
-    #[test]
-    #[ignore = "needs a process with a low limit on open files"]
-    fn low_file_limit_child() {
+    fn write_and_read_many_files() {
         let folder = tempfile::tempdir().unwrap();
         let disk = open(folder.path());
         for number in 0..FLUSHES {
@@ -83,15 +80,19 @@ mod tests {
 
     #[test]
     fn database_works_with_a_low_file_limit() {
+        // The limit belongs to a process, so the test runs itself in a child.
+        if std::env::var_os("IS_CHILD").is_some() {
+            return write_and_read_many_files();
+        }
         let name = module_path!().split_once("::").unwrap().1;
         let output = Command::new("sh")
             .args([
                 "-c",
-                r#"ulimit -n "$1" && exec "$2" --exact "$3" --ignored"#,
+                r#"ulimit -n "$1" && IS_CHILD=1 exec "$2" --exact "$3""#,
             ])
             .args(["sh", FILE_LIMIT])
             .arg(std::env::current_exe().unwrap())
-            .arg(format!("{name}::low_file_limit_child"))
+            .arg(format!("{name}::database_works_with_a_low_file_limit"))
             .output()
             .unwrap();
         let stdout = String::from_utf8_lossy(&output.stdout);

@@ -44,7 +44,7 @@ fn crash_keeps_synced_batches_and_a_prefix_of_the_rest() {
 }
 
 #[test]
-fn full_disk_rejects_writes_and_keeps_its_data() {
+fn a_full_disk_rejects_writes_and_keeps_its_data() {
     let disks = SimDisks::new(SimRng::new(1, 1));
     let directory = disks.directory();
     let open = || directory.open("d", &DiskOptions::with_wal()).unwrap();

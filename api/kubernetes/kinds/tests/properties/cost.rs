@@ -22,9 +22,9 @@ const NOW: &str = "2026-01-01T00:00:00Z";
 /// A pod with one long list. `value` varies what the list's items hold.
 type Shape = fn(&mut dyn Iterator<Item = usize>, &str) -> Value;
 
-fn thread_cpu_ns() -> Option<u64> {
-    let text = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
-    text.split(' ').next()?.parse().ok()
+fn thread_cpu_ns() -> u64 {
+    let time = rustix::time::clock_gettime(rustix::time::ClockId::ThreadCPUTime);
+    (time.tv_sec * 1_000_000_000 + time.tv_nsec).unsigned_abs()
 }
 
 fn pod(spec: Value) -> Value {
@@ -50,7 +50,7 @@ fn admit(old: Option<&Value>, mut new: Value) -> (Value, bool) {
 }
 
 /// The CPU time of each request, summed over `rounds` pods of `size` items.
-fn costs(shape: Shape, size: usize, rounds: usize) -> Option<[(&'static str, u64); 5]> {
+fn costs(shape: Shape, size: usize, rounds: usize) -> [(&'static str, u64); 5] {
     let mut costs = [
         "create",
         "invalid create",
@@ -105,19 +105,15 @@ fn costs(shape: Shape, size: usize, rounds: usize) -> Option<[(&'static str, u64
         },
     ];
     for (request, (_, cost)) in requests.iter().zip(&mut costs) {
-        let start = thread_cpu_ns()?;
+        let start = thread_cpu_ns();
         (0..rounds).for_each(|_| request());
-        *cost = thread_cpu_ns()? - start;
+        *cost = thread_cpu_ns() - start;
     }
-    Some(costs)
+    costs
 }
 
 fn assert_linear(shape: Shape) {
-    let measured = costs(shape, SMALL, LARGE / SMALL).zip(costs(shape, LARGE, 1));
-    let advice = "the kernel does not report a thread's CPU time";
-    let Some((small, large)) = prerequisites::require("schedstat", measured, advice) else {
-        return;
-    };
+    let (small, large) = (costs(shape, SMALL, LARGE / SMALL), costs(shape, LARGE, 1));
     for ((request, small), (_, large)) in small.into_iter().zip(large) {
         println!(
             "{request}: {} ms in small pods, {} ms in one",

@@ -58,6 +58,7 @@ struct Teams {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_user_of_one_namespace_learns_nothing_of_another() {
     let folder = tempfile::tempdir().unwrap();
     let webhooks = webhooks::Webhooks::start();

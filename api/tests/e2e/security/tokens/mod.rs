@@ -33,6 +33,7 @@ subjects: [{kind: ServiceAccount, name: robot, namespace: default}]
 ";
 
 #[test]
+#[ignore = "long"]
 fn full_a_pod_uses_its_token_until_it_is_deleted() {
     let issuer = format!("--service-account-issuer={ISSUER}");
     let longest = "--service-account-max-token-expiration=2h";

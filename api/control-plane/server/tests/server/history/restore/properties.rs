@@ -372,11 +372,13 @@ async fn an_undo_keeps_the_changes_of_everybody_else() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn full_restores_after_more_histories() {
     check_restores(more_seeds()).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn full_undos_after_more_histories() {
     check_undos(more_seeds()).await;
 }

@@ -47,6 +47,7 @@ async fn a_lagging_server_neither_refuses_a_new_right_nor_keeps_a_revoked_one() 
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "long"]
 async fn full_a_server_repairs_the_default_roles_when_it_first_leads() {
     let servers = cluster_on(&MemoryHub::default(), vec![Setup::default(); 3]).await;
     let leads = |server: &Server| server.replica().node().status().leads();
