@@ -100,11 +100,13 @@ class Peer:
 
 
 @contextlib.contextmanager
-def start(program: str, audit_rules: list[Json], flags: str = "") -> Iterator[Peer]:
-    """Changes to a temporary directory, which has the logs."""
+def start(program: str, audit_rules: list[Json], flags: str = "", files: pathlib.Path | None = None) -> Iterator[Peer]:
+    """Changes to a temporary directory, which has the logs, and begins with the contents of the archive `files`."""
     path = pathlib.Path(program).resolve()
     with tempfile.TemporaryDirectory() as folder, contextlib.ExitStack() as cleanup:
         os.chdir(folder)
+        if files:
+            subprocess.run(["tar", "--extract", "--file", files], check=True)
         os.symlink(path, "reckon")
         policy = {"apiVersion": "audit.k8s.io/v1", "kind": "Policy", "omitStages": ["RequestReceived"], "rules": audit_rules}
         pathlib.Path("policy.json").write_text(json.dumps(policy))

@@ -1,6 +1,6 @@
-"""Checks that every field which 0.2 answers under /reckon/v1/ keeps its name, type and value.
+"""Checks that every field which a release answers under /reckon/v1/ keeps its name, type and value.
 
-The program serves a copy of the release's data directories and gets the requests of `scenario.py`. With --record, the program must be
+The program serves a copy of the data directories of 0.2 and gets the requests of `scenario.py`. With --record, the program must be
 the release, and its answers become the expected ones. Needs openssl, and the ports 27443 to 27450.
 """
 
@@ -15,37 +15,28 @@ from pathlib import Path
 from typing import Any
 
 import scenario
+import scenario_0_3
 from session import Session
 
 API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
-ANSWERS = API / "tests/data/released/242065c4.answers.jsonl"
-# What was added since the release. Any other new field is a difference, such as a null where the release sent nothing.
-NEW_FIELDS = {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"}
-NEW_ROUTES = {
-    "GET /reckon/v1/openapi.json",
-    "GET /reckon/v1/backup/recovery",
-    "POST /reckon/v1/recovery-key",
-    "POST /reckon/v1/clock",
-    "GET /reckon/v1/retention",
-    "POST /reckon/v1/retention",
-    "GET /reckon/v1/usage",
-    "GET /reckon/v1/health",
-    "GET /reckon/v1/rights",
-    "POST /reckon/v1/plan",
-    "POST /reckon/v1/source-audit",
-    "GET /reckon/v1/upgrade",
-    "POST /reckon/v1/upgrade/finish",
+COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa"}
+# What was added since each release. Any other new field is a difference, such as a null where the release sent nothing.
+NEW_FIELDS: dict[str, set[str]] = {
+    "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
+    "0.3": set(),
 }
+# The routes that the last release lacks, and the one that only a mirror serves.
+UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit"}
 
 
-def differences(path: str, old: Any, new: Any) -> Iterator[str]:
+def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:
     if isinstance(old, dict) and isinstance(new, dict):
-        for name in sorted(old.keys() | (new.keys() - NEW_FIELDS)):
-            yield from differences(f"{path}.{name}", old.get(name, "<absent>"), new.get(name, "<absent>"))
+        for name in sorted(old.keys() | (new.keys() - new_fields)):
+            yield from differences(f"{path}.{name}", old.get(name, "<absent>"), new.get(name, "<absent>"), new_fields)
     elif isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
         for index, item in enumerate(old):
-            yield from differences(f"{path}[{index}]", item, new[index])
+            yield from differences(f"{path}[{index}]", item, new[index], new_fields)
     elif type(old) is not type(new) or old != new:
         yield f"{path}: was {json.dumps(old):.300}, is {json.dumps(new):.300}"
 
@@ -53,7 +44,7 @@ def differences(path: str, old: Any, new: Any) -> Iterator[str]:
 def uncovered(answers: dict[str, Any]) -> Iterator[str]:
     succeeded = [name.split("?")[0].split(" #")[0] for name, answer in answers.items() if answer["code"] < 300]
     for path, methods in json.loads((API / "base/protocol/openapi.json").read_text())["paths"].items():
-        for route in {f"{method.upper()} {path}" for method in methods} - NEW_ROUTES:
+        for route in {f"{method.upper()} {path}" for method in methods} - UNCOMPARED_ROUTES:
             pattern = route.replace("/reckon/v1/", "").replace("{name}", "[^/]+")
             if not any(re.fullmatch(pattern, request) for request in succeeded):
                 yield f"{route}: no successful request was compared"
@@ -61,24 +52,28 @@ def uncovered(answers: dict[str, Any]) -> Iterator[str]:
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("release", choices=COMMITS)
     parser.add_argument("program")
     parser.add_argument("--record", action="store_true")
     arguments = parser.parse_args()
+    release = arguments.release
+    recorded = DATA.with_name(f"{COMMITS[release]}.answers.jsonl")
     with tempfile.TemporaryDirectory() as folder:
         with tarfile.open(DATA) as archive:
             archive.extractall(folder)
         with Session(arguments.program, Path(folder)) as session:
             session.start()
-            scenario.run(session)
+            (scenario if release == "0.2" else scenario_0_3).run(session)
             answers = session.answers()
     if arguments.record:
-        ANSWERS.write_text("".join(json.dumps(row, separators=(",", ":")) + "\n" for row in answers.items()))
+        recorded.write_text("".join(json.dumps(row, separators=(",", ":")) + "\n" for row in answers.items()))
         return
-    expected = dict(json.loads(line) for line in ANSWERS.read_text().splitlines())
+    expected = dict(json.loads(line) for line in recorded.read_text().splitlines())
     if scenario.RECORDED_DECISIONS[0] not in answers:
         print("the controllers have changed since the release, so only new rounds were replayed")
         expected = {name: answer for name, answer in expected.items() if name not in scenario.RECORDED_DECISIONS}
-    if faults := [*differences("", expected, answers), *uncovered(answers)]:
+    new_fields = set().union(*(names for since, names in NEW_FIELDS.items() if since >= release))
+    if faults := [*differences("", expected, answers, new_fields), *(uncovered(answers) if release == max(COMMITS) else [])]:
         sys.exit("\n".join(faults))
     print(f"{len(answers)} answers are as released")
 

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from collections.abc import Callable
 from typing import Any
 
 from session import PORT, Session
@@ -17,13 +18,14 @@ RECORDED_DECISIONS = [
 SPEED = "seconds roundsPerSecond"
 
 
-def run(session: Session) -> None:
+def run(session: Session, *more: Callable[[Session], None]) -> None:
+    """`more` runs before the members change."""
     # Twice, so that the same is written whichever server was elected.
     leader = session.do("GET members")["leader"]
     for name in ["server-3" if leader == "server-2" else "server-2", "server-1"]:
         session.wait("GET members", is_healthy)
         session.do("POST members/transfer-leader", {"to": name})
-    for part in [released_history, state, writes, decisions, restricted_user, credentials, encryption, membership]:
+    for part in [released_history, state, writes, decisions, restricted_user, credentials, encryption, *more, membership]:
         part(session)
 
 

@@ -16,7 +16,7 @@ import launcher
 
 # The released membership has this port.
 PORT = 27443
-REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "searchedTo", "round", "world", "at", "from", "to", "after"}
+REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "searchedTo", "round", "world", "at", "from", "to", "after", "undone"}
 
 
 class Session(contextlib.ExitStack):
@@ -26,6 +26,8 @@ class Session(contextlib.ExitStack):
         self.last_released: int = json.loads((folder / "expected.json").read_text())["last"]
         # Texts that differ in each run, with the names under which they are recorded.
         self.aliases = {str(folder): "<folder>"}
+        # Added to `by_type` of every answer.
+        self.varying: list[str] = []
         self.records: list[tuple[str, Any, list[str]]] = []
 
     def spawn(self, command: str, *flags: str) -> None:
@@ -66,7 +68,7 @@ class Session(contextlib.ExitStack):
         """`value` fills a `{}` in the request. Of the fields in `by_type`, each `NAME` or `PARENT.NAME`, only the type is recorded."""
         code, answer = self.send(request.format(value), body, user)
         # An error's wording may improve.
-        self.records.append((request, {"code": code, "body": answer}, by_type.split() if code < 300 else ["message"]))
+        self.records.append((request, {"code": code, "body": answer}, [*by_type.split(), *self.varying] if code < 300 else ["message"]))
         return answer
 
     def answers(self) -> dict[str, Any]:
