@@ -15,7 +15,8 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -313,7 +314,7 @@ impl Interceptor for EarlierRelease {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn read_falls_back_to_a_quorum_round() {
     type NetworkWrapper = fn(Arc<dyn Network>) -> Arc<dyn Network>;
     let earlier: NetworkWrapper = |network| intercepted(network, EarlierRelease);
@@ -349,7 +350,7 @@ async fn a_read_outlasts_an_election() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn partitioned_follower_serves_no_reads_and_causes_no_election() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;

@@ -37,7 +37,7 @@ def record(peer: Peer) -> None:
     widget = {"apiVersion": "example.test/v1", "kind": "Widget", "metadata": {"name": "first"}}
     wait_until("widgets are served", lambda: peer.source.send("POST", "/apis/example.test/v1/namespaces/default/widgets", widget))
     peer.source.run("kubectl create secret generic login --from-literal password=hunter2")
-    past = {}
+    past: Json = {}
     for user in ["ann", "bob"]:
         peer.start_mirror(*FLAGS)
         change(peer, user)

@@ -4,6 +4,7 @@ mod manager;
 
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
+use std::process::Command;
 use types::json::text;
 
 use crate::harness::cluster::{Cluster, Options, reckon};

@@ -2,9 +2,6 @@
 //!
 //! The agent's disk is a small tmpfs, and all but 400 MiB of the machine's memory is reserved, so the machine itself never runs low.
 
-use std::process::Child;
-use std::process::Command;
-
 use nix::sys::signal::Signal;
 use serde_json::{Value, json};
 

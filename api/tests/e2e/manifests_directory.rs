@@ -404,9 +404,9 @@ fn three_servers_apply_each_version_once() {
         "server-3: this copy is not in effect, because server-2 has applied another version",
     );
 
-    servers
-        .iter_mut()
-        .for_each(|server| server.stop(Signal::SIGKILL));
+    for server in &mut servers {
+        server.stop(Signal::SIGKILL);
+    }
     servers.iter_mut().for_each(Process::start_again);
     wait_for_all();
     assert_eq!(

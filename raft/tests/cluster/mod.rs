@@ -7,16 +7,14 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::{AppendError, Node, NodeConfig, NodeId, Position, StartError, Status};
 use raft_storage::FileDirectory;
-use seams::{
-    Directory, MemoryHub, Network, Peer, Seams, SystemClock, SystemEntropy, TaskGroup,
-    ThreadRuntime,
-};
+use seams::{Directory, MemoryHub, Network, Peer, Seams, SystemEntropy, TaskGroup};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 
 pub mod counted;
 pub mod intercepted;
 mod machine;
+mod paused;
 
 pub use machine::{POINTER, Probe, TestMachine};
 
@@ -117,11 +115,12 @@ impl Cluster {
         let probe = Probe::default();
         *probe.fail_installed.lock().unwrap() = self.fail_installed;
         let machine = TestMachine::open(directory.clone(), probe.clone());
+        let (clock, runtime) = paused::seams();
         let seams = Seams {
             directory,
             network: (self.wrap_network)(self.hub.plug(&peer(id).name)),
-            clock: Arc::new(SystemClock),
-            runtime: Arc::new(ThreadRuntime),
+            clock,
+            runtime,
             entropy: Arc::new(SystemEntropy),
             task_group: TaskGroup::new(),
         };

@@ -23,7 +23,7 @@ fn received(cluster: &Cluster, id: u64) -> Vec<PathBuf> {
     paths.filter(is_received).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn interrupted_snapshot_restarts_and_leaves_no_files() {
     for receiver_dies in [true, false] {
         let (sent, wrap_network) = recorder();
@@ -101,7 +101,7 @@ impl Interceptor for Lossy {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn lost_chunk_is_retried_without_restarting() {
     let (sent, tap) = recorder();
     let wrap_network = move |network| tap(intercepted(network, Lossy::default()));

@@ -2,7 +2,8 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 use async_trait::async_trait;
 use raft::TransferError;
@@ -71,7 +72,7 @@ impl Interceptor for DropVoteRequests {
 }
 
 /// The target accepts the transfer, but cannot win. In the second case the caller is cancelled meanwhile.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leader_is_reelected_after_a_failed_transfer() {
     for caller_timeout in [Duration::from_secs(30), Duration::from_millis(500)] {
         let target_name = Arc::<OnceLock<String>>::default();

@@ -25,7 +25,7 @@ async fn wait_for_purge(cluster: &Cluster, last: u64, server: u64) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_needs_a_snapshot_only_beyond_the_retention_limit() {
     let configure = |config: &mut NodeConfig| {
         slow_elections(config);

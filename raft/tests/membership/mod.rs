@@ -45,7 +45,7 @@ async fn with_a_learner() -> (Cluster, u64) {
 }
 
 /// A learner never campaigns, which is how voters learn of their removal.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn removed_learner_learns_of_its_removal() {
     let (cluster, leader) = with_a_learner().await;
     cluster.node(leader).remove_member(4).await.unwrap();
@@ -54,7 +54,7 @@ async fn removed_learner_learns_of_its_removal() {
 }
 
 /// The removed server keeps running at its replacement's address, with an up-to-date log.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
     let (cluster, leader) = with_a_learner().await;
     let node = cluster.node(leader);
@@ -73,7 +73,7 @@ async fn a_server_that_was_removed_does_not_answer_for_its_replacement() {
 }
 
 /// The leader dies before the learner's addition is committed. The learner must not mistake that for a removal.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn uncommitted_learner_waits_to_be_added_again() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;
@@ -112,7 +112,7 @@ async fn uncommitted_learner_waits_to_be_added_again() {
     cluster.applied(last.index).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn unsafe_membership_changes_are_refused() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     cluster.append(payload(0)).await;
@@ -254,7 +254,7 @@ fn message(value: impl serde::Serialize) -> Bytes {
     [vec![1], encoded.unwrap()].concat().into()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_server_that_was_down_follows_a_leader_that_joined_meanwhile() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;
@@ -273,7 +273,7 @@ async fn a_server_that_was_down_follows_a_leader_that_joined_meanwhile() {
     assert_eq!(cluster.node(down).status().failed, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn partitioned_leader_learns_of_its_removal() {
     let cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.append(payload(0)).await;

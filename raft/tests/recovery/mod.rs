@@ -29,7 +29,7 @@ async fn recover(cluster: &Cluster, id: u64, payloads: Vec<Bytes>) -> (DiskIdent
     (identity.unwrap(), at)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn recovery_from_one_disk_creates_a_new_cluster() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     for number in 0..20 {
@@ -78,7 +78,7 @@ async fn recovery_from_one_disk_creates_a_new_cluster() {
 }
 
 /// The recovered server refuses the other two, but they keep their quorum through restarts and leader changes.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn majority_survives_a_mistaken_recovery() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let first = cluster.append(payload(0)).await;

@@ -167,7 +167,7 @@ fn set_full(id: u64, full: bool) {
 }
 
 /// The leader probes the follower periodically with one entry, and the follower remains a voter.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
     let (sent, wrap_network) = recorder();
     let configure = |config: &mut NodeConfig| {

@@ -36,7 +36,7 @@ async fn stepped_down_server_refuses_transfers_and_does_not_campaign() {
     assert!(offset_ms.abs() < 1_000, "{offset_ms}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stepped_down_server_replicates_entries_that_only_it_has() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let [first, stepped_down, third] = with_one_stepped_down(&cluster).await;

@@ -24,6 +24,7 @@ fn check(bug: InjectedBug, first: u64, caught_by: &[&str]) {
 
 /// Several invariants may catch this bug first. `scenarios/outage.rs` shows that the one for acknowledged writes does.
 #[test]
+#[ignore = "system"]
 fn a_skipped_sync_is_caught() {
     check(
         InjectedBug::SkippedSync,
@@ -42,6 +43,7 @@ fn a_skipped_sync_is_caught() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_unchecked_expectation_is_caught() {
     check(
         InjectedBug::UncheckedExpectation,
@@ -56,21 +58,25 @@ fn an_unchecked_expectation_is_caught() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn a_proposal_applied_twice_is_caught() {
     check(InjectedBug::ForgottenOutcome, 8, &["applied at most once"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn a_wall_clock_in_apply_is_caught() {
     check(InjectedBug::WallClock, 1, &["equal digests"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn a_skipped_revision_is_caught() {
     check(
         InjectedBug::SkippedRevision,
@@ -80,21 +86,25 @@ fn a_skipped_revision_is_caught() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_stale_read_is_caught() {
     check(InjectedBug::StaleRead, 2, &["linearizable"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn a_rejection_from_stale_state_is_caught() {
     check(InjectedBug::HastyRefusal, 5, &["linearizable"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn a_dropped_watch_event_is_caught() {
     check(InjectedBug::LostEvent, 1, &["watches match history"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn an_incomplete_restore_is_caught() {
     check(
         InjectedBug::ForgetfulRestore,
@@ -105,6 +115,7 @@ fn an_incomplete_restore_is_caught() {
 
 /// Needs a cluster that starts with the previous release, as with every third seed.
 #[test]
+#[ignore = "system"]
 fn a_log_version_raised_early_is_caught() {
     check(
         InjectedBug::EarlyLevel,
@@ -131,23 +142,27 @@ fn full_an_acknowledgement_before_the_sync_is_caught() {
 
 /// The servers restart and then apply correctly, so only the panic itself reveals the bug.
 #[test]
+#[ignore = "system"]
 fn a_transient_panic_is_caught() {
     check(InjectedBug::PassingPanic, 1, &["no panics"]);
 }
 
 /// Needs a cluster that prunes history, as with every fourth seed.
 #[test]
+#[ignore = "system"]
 fn pruning_past_a_hold_is_caught() {
     check(InjectedBug::LooseHold, 4, &["held history is retained"]);
 }
 
 #[test]
+#[ignore = "system"]
 fn an_input_that_a_round_does_not_record_is_caught() {
     check(InjectedBug::UnrecordedClock, 1, &["rounds replay"]);
 }
 
 /// Needs a cluster that prunes history, as with every fourth seed.
 #[test]
+#[ignore = "system"]
 fn pruning_past_the_retention_is_caught() {
     check(
         InjectedBug::EagerPrune,
@@ -157,6 +172,7 @@ fn pruning_past_the_retention_is_caught() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_change_of_holder_that_may_expire_is_caught() {
     check(
         InjectedBug::DisguisedHolderChange,

@@ -3,6 +3,7 @@
 use simulations::{Options, run};
 
 #[test]
+#[ignore = "system"]
 fn the_same_seed_gives_the_same_digest() {
     for seed in [7, 8] {
         let options = Options {

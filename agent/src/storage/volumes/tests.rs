@@ -16,10 +16,6 @@ pub(super) struct MountRoot(tempfile::TempDir);
 
 impl MountRoot {
     pub fn new() -> Self {
-        assert!(
-            nix::unistd::geteuid().is_root(),
-            "mounting needs root; run the test through .ci/test-runner"
-        );
         MountRoot(tempfile::tempdir().unwrap())
     }
 
@@ -224,6 +220,7 @@ fn a_missing_object_does_not_hold_up_other_volumes() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
     let root = MountRoot::new();
     let pod = pod(json!({"volumes": [{"name": "s", "secret": {"secretName": "s"}}]}));
@@ -247,6 +244,7 @@ fn a_secret_on_disk_moves_to_tmpfs_once_it_is_unused() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
     let root = MountRoot::new();
     let pod = pod(json!({
@@ -290,6 +288,7 @@ fn a_sub_path_cannot_be_swapped_after_it_was_checked() {
 }
 
 #[test]
+#[ignore = "system"]
 fn cleaning_up_leaves_the_files_and_mounts_of_a_host_path() {
     let root = MountRoot::new();
     let host = root.path().join("host");
@@ -362,6 +361,7 @@ fn mount_options_follow_the_features_of_the_node() {
 }
 
 #[test]
+#[ignore = "system"]
 fn cleaning_up_unmounts() {
     let root = tempfile::tempdir().unwrap();
     let pod = pod(

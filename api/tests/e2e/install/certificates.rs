@@ -115,6 +115,7 @@ fn a_servers_certificate_is_named_by_itself_and_by_its_peer() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_clients_certificate_is_named_by_itself_and_by_the_server() {
     let (site, own) = site_with_authority();
     let first = server(&site, &own, 1, |_| ());

@@ -1,6 +1,6 @@
 //! No restore and no fork deletes the data of a volume, claims return to the volumes that survive, and lost data is reported.
 
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 
 use nix::sys::signal::Signal;
 

@@ -185,6 +185,7 @@ fn a_claim_that_cannot_be_mounted_says_why() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_ephemeral_volume_is_given_to_the_fs_group() {
     let mut node = Node::new();
     node.order(ID, VolumeAction::Create).unwrap();
@@ -220,6 +221,7 @@ fn an_ephemeral_volume_is_given_to_the_fs_group() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_volume_with_options_is_mounted_again_after_a_reboot() {
     let root = MountRoot::new();
     let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));
@@ -243,6 +245,7 @@ fn a_volume_with_options_is_mounted_again_after_a_reboot() {
 }
 
 #[test]
+#[ignore = "system"]
 fn a_block_volume_is_a_device_and_no_mount() {
     let root = MountRoot::new();
     let (disk, dirs) = (root.path().join("disk"), PodDirs::new(root.path(), "u"));

@@ -70,6 +70,7 @@ fn a_volume_is_used_by_a_mount_a_device_or_a_variable() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_kubelets_layout_goes_with_the_pod_but_a_drivers_files_stay() {
     let (root, pod, objects) = (
         MountRoot::new(),

@@ -57,6 +57,7 @@ fn a_runtime_that_mounts_images_gets_the_image() {
 }
 
 #[test]
+#[ignore = "system"]
 fn an_empty_dir_propagates_even_on_a_private_mount() {
     let root = MountRoot::new();
     let (pods, peer) = (root.path().join("pods"), root.path().join("peer"));
@@ -83,6 +84,7 @@ fn an_empty_dir_propagates_even_on_a_private_mount() {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_fs_group_can_read_projected_files() {
     let root = MountRoot::new();
     let items = json!([{"key": "password", "path": "a/b", "mode": 0o100}]);

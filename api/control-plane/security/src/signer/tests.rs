@@ -4,6 +4,7 @@ use super::*;
 use crate::authority::testing::{NOW, NOW_S, YEAR_S, authority, request};
 use crate::authority::{Issued, check};
 use crate::revocation::{PeerVerifier, Revocation, RevocationList, Target};
+use eventstore::Time;
 use rustls::client::danger::ServerCertVerifier;
 use rustls_pki_types::pem::PemObject;
 use rustls_pki_types::{CertificateDer, UnixTime};

@@ -58,7 +58,7 @@ async fn the_api_has_a_service_of_its_own() {
 }
 
 /// Who balances load asks `healthz`, and must send nobody here; who looks after processes asks `livez`, and must not start it again.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn without_a_majority_a_server_lives_and_is_not_healthy() {
     let both = ["server-1", "server-2"];
     let server = start(Place::first(both[0], &both, &MemoryHub::default())).await;

@@ -4,6 +4,7 @@
 
 pub mod entry;
 pub mod kms;
+#[path = "../../../../../../raft/tests/cluster/paused.rs"]
 mod paused;
 pub mod small_disk;
 pub mod webhook;

@@ -286,7 +286,7 @@ async fn earlier_sessions_are_rebuilt_and_pruned_inputs_are_no_failure() {
     assert_all_equal(&server, &format!("from={created}")).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_new_leader_stores_its_configuration_only_if_it_differs() {
     let servers = cluster(3).await;
     let stored = |index: usize| {

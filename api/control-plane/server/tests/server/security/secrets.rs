@@ -112,7 +112,7 @@ async fn an_upgraded_cluster_opts_in_once_every_member_has_the_key() {
     assert_eq!(server.get(&unencrypted).await.0, 200);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_member_without_the_key_is_not_ready_until_it_gets_it() {
     let folder = tempfile::tempdir().unwrap();
     let (shared, own) = (folder.path().join("shared"), folder.path().join("own"));
@@ -146,7 +146,7 @@ async fn a_member_without_the_key_is_not_ready_until_it_gets_it() {
     assert_eq!(without.get(&path).await.1["data"]["k"], "MQ==");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_shred_reaches_the_archive_and_a_member_that_was_away() {
     let folder = tempfile::tempdir().unwrap();
     let (file, url) = (

@@ -24,7 +24,7 @@ async fn wait_for(server: &Server, path: &str) -> Value {
     panic!("{path} was not created");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn default_objects_and_ip_addresses_exist_and_come_back() {
     let server = server().await;
     assert_eq!(server.get(CLASS).await.1["value"], 2_000_001_000);

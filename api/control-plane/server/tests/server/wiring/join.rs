@@ -74,7 +74,7 @@ async fn who_is_invited_is_to_be_like_the_others() {
     assert_eq!(added["flags"], json!(flags));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_token_is_good_for_one_key_until_it_expires() {
     let folder = tempfile::tempdir().unwrap();
     let (server, _hub, _) = signing(folder.path()).await;

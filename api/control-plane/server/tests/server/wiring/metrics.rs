@@ -287,7 +287,7 @@ impl Clock for Ahead {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn of_three_each_says_how_it_stands_beside_the_others() {
     let ahead = Setup {
         clock: Arc::new(Ahead),
@@ -321,7 +321,7 @@ async fn of_three_each_says_how_it_stands_beside_the_others() {
 }
 
 /// It is leader to itself for as long as it is alone, and the others have the next one meanwhile.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_is_cut_off_does_not_say_that_it_leads() {
     let hub = MemoryHub::default();
     let servers = cluster_on(&hub, vec![Setup::default(); 3]).await;

@@ -46,7 +46,7 @@ pub(crate) fn a_box(name: &str) -> Value {
     json!({"apiVersion": "example.com/v1", "kind": "Box", "metadata": {"name": name}, "width": 1, "height": 2})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_lagging_server_does_not_deny_an_established_resource() {
     let hub = MemoryHub::default();
     let servers = cluster_on(&hub, vec![Setup::default(); 3]).await;

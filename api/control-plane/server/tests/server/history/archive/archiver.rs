@@ -68,7 +68,7 @@ async fn until(
     panic!("it stands at {:?}", status(server.replica(), seen));
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_lag_is_told_while_nothing_comes_to_an_end() {
     let server = server().await;
     let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
@@ -131,7 +131,7 @@ async fn a_base_comes_first_where_history_was_pruned() {
     assert!(chain.last() >= written && chains.wrong.is_empty());
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn whoever_leads_next_knows_how_late_the_archive_is() {
     let servers = cluster(3).await;
     let (archive, fails) = (Archive::in_memory(), Arc::default());
@@ -165,7 +165,7 @@ async fn whoever_leads_next_knows_how_late_the_archive_is() {
 }
 
 /// All servers were started again, and the archive does not say how far it reaches.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn what_nobody_has_told_is_not_taken_for_archived() {
     let server = server().await;
     sleep(Duration::from_secs(2)).await;
@@ -180,7 +180,7 @@ async fn what_nobody_has_told_is_not_taken_for_archived() {
     keeping.abort();
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_leader_without_an_archive_is_noticed() {
     let servers = cluster(3).await;
     let first = leader(&servers).unwrap();

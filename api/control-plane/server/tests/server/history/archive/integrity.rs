@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::timeout;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn what_cannot_be_read_is_looked_at_less_and_less_often() {
     let (server, looks) = (server().await, Arc::<AtomicUsize>::default());
     let count = looks.clone();

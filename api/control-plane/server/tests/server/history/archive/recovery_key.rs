@@ -371,7 +371,7 @@ async fn a_write_that_stores_nothing_never_costs_the_older_copy() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn every_server_reports_recoverability_and_lost_key_files() {
     let folder = tempfile::tempdir().unwrap();
     let archive = begun(&folder);

@@ -24,7 +24,7 @@ fn lock(leader: &str) -> Value {
     json!({"metadata": {"name": "lock", "annotations": {"leader": leader, "ttl": "30"}}})
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn only_locks_and_the_changes_of_their_holders_are_left() {
     let server = server().await;
     for (who, name) in [(OPERATOR, "operator"), (FLUX, "flux")] {

@@ -6,7 +6,7 @@ use seams::MemoryHub;
 use std::time::Duration;
 use tokio::time::sleep;
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_lagging_server_neither_refuses_a_new_right_nor_keeps_a_revoked_one() {
     let hub = MemoryHub::default();
     let servers = cluster_on(&hub, vec![Setup::default(); 3]).await;

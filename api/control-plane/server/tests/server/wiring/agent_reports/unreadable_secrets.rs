@@ -14,7 +14,7 @@ fn secret_of(message: Down) -> Option<Value> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn an_unreadable_secret_holds_up_only_its_pods_and_is_sent_once_the_key_is_back() {
     let folder = tempfile::tempdir().unwrap();
     let [right, wrong] = ["right", "wrong"].map(|name| {

@@ -55,7 +55,7 @@ async fn both_pods_are_admitted_alike() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn both_pods_are_refused_alike_and_the_controller_backs_off() {
     let server = server().await;
     for (name, fields, why) in [

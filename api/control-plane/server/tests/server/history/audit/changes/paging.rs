@@ -116,7 +116,7 @@ async fn next_line(body: &mut Body) -> (String, String) {
     (summary(page["items"].as_array().unwrap()), token)
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn following_starts_now_and_resumes_from_any_token() {
     const FOLLOW: &str = "/reckon/v1/changes?follow=true&user=alice";
     let server = server().await;
