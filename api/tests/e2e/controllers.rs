@@ -117,7 +117,7 @@ fn a_pod_goes_with_its_last_finalizer_from_level_3_even_if_it_got_stuck_before()
     let mut cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,
-        flags: &["--servers=1", "--max-level", "2"],
+        flags: &["--max-level", "2"],
     });
     create(&cluster, "Node", json!({"metadata": {"name": "bare"}}));
     let force_delete = |cluster: &Cluster, pod: &str| {

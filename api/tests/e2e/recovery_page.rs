@@ -55,6 +55,8 @@ impl Machines {
                     "reckon server --join https://10.0.0.1:6443 --token $SERVER_TOKEN {ARCHIVE}"
                 ),
             );
+            // The page lists the servers in the order of their joins.
+            all.eventually("server-1", &format!("reckon member list | grep {name}"));
         }
         all.wait_for_three_voters();
         for command in [

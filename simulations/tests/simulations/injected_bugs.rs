@@ -22,6 +22,18 @@ fn check(bug: InjectedBug, first: u64, caught_by: &[&str]) {
     panic!("{bug:?} was not caught over {SEEDS_MAX} seeds");
 }
 
+/// For an invariant that is checked at the end of a run: tries a short run first, which must pass without the bug.
+fn check_after(steps: u64, bug: InjectedBug, seed: u64, caught_by: &str) {
+    let short = Options {
+        steps,
+        ..Options::with_bug(seed, bug)
+    };
+    let is_caught = run(&short).is_err_and(|it| it.violation.invariant == caught_by);
+    if !is_caught || run(&Options { bug: None, ..short }).is_err() {
+        check(bug, seed, &[caught_by]);
+    }
+}
+
 /// Several invariants may catch this bug first. `scenarios/outage.rs` shows that the one for acknowledged writes does.
 #[test]
 #[ignore = "system"]
@@ -88,28 +100,29 @@ fn a_skipped_revision_is_caught() {
 #[test]
 #[ignore = "system"]
 fn a_stale_read_is_caught() {
-    check(InjectedBug::StaleRead, 2, &["linearizable"]);
+    check_after(22, InjectedBug::StaleRead, 12, "linearizable");
 }
 
 #[test]
 #[ignore = "system"]
 fn a_rejection_from_stale_state_is_caught() {
-    check(InjectedBug::HastyRefusal, 5, &["linearizable"]);
+    check_after(150, InjectedBug::HastyRefusal, 17, "linearizable");
 }
 
 #[test]
 #[ignore = "system"]
 fn a_dropped_watch_event_is_caught() {
-    check(InjectedBug::LostEvent, 1, &["watches match history"]);
+    check_after(28, InjectedBug::LostEvent, 1, "watches match history");
 }
 
 #[test]
 #[ignore = "system"]
 fn an_incomplete_restore_is_caught() {
-    check(
+    check_after(
+        30,
         InjectedBug::ForgetfulRestore,
         1,
-        &["restore matches history"],
+        "restore matches history",
     );
 }
 

@@ -90,7 +90,7 @@ pub fn install(cluster: &Cluster) {
         |(index, path)| json!({"name": format!("v{index}"), "mountPath": path, "readOnly": true}),
     );
     let container = json!({
-        "name": "webhook", "image": image::reference("v1"), "command": [program, "--exact", TEST, "--nocapture"],
+        "name": "webhook", "image": image::reference("v1"), "command": [program, "--exact", TEST, "--ignored", "--nocapture"],
         "env": [{"name": PEM_VARIABLE, "value": format!("{certificate}{key}")}], "volumeMounts": Vec::from_iter(mounts),
         "readinessProbe": {"tcpSocket": {"port": PORT}, "periodSeconds": 1},
     });
