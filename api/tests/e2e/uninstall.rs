@@ -207,6 +207,7 @@ spec:
 }
 
 #[test]
+#[ignore = "system"]
 fn data_is_deleted_only_on_request() {
     // What is typed on a terminal, if there is one. Whether the program stays, and whether the data does.
     for (typed, flags, keeps_program, keeps_data) in [

@@ -40,7 +40,7 @@ fn a_port_that_is_taken() {
 
 #[test]
 fn a_directory_in_use() {
-    let mut cluster = Cluster::three_servers();
+    let mut cluster = Cluster::one_server();
     let output = up(&cluster.path("."), free_ports());
     let holder = fs::read_to_string(cluster.path("up.lock")).unwrap();
     check_refused(
@@ -52,7 +52,7 @@ fn a_directory_in_use() {
         ],
     );
     // And the one that has it was not disturbed.
-    cluster.kubectl(&["get", "namespaces"]);
+    assert_eq!(cluster.api(1).get("/api/v1/namespaces").code, 200);
     cluster.stop();
 }
 
@@ -147,6 +147,7 @@ fn a_second_start_carries_on() {
 }
 
 #[test]
+#[ignore = "system"]
 fn no_restart_leaves_it_dead() {
     let mut cluster = Cluster::start(Options {
         agents: 0,

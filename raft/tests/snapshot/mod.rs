@@ -314,7 +314,8 @@ async fn sender_buffers_at_most_one_chunk() {
     }
     eventually(async || {
         let purged = cluster.node(leader).status().purged?;
-        (purged.index > 20).then_some(())
+        // The snapshot then has more than eight chunks.
+        (purged.index > 40).then_some(())
     })
     .await;
 

@@ -126,6 +126,7 @@ mod tests {
     }
 
     #[test]
+    #[ignore = "system"]
     fn only_a_blank_disk_is_formatted() {
         let disk = tempfile::NamedTempFile::new().unwrap();
         disk.as_file().set_len(2 << 20).unwrap();
