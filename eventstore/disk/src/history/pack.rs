@@ -22,6 +22,8 @@ const STEP_BYTES: usize = 4 << 20;
 /// lists read many of them.
 const BYTES_PER_DEPTH: usize = 256;
 const MIN_DEPTH: u8 = 7;
+/// Pruning frees a chain only as a whole, so its deltas add up to about this much at most, or to the size of a larger object.
+const CHAIN_BYTES: usize = 256 << 10;
 /// A smaller version is left to the database's block compression, unless it can be a delta.
 const MIN_WHOLE_BYTES: usize = 512;
 
@@ -131,13 +133,21 @@ impl Step<'_> {
             false => None,
         };
         let depth = (value.len() / BYTES_PER_DEPTH).clamp(MIN_DEPTH.into(), MAX_DEPTH.into());
-        let base = base.filter(|base| usize::from(base.depth) < depth);
+        let mut base = base.filter(|base| usize::from(base.depth) < depth);
         if base.is_none() && value.len() < MIN_WHOLE_BYTES {
             return Ok(());
         }
         let content = content_of(&object);
         let dictionary = base.as_ref().map_or(&[][..], |base| &base.content);
-        let Some(compressed) = delta::compress(&content, dictionary) else {
+        let mut compressed = delta::compress(&content, dictionary);
+        let delta_bytes = compressed.as_ref().map_or(0, Vec::len);
+        let is_too_long = |base: &mut Base| {
+            (usize::from(base.depth) + 1) * delta_bytes > content.len().max(CHAIN_BYTES)
+        };
+        if base.take_if(is_too_long).is_some() {
+            compressed = delta::compress(&content, &[]);
+        }
+        let Some(compressed) = compressed else {
             return Ok(());
         };
         let packed = Packed {
