@@ -107,17 +107,25 @@ fn draft(keeper: &Keeper, view: &View, key: &Key) -> Result<Draft, StatusError> 
 /// The versions in this server's history that are encrypted, and those that are not.
 fn count_versions(keeper: &Keeper, key: &Key) -> Result<(usize, usize), StatusError> {
     let (mut encrypted, mut unencrypted, mut before) = (0, 0, None);
+    let mut oldest = keeper.replica.view().get(key).cloned();
     for _ in 0..MAX_PAGES {
         let page = keeper.replica.store().history(key, before, PAGE_VERSIONS);
         let page = page.map_err(past_error)?;
-        for version in page.iter().filter_map(|version| version.after.as_ref()) {
+        // The version at the horizon is retained, although the change that made it is not.
+        let is_last = page.len() < PAGE_VERSIONS;
+        oldest = page.last().map_or(oldest, |version| version.before.clone());
+        for version in page
+            .iter()
+            .filter_map(|version| version.after.as_ref())
+            .chain(oldest.as_ref().filter(|_| is_last))
+        {
             match is_sealed(version) {
                 true => encrypted += 1,
                 false => unencrypted += 1,
             }
         }
         before = page.last().map(|version| version.revision);
-        if page.len() < PAGE_VERSIONS {
+        if is_last {
             break;
         }
     }
