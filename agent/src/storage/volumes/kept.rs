@@ -2,6 +2,7 @@
 //!
 //! The agent only asks for their deletion, because a restore may be binding one again at that moment.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -59,7 +60,7 @@ impl KeptVolumes {
         }
     }
 
-    /// Asks for the deletion of as many of the oldest volumes in `root` as make up `needed`, unless an earlier request is under way.
+    /// Asks for the deletion of as many volumes in `root` as make up `needed`, unless an earlier request is under way.
     /// Returns whether space is about to be freed: not if no volume is kept, or if no server has answered.
     pub async fn free(&self, root: &Path, needed: DiskUsage, outbox: &Outbox) -> bool {
         let kept = {
@@ -74,7 +75,10 @@ impl KeptVolumes {
             Vec::from_iter(inner.kept.values().cloned())
         };
         let root = root.to_owned();
-        let Ok(chosen) = tokio::task::spawn_blocking(move || oldest(kept, &root, needed)).await
+        let Ok(chosen) = tokio::task::spawn_blocking(move || {
+            choose(kept, |id| DiskUsage::of(&root.join(id)), needed)
+        })
+        .await
         else {
             return false;
         };
@@ -100,15 +104,79 @@ impl KeptVolumes {
     }
 }
 
-/// At least one volume. Blocks on the disk.
-fn oldest(mut kept: Vec<VolumeOrder>, root: &Path, mut needed: DiskUsage) -> Vec<VolumeOrder> {
-    kept.sort_by_key(|order| order.kept_since_ms);
-    let last = kept.iter().position(|order| {
-        let used = DiskUsage::of(&root.join(&order.id));
+/// At least one volume: each is the oldest of the namespace that then keeps the most, so that one team's volumes do not displace another's.
+fn choose(
+    mut kept: Vec<VolumeOrder>,
+    measure: impl Fn(&str) -> DiskUsage,
+    mut needed: DiskUsage,
+) -> Vec<VolumeOrder> {
+    kept.sort_by_key(|order| Reverse(order.kept_since_ms));
+    let mut namespaces = BTreeMap::<_, Vec<_>>::new();
+    for order in kept {
+        namespaces
+            .entry(order.namespace.clone())
+            .or_default()
+            .push((measure(&order.id), order));
+    }
+    let mut chosen = Vec::new();
+    while chosen.is_empty() || needed != DiskUsage::default() {
+        let size = |(used, _): &(DiskUsage, _)| {
+            if needed.bytes > 0 {
+                used.bytes
+            } else {
+                used.inodes
+            }
+        };
+        let largest = namespaces
+            .values_mut()
+            .filter(|it| !it.is_empty())
+            .max_by_key(|it| it.iter().map(size).sum::<u64>());
+        let Some((used, order)) = largest.and_then(Vec::pop) else {
+            break;
+        };
         needed.bytes = needed.bytes.saturating_sub(used.bytes);
         needed.inodes = needed.inodes.saturating_sub(used.inodes);
-        needed == DiskUsage::default()
-    });
-    kept.truncate(last.map_or(usize::MAX, |last| last + 1));
-    kept
+        chosen.push(order);
+    }
+    chosen
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_largest_namespace_loses_its_oldest_volumes_first() {
+        // Oldest first: namespace, bytes, inodes.
+        let volumes = [
+            ("small", 30, 900),
+            ("large", 50, 1),
+            ("large", 40, 1),
+            ("large", 20, 1),
+        ];
+        let orders = Vec::from_iter((0..).zip(volumes).map(|(at, (namespace, ..))| VolumeOrder {
+            id: format!("{at}"),
+            namespace: namespace.to_owned(),
+            kept_since_ms: Some(at),
+            ..VolumeOrder::default()
+        }));
+        let measure = |id: &str| {
+            let (_, bytes, inodes) = volumes[id.parse::<usize>().unwrap()];
+            DiskUsage { bytes, inodes }
+        };
+        for (bytes, inodes, expected) in [
+            (1, 0, "1"),
+            (90, 0, "12"),
+            (91, 0, "120"),
+            (999, 0, "1203"),
+            (0, 5, "0"),
+        ] {
+            let chosen = choose(orders.clone(), measure, DiskUsage { bytes, inodes });
+            assert_eq!(
+                String::from_iter(chosen.into_iter().map(|it| it.id)),
+                expected,
+                "{bytes} bytes, {inodes} inodes"
+            );
+        }
+    }
 }

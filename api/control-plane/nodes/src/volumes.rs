@@ -41,6 +41,11 @@ pub(super) fn order(volume: &Object) -> Option<(String, VolumeOrder)> {
         id: local.id,
         uid: volume.uid().to_string(),
         action: action.into(),
+        namespace: if is_kept {
+            text(&value["spec"]["claimRef"]["namespace"]).to_owned()
+        } else {
+            String::new()
+        },
         kept_since_ms: is_kept.then(|| released.unwrap_or_default().ms()),
     };
     Some((local.node, order))
