@@ -56,6 +56,9 @@ pub struct Args {
     /// Also write a support archive (.tar.gz) without Secret values, keys or tokens
     #[arg(long, value_name = "FILE")]
     bundle: Option<PathBuf>,
+    /// With --bundle: add the messages of Events, which may quote Secret values that cannot be recognized
+    #[arg(long, requires = "bundle")]
+    event_messages: bool,
     /// With --bundle: add the end of this log file; may be repeated
     #[arg(long, value_name = "FILE", requires = "bundle")]
     log: Vec<PathBuf>,
@@ -96,6 +99,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             installation: &args.installation,
             parts: &parts,
             logs: &args.logs(),
+            event_messages: args.event_messages,
         };
         for line in bundle.write(sources).await? {
             eprint_line(&escape(&format!("The bundle lacks {line}")));

@@ -16,7 +16,7 @@ const SETTINGS: [&str; 4] = [
     "/reckon/v1/encryption",
 ];
 
-pub async fn collect(contents: &mut Contents, survey: &Survey) {
+pub async fn collect(contents: &mut Contents, survey: &Survey, event_messages: bool) {
     for server in &survey.servers {
         // A server that gave no status has the name of its context.
         let name = server.name().replace(['/', '.'], "_");
@@ -55,7 +55,7 @@ pub async fn collect(contents: &mut Contents, survey: &Survey) {
         events.truncate(MAX_EVENTS);
     };
     let listed = survey.list("/api/v1/events", |it| {
-        events.push(event(&it, secrets.is_ok()));
+        events.push(event(&it, event_messages && secrets.is_ok()));
         if events.len() > 2 * MAX_EVENTS {
             keep_newest(&mut events);
         }

@@ -32,6 +32,7 @@ pub struct Sources<'a> {
     pub installation: &'a Installation,
     pub parts: &'a [Part],
     pub logs: &'a [PathBuf],
+    pub event_messages: bool,
 }
 
 impl Bundle {
@@ -58,7 +59,7 @@ impl Bundle {
         host::collect(&mut contents, sources.installation, sources.parts).await;
         host::logs(&mut contents, sources.logs);
         match sources.survey {
-            Some(survey) => cluster::collect(&mut contents, survey).await,
+            Some(survey) => cluster::collect(&mut contents, survey, sources.event_messages).await,
             None => contents.lacks("cluster/", "no cluster was checked"),
         }
         let missing = contents.missing.clone();
