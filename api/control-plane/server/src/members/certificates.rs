@@ -123,7 +123,7 @@ pub(super) fn ensure_unrevoked(
     match settings.connections.revocations(view).of_key(key) {
         None => Ok(()),
         Some(revocation) => Err(forbidden(format!(
-            "this key was revoked at {} ({}): join with an empty data directory",
+            "this key was revoked at {} ({}): give a node a new one with 'reckon agent --rejoin', and a server an empty data directory",
             Time::from_ms(revocation.at_ms),
             revocation.target
         ))),

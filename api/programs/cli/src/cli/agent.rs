@@ -8,6 +8,7 @@ mod logs;
 mod network;
 mod node;
 mod plugins;
+mod rejoin;
 mod resources;
 mod rotation;
 mod security;
@@ -116,6 +117,9 @@ pub struct Args {
     /// Clean up everything that a stopped agent with this data directory left running, then exit
     #[arg(long)]
     remove: bool,
+    /// Give a stopped agent a new key and certificate with --token, keeping its volumes, then exit. Delete its Node first
+    #[arg(long, conflicts_with_all = ["remove", "simulated", "cert"])]
+    rejoin: bool,
     /// Exit when the parent process with this PID exits
     #[arg(long, value_name = "PID", hide = true)]
     follow_parent: Option<i32>,
@@ -135,6 +139,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
     let ended = runtime.block_on(tasks::supervise(async {
         match args.simulated {
             Some(count) => simulated(args, count).await,
+            None if args.rejoin => rejoin::run(&args).await,
             None => real(args).await,
         }
     }));
