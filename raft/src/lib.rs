@@ -51,6 +51,7 @@ mod types;
 
 pub use clock::{COUNTED_STOP_MS, MajorityOffset, resume_ms};
 pub use durations::{DurationHistogram, HistogramSnapshot};
+pub use election::Rollback;
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Node, NodeConfig,

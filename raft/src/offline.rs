@@ -169,6 +169,20 @@ impl Offline {
         }
     }
 
+    /// Gives this server a new cluster id, and returns it. It is the first step of [`Self::recover`].
+    pub fn leave_cluster(&self, entropy: &dyn Entropy) -> io::Result<String> {
+        let identity = Identity {
+            cluster: format!(
+                "{}{RECOVERED_SEPARATOR}{:016x}",
+                base_id(&self.identity.cluster),
+                entropy.next_u64()
+            ),
+            ..self.identity.clone()
+        };
+        identity.write(&*self.directory)?;
+        Ok(identity.cluster)
+    }
+
     /// Makes this server the only member of a cluster with a new id, appends `payloads`, and syncs. The server keeps its name and address.
     /// It is safe to repeat after an interruption.
     pub fn recover(
@@ -185,15 +199,7 @@ impl Offline {
             ));
         };
         // The cluster id changes first, so that the former members can never accept the new entries as their own cluster's.
-        let identity = Identity {
-            cluster: format!(
-                "{}{RECOVERED_SEPARATOR}{:016x}",
-                base_id(&self.identity.cluster),
-                entropy.next_u64()
-            ),
-            ..self.identity.clone()
-        };
-        identity.write(&*self.directory)?;
+        let cluster = self.leave_cluster(entropy)?;
 
         let Position { term, index } = self.recovery_position(applied);
         let single_voter = Membership::new(
@@ -230,10 +236,7 @@ impl Offline {
         self.disk
             .write(batch, Synced::Yes)
             .map_err(io::Error::other)?;
-        Ok(DiskIdentity {
-            id,
-            cluster: identity.cluster,
-        })
+        Ok(DiskIdentity { id, cluster })
     }
 }
 

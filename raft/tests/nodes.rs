@@ -8,6 +8,7 @@ mod leadership_transfer;
 mod log_retention;
 mod membership;
 mod recovery;
+mod rollback;
 mod snapshot;
 mod step_down;
 

@@ -17,6 +17,8 @@ pub(crate) struct StepDown {
     is_active: AtomicBool,
     /// The same for a while: the server is damaged, and another can lead.
     is_avoiding: AtomicBool,
+    /// See [`crate::NodeConfig::holds_elections`].
+    is_held: AtomicBool,
     /// When this server first refused its vote to a candidate with a shorter log. Cleared when it hears from a leader.
     first_refusal: Mutex<Option<Instant>>,
 }
@@ -26,6 +28,7 @@ impl StepDown {
         Self {
             is_active: is_active.into(),
             is_avoiding: AtomicBool::default(),
+            is_held: AtomicBool::default(),
             first_refusal: Mutex::default(),
         }
     }
@@ -44,7 +47,18 @@ impl StepDown {
     }
 
     pub(crate) fn is_active(&self) -> bool {
-        self.is_active.load(Ordering::SeqCst) || self.is_avoiding.load(Ordering::SeqCst)
+        self.is_active.load(Ordering::SeqCst)
+            || self.is_avoiding.load(Ordering::SeqCst)
+            || self.is_held()
+    }
+
+    pub(crate) fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::SeqCst)
+    }
+
+    /// Returns whether that is a change.
+    pub(crate) fn set_held(&self, held: bool) -> bool {
+        self.is_held.swap(held, Ordering::SeqCst) != held
     }
 
     pub(crate) fn record_leader_contact(&self) {

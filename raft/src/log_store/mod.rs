@@ -23,6 +23,7 @@ use stored::{
     entry_key, io_error, read_removed, removed_key,
 };
 
+mod acknowledged;
 #[cfg(test)]
 mod damaged_files;
 mod entries;
@@ -85,6 +86,9 @@ pub(crate) struct Log {
     pub(crate) committed: Option<LogId>,
     /// When the commit index last changed, if that change is not on disk yet.
     commit_changed_at: Option<Instant>,
+    acknowledged: acknowledged::Acknowledged,
+    /// False until the log's level allows it.
+    stores_acknowledged: bool,
     /// The last entry, or the purge point if the log is empty.
     pub(crate) last: Option<LogId>,
     /// The index of the oldest entry, if there is one.
@@ -393,6 +397,10 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
     if let Some(bytes) = metadata(COMMITTED_KEY)? {
         log.committed =
             decode_metadata::<Option<Position>>(COMMITTED_KEY, &bytes)?.map(LogId::from);
+    }
+    if let Some(bytes) = metadata(stored::ACKNOWLEDGED_KEY)? {
+        log.acknowledged = decode_metadata(stored::ACKNOWLEDGED_KEY, &bytes)?;
+        log.stores_acknowledged = true;
     }
     log.last = log.purged;
     log.first = log.purged.map_or(0, |id| id.index + 1);

@@ -16,6 +16,7 @@ pub(crate) const AFTER_ENTRIES: &[u8] = b"f";
 pub(crate) const VOTE_KEY: &[u8] = b"m/vote";
 pub(crate) const PURGED_KEY: &[u8] = b"m/purged";
 pub(crate) const COMMITTED_KEY: &[u8] = b"m/committed";
+pub(crate) const ACKNOWLEDGED_KEY: &[u8] = b"m/acknowledged";
 pub(crate) const KNOWN_DISK_PREFIX: &[u8] = b"m/known/";
 const REMOVED_PREFIX: &[u8] = b"m/gone/";
 /// The prefix of all keys that are not entries.

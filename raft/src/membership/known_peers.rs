@@ -42,7 +42,7 @@ impl KnownPeers {
             let advice = if recovered && has_base_id(&self.me.cluster, base_id(&other.cluster)) {
                 ": it was recovered from one server's disk, so its former members cannot rejoin; add each again with 'reckon member add \
                  NAME HOST:PORT' and an empty directory. If the recovery was a mistake, stop the recovered server and restart the former \
-                 members"
+                 members with --ignore-other-cluster"
             } else {
                 ""
             };

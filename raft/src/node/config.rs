@@ -34,6 +34,9 @@ pub struct NodeConfig {
     pub keep_lagging_bytes: u64,
     /// Starts as if [`crate::Node::step_down`] had been called. The first election can end before a caller could do that.
     pub stepped_down: bool,
+    /// Follows a leader, but helps to elect none until [`crate::Node::allow_elections`].
+    pub holds_elections: bool,
+
     /// The minimum free disk space in bytes, below which a follower refuses entries. It can be changed while the node runs, for example
     /// when the disk has grown. Zero disables it.
     pub keep_free: Arc<AtomicU64>,
@@ -52,6 +55,8 @@ impl NodeConfig {
             keep_bytes: 32 << 20,
             keep_lagging_bytes: 512 << 20,
             stepped_down: false,
+            holds_elections: false,
+
             keep_free: Arc::default(),
         }
     }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::StreamExt;
+use seams::Network;
 use seams::{DiskError, NetworkError, Peer, Worker, WorkerError};
 use tokio::time::{Instant, sleep, timeout};
 

@@ -154,6 +154,25 @@ impl Node {
         .await
     }
 
+    /// Calls a member at this address from now on, whatever the membership says.
+    pub fn redirect(&self, peer: Peer) {
+        self.inner.transport.network.redirect(peer);
+    }
+
+    /// Records a member's new address. Leader only. A wrong one cannot split the cluster, because each response carries its server's id.
+    pub async fn set_address(&self, peer: &Peer) -> Result<(), ChangeError> {
+        if self.leader_status()?.member(peer.id).is_none() {
+            return Err(ChangeError::Refused(format!(
+                "server {} is not a member",
+                peer.id
+            )));
+        }
+        self.change(ChangeMembers::SetNodes(
+            [(peer.id, Address::from(peer))].into(),
+        ))
+        .await
+    }
+
     /// Leaves a joint configuration that an earlier leader did not finish. Until then, commits need both majorities.
     pub async fn finish_change(&self) -> Result<(), ChangeError> {
         let is_joint = {

@@ -14,8 +14,10 @@ mod rpc_handler;
 mod slow_disk;
 mod start;
 mod transfer;
+mod witness;
 
 use std::io;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -78,6 +80,7 @@ pub(crate) struct Inner {
     callers: Arc<CallerAuthorizer>,
     network: Arc<dyn Network>,
     task_group: TaskGroup,
+    elections_allowed: Arc<tokio::sync::Notify>,
     handler_slot: Arc<HandlerSlot>,
     status: watch::Receiver<Status>,
     pub(crate) appends: Limits,
@@ -348,9 +351,36 @@ impl Node {
     /// Like [`Self::step_down`], until it is called with `false`.
     pub fn avoid_leadership(&self, avoid: bool) {
         let step_down = &self.inner.transport.step_down;
-        if !step_down.set_avoiding(avoid) {
-            return;
+        if step_down.set_avoiding(avoid) {
+            self.update_elections();
         }
+    }
+
+    /// Ends [`NodeConfig::holds_elections`].
+    pub fn allow_elections(&self) {
+        if self.inner.transport.step_down.set_held(false) {
+            self.update_elections();
+            self.inner.elections_allowed.notify_one();
+        }
+    }
+
+    /// From now on, its refusals do not stop the servers of another cluster.
+    pub fn become_drill(&self) {
+        self.inner.transport.is_drill.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether a leader has called this server since its start, or it has replicated as the leader.
+    pub fn has_seen_leader(&self) -> bool {
+        self.inner.transport.id_mismatch.has_seen_leader()
+    }
+
+    /// Returns when Raft's main loop has answered, which it does not while it waits for the disk.
+    pub async fn responds(&self) -> bool {
+        self.inner.raft.with_raft_state(|_| ()).await.is_ok()
+    }
+
+    fn update_elections(&self) {
+        let step_down = &self.inner.transport.step_down;
         let config = self.inner.raft.runtime_config();
         config.elect(!step_down.is_active());
         // A concurrent `step_down` must not be undone.

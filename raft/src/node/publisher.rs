@@ -82,6 +82,7 @@ impl Publisher {
 
     fn update(&mut self) {
         let metrics = self.metrics.borrow_and_update();
+        super::witness::observe(&self.log, &metrics);
         let failed = self.failed.borrow_and_update().clone();
         let log_failed = self.log_failed.borrow_and_update().clone();
         let refused = self.refused.borrow_and_update().clone();
@@ -111,6 +112,12 @@ impl Publisher {
             changed
         });
         if membership_changed {
+            // openraft's clients keep the address with which they were created.
+            for (id, before) in self.membership.iter().flat_map(|it| it.nodes()) {
+                if let Some(now) = membership.get_node(id).filter(|now| *now != before) {
+                    self.transport.network.redirect(now.peer(*id));
+                }
+            }
             self.membership = Some(membership.clone());
         }
     }

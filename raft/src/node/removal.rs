@@ -10,6 +10,7 @@ use bytes::Bytes;
 use futures::future::join_all;
 use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
+use seams::Network;
 use seams::{NetworkError, Peer};
 use tokio::time::sleep;
 

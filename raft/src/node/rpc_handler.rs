@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::ErrorKind;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, PoisonError, RwLock};
 
 use async_trait::async_trait;
@@ -17,6 +18,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::donor::Donor;
+use super::witness::{WITNESS, Witness};
 use crate::codec::{self, WireVote};
 use crate::membership::{CallerAuthorizer, Rejection, RejectionKind, removed};
 use crate::read_index::ReadIndex;
@@ -42,6 +44,7 @@ pub(crate) struct RpcHandler {
     /// The thread that writes incoming snapshot files.
     pub(crate) files: Box<dyn Worker>,
     pub(crate) donor: Donor,
+    pub(crate) witness: Arc<Witness>,
 }
 
 #[async_trait]
@@ -54,8 +57,10 @@ impl Handler for RpcHandler {
                 if let Some(response) = self.depose(from, &message) {
                     return Ok(response);
                 }
-                let append = self.check_sender(from, message)?.1;
-                self.append(from, append, entries, body.len()).await
+                let (leader, append) = self.check_sender(from, message)?;
+                self.may_follow(leader, append.vote).await?;
+                self.append((from, leader), append, entries, body.len())
+                    .await
             }
             VOTE | PRE_VOTE => {
                 let message: Message<RequestVote> = codec::decode(&body).map_err(invalid)?;
@@ -64,6 +69,10 @@ impl Handler for RpcHandler {
                 }
                 let (candidate, ballot) = self.check_sender(from, message)?;
                 self.vote(candidate, ballot, method == PRE_VOTE).await
+            }
+            WITNESS => {
+                let (caller, applied) = self.decode_with_sender(from, &body)?;
+                Ok(self.reply(self.witness.answer(caller, applied).await))
             }
             TRANSFER => {
                 let transfer = self.decode(from, &body)?;
@@ -87,7 +96,8 @@ impl Handler for RpcHandler {
                 Ok(self.reply(index))
             }
             SNAPSHOT_BEGIN => {
-                let begin = self.decode(from, &body)?;
+                let (leader, begin) = self.decode_with_sender::<SnapshotBegin>(from, &body)?;
+                self.may_follow(leader, begin.vote).await?;
                 self.snapshot_begin(begin).await
             }
             SNAPSHOT_CHUNK => {
@@ -186,6 +196,8 @@ impl RpcHandler {
         // A server of another cluster is refused below, with a reason that it acts on.
         if self.is_own_cluster(&message) {
             self.callers.check_raft(from)?;
+        } else if self.transport.is_drill.load(Ordering::Relaxed) {
+            return Err(unavailable("this server is a recovery drill"));
         }
         self.transport
             .known_peers
@@ -245,9 +257,15 @@ impl RpcHandler {
             .ok_or_else(|| Refusal::new(RefusalCode::UnknownMethod, method))
     }
 
+    async fn may_follow(&self, leader: NodeId, vote: WireVote) -> Result<(), Refusal> {
+        let guard = &self.transport.rollback;
+        guard.peers_asked().await;
+        guard.may_follow(leader, vote.term).map_err(unavailable)
+    }
+
     async fn append(
         &self,
-        leader: &PeerIdentity,
+        (leader, leader_id): (&PeerIdentity, NodeId),
         append: Append,
         entries: Vec<Entry>,
         bytes: usize,
@@ -279,7 +297,10 @@ impl RpcHandler {
             AppendEntriesResponse::PartialSuccess(upto) => {
                 AppendOutcome::Partial(upto.map(Position::from))
             }
-            AppendEntriesResponse::Conflict => AppendOutcome::Conflict,
+            AppendEntriesResponse::Conflict => {
+                self.witness.on_conflict(leader_id).await;
+                AppendOutcome::Conflict
+            }
             AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote((&vote).into()),
         };
         // A deposed leader does not count as a leader, and its clock is ignored.
@@ -298,6 +319,16 @@ impl RpcHandler {
     }
 
     async fn vote(&self, from: NodeId, ballot: RequestVote, pre: bool) -> Result<Bytes, Refusal> {
+        let guard = &self.transport.rollback;
+        guard.peers_asked().await;
+        guard
+            .may_vote(from, ballot.vote.term, ballot.last)
+            .map_err(unavailable)?;
+        if self.transport.step_down.is_held() && !self.transport.id_mismatch.has_seen_leader() {
+            return Err(unavailable(
+                "this server's cluster may have been replaced by a recovery",
+            ));
+        }
         let last = ballot.last.map(LogId::from);
         let mut request = VoteRequest::new(Vote::from(ballot.vote), last);
         request.leadership_transfer = ballot.transfer;

@@ -20,9 +20,10 @@ use super::donor::Donor;
 use super::handler_slot::HandlerSlot;
 use super::publisher::Publisher;
 use super::rpc_handler::{Handlers, RpcHandler};
+use super::witness::Witness;
 use super::{Inner, Node, check_quorum, removal, slow_disk};
 use crate::clock::Timekeeper;
-use crate::election::{ClusterIdMismatch, StepDown, TieBreak, campaign_at_start};
+use crate::election::{ClusterIdMismatch, RollbackGuard, StepDown, TieBreak, campaign_at_start};
 use crate::log_store::{LOG, LogRetention, LogSize, LogStore, stored};
 use crate::membership::{
     CallerAuthorizer, Identity, KnownPeers, NODE_FILE, how_to_rebuild, invalid_data,
@@ -31,7 +32,7 @@ use crate::min_free_space::MinFreeSpace;
 use crate::read_index::ReadIndex;
 use crate::state_machine::{Applier, Machine, MachineHandle, Raft};
 use crate::status::Status;
-use crate::transport::{ClientFactory, TransportShared};
+use crate::transport::{ClientFactory, Redirecting, TransportShared};
 use crate::types::{Address, NodeId, Seeded};
 
 /// The most entries in one AppendEntries request. The log store also limits their bytes.
@@ -92,6 +93,7 @@ impl Node {
         )?;
         let machine = applier.shared();
         let transport = transport(&config, &seams, identity, &log, &machine)?;
+        transport.step_down.set_held(config.holds_elections);
         let clients = ClientFactory {
             transport: transport.clone(),
             heartbeat_deadline: Duration::from_millis(config.timings.election_min_ms),
@@ -118,7 +120,9 @@ impl Node {
         );
         let handlers = Handlers::default();
         let callers = Arc::new(CallerAuthorizer::new(raft.clone()));
+        let witness = Witness::new(raft.clone(), log.clone(), transport.clone());
         let handler_slot = HandlerSlot::new(RpcHandler {
+            witness: witness.clone(),
             callers: callers.clone(),
             raft: raft.clone(),
             transport: transport.clone(),
@@ -135,6 +139,8 @@ impl Node {
                 entries: config.keep_entries,
                 bytes: config.keep_bytes / KEEP_ON_STOP_DIVISOR,
             },
+            network: transport.network.clone(),
+            elections_allowed: Arc::default(),
             raft,
             log,
             machine,
@@ -142,14 +148,14 @@ impl Node {
             reads,
             handlers,
             callers,
-            network: seams.network,
             task_group: seams.task_group,
             handler_slot,
             status,
             appends: Limits::default(),
             tasks: Mutex::default(),
         });
-        let tasks = inner.spawn_tasks(config, publish);
+        let mut tasks = inner.spawn_tasks(config, publish);
+        tasks.push(tokio::spawn(tasks::finite("raft-witness", witness.run())));
         inner.tasks().extend(tasks);
         Ok(Self { inner })
     }
@@ -186,16 +192,22 @@ impl Inner {
         let may_campaign =
             move || !transport.step_down.is_active() && !transport.id_mismatch.has_seen_leader();
         let until = Duration::from_millis(config.timings.election_min_ms);
+        let campaign = campaign_at_start(id, raft.clone(), may_campaign, until);
+        let (transport, allowed) = (self.transport.clone(), self.elections_allowed.clone());
+        let first_election = async move {
+            if transport.step_down.is_held() {
+                allowed.notified().await;
+            }
+            transport.rollback.peers_asked().await;
+            campaign.await;
+        };
         let mut tasks = vec![
             tokio::spawn(tasks::finite("raft-status", publisher.run())),
             tokio::spawn(tasks::finite(
                 "raft-recovery",
                 recovery(raft.clone(), publish),
             )),
-            tokio::spawn(tasks::finite(
-                "raft-first-election",
-                campaign_at_start(id, raft.clone(), may_campaign, until),
-            )),
+            tokio::spawn(tasks::finite("raft-first-election", first_election)),
             tokio::spawn(tasks::finite(
                 "raft-removal",
                 removal::watch(id, raft.clone(), self.transport.clone()),
@@ -230,7 +242,9 @@ fn transport(
     machine: &Arc<MachineHandle>,
 ) -> Result<Arc<TransportShared>, StartError> {
     Ok(Arc::new(TransportShared {
-        network: seams.network.clone(),
+        network: Redirecting::new(seams.network.clone()),
+        rollback: RollbackGuard::new(config.id, log.clone(), machine.applied()),
+        is_drill: Default::default(),
         entropy: seams.entropy.clone(),
         known_peers: KnownPeers::new(identity, log.clone())?,
         time: Timekeeper::new(seams.clock.clone(), machine.clone()),
@@ -310,7 +324,9 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
         backoff: BACKOFF.to_owned(),
-        enable_elect: !config.stepped_down,
+        enable_elect: !config.stepped_down && !config.holds_elections,
+        // A follower that was rolled back gets its entries again.
+        allow_log_reversion: Some(true),
         enable_pre_vote: Some(true),
         // A restarted leader must be re-elected, because its last commits may not be on its disk.
         enable_leader_restore: Some(false),

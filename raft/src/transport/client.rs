@@ -90,6 +90,11 @@ impl PeerClient {
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, Unreachable<Types>> {
+        self.transport.rollback.peers_asked().await;
+        self.transport
+            .rollback
+            .may_lead(self.to.id)
+            .map_err(Unreachable::from_string)?;
         // Every failure, even a refusal or a timeout, counts as unreachable, so that openraft backs off.
         self.transport
             .call_encoded(&self.to, method, message, deadline)

@@ -1,6 +1,7 @@
 //! The state that all peer clients and the RPC handler share, and the envelope that checks identities on every call.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
@@ -27,7 +28,10 @@ pub(super) const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
 
 /// The state shared by all of this server's Raft connections.
 pub(crate) struct TransportShared {
-    pub(crate) network: Arc<dyn Network>,
+    pub(crate) network: Arc<super::Redirecting>,
+    pub(crate) rollback: crate::election::RollbackGuard,
+    /// See [`crate::Node::become_drill`].
+    pub(crate) is_drill: AtomicBool,
     pub(crate) entropy: Arc<dyn Entropy>,
     pub(crate) known_peers: KnownPeers,
     pub(crate) time: Timekeeper,
@@ -139,13 +143,29 @@ impl TransportShared {
                 self.report_refusal(rejection);
             }
         }
-        let response = response?;
+        self.open(to, &response?)
+    }
+
+    /// Like [`Self::call`], but a refusal never stops this node.
+    pub(crate) async fn probe<Q: Serialize, A: DeserializeOwned>(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        body: Q,
+        deadline: Duration,
+    ) -> Result<A, NetworkError> {
+        let message = codec::encode(&self.envelope(body));
+        self.open(to, &self.network.call(to, method, message, deadline).await?)
+    }
+
+    /// Decodes a response, and checks its sender.
+    fn open<A: DeserializeOwned>(&self, to: &Peer, response: &[u8]) -> Result<A, NetworkError> {
         let unreachable = |reason: String| NetworkError::Unreachable {
             peer: to.to_string(),
             reason,
         };
         let response: Message<A> =
-            codec::decode(&response).map_err(|error| unreachable(error.to_string()))?;
+            codec::decode(response).map_err(|error| unreachable(error.to_string()))?;
         self.known_peers
             .check(&response.from)
             .map_err(unreachable)?;

@@ -1,8 +1,10 @@
 //! For tests of whole processes: `RECKON_FAIL_TASKS` names a folder, and a task fails when the file `NAME.panic` or `NAME.end` appears there.
-//! The process aborts in marked work whose text contains that of the file `abort`.
+//! Marked work aborts the process if its text contains that of the file `abort`, and hangs while it contains that of `hang`. The file
+//! `panic` does the same for [`panic_in`].
 
 use futures::FutureExt;
 use futures::future::{BoxFuture, select};
+use std::fmt::Display;
 use std::path::PathBuf;
 use std::sync::LazyLock;
 use std::time::Duration;
@@ -27,11 +29,26 @@ pub(crate) fn into(name: &'static str, task: BoxFuture<'static, ()>) -> BoxFutur
     select(task, fault.boxed()).map(drop).boxed()
 }
 
+fn asked(file: &str) -> Option<String> {
+    let asked = std::fs::read_to_string(FOLDER.as_ref()?.join(file)).ok();
+    asked.filter(|asked| !asked.is_empty())
+}
+
 pub(crate) fn abort_in(work: &str) {
-    let asked = FOLDER
-        .as_ref()
-        .and_then(|folder| std::fs::read_to_string(folder.join("abort")).ok());
-    if asked.is_some_and(|asked| !asked.is_empty() && work.contains(&asked)) {
+    if asked("abort").is_some_and(|asked| work.contains(&asked)) {
         std::process::abort();
     }
+}
+
+pub fn hang_in(work: impl Display) {
+    while asked("hang").is_some_and(|asked| work.to_string().contains(&asked)) {
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
+
+pub fn panic_in(mut work: impl Iterator<Item = impl Display>) {
+    assert!(
+        !asked("panic").is_some_and(|asked| work.any(|it| it.to_string().contains(&asked))),
+        "injected panic"
+    );
 }

@@ -5,7 +5,7 @@
 //! Tasks that serve one request or connection are not wrapped, so that no client can end the process.
 
 mod crash_marks;
-mod inject;
+pub mod inject;
 pub mod process;
 
 pub use crash_marks::{CrashMarks, Mark};

@@ -1,0 +1,66 @@
+//! A member whose disk went back in time.
+
+use std::process::Command;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
+use crate::cluster::{Cluster, eventually, peer};
+
+#[tokio::test(start_paused = true)]
+async fn the_mark_survives_a_restart_and_only_a_candidate_with_the_entries_wins() {
+    let mut cluster = Cluster::start(3, |_| {}).await;
+    cluster
+        .nodes
+        .values()
+        .for_each(raft::Node::store_acknowledgements);
+    cluster.applied(cluster.append("early").await.index).await;
+    sleep(Duration::from_secs(3)).await;
+    let leader = cluster.leader().await;
+    let (absent, victim) = (leader % 3 + 1, (leader + 1) % 3 + 1);
+    let image = tempfile::tempdir().unwrap();
+    assert!(
+        Command::new("cp")
+            .arg("-aT")
+            .args([cluster.folders[&victim].path(), image.path()])
+            .status()
+            .unwrap()
+            .success()
+    );
+    cluster.kill(absent);
+    let acknowledged = cluster.append("late").await;
+    sleep(Duration::from_secs(1)).await;
+
+    // The witness answers, but does not lead.
+    cluster.kill(victim);
+    cluster.kill(leader);
+    cluster.configure = |config| config.holds_elections = true;
+    cluster.run(leader, None).await.unwrap();
+    cluster.configure = |_| {};
+    cluster.folders.insert(victim, image);
+    cluster.run(victim, None).await.unwrap();
+    assert_eq!(
+        eventually(async || cluster.node(victim).rollback())
+            .await
+            .acknowledged,
+        acknowledged
+    );
+    sleep(Duration::from_secs(1)).await;
+
+    cluster.kill(leader);
+    cluster.kill(victim);
+    for id in [victim, absent] {
+        cluster.run(id, None).await.unwrap();
+    }
+    sleep(Duration::from_secs(10)).await;
+    assert!(cluster.nodes.values().all(|it| !it.status().leads()));
+    assert!(cluster.node(victim).has_stale_files());
+
+    cluster.kill(absent);
+    cluster.run(leader, None).await.unwrap();
+    cluster.applied(acknowledged.index).await;
+    assert_eq!(
+        cluster.node(victim).term_and_leader().map(|it| it.1),
+        Some(peer(leader))
+    );
+}
