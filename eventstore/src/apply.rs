@@ -210,6 +210,7 @@ fn retains_outcome(actor: &Actor) -> bool {
 fn check_expectation(view: &View, expectation: &Expectation) -> Result<(), Rejection> {
     let current = view.get(&expectation.key);
     let holds = match &expectation.is {
+        Expected::Policy(policy) => view.settings.policy.as_ref() == policy.as_deref(),
         Expected::Absent => current.is_none(),
         Expected::Revision(revision) => {
             current.is_some_and(|object| object.revision() == *revision)

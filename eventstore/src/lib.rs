@@ -51,6 +51,6 @@ pub use retention::{Horizons, Retention};
 pub use settings::Settings;
 pub use state::{
     MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_LATE_GRACE,
-    VERSION_RECOVERY, VERSION_RETENTION, VERSION_ROUND_DIGEST, View,
+    VERSION_OWNERSHIP, VERSION_RECOVERY, VERSION_RETENTION, VERSION_ROUND_DIGEST, View,
 };
 pub use time::Time;

@@ -30,7 +30,20 @@ impl Proposal {
         } else {
             1
         };
-        self.command.level().max(self.intent.level()).max(of_actor)
+        let expects_policy = self
+            .expectations
+            .iter()
+            .any(|it| matches!(it.is, Expected::Policy(_)));
+        let of_expectations = if expects_policy {
+            crate::state::VERSION_OWNERSHIP
+        } else {
+            1
+        };
+        self.command
+            .level()
+            .max(self.intent.level())
+            .max(of_actor)
+            .max(of_expectations)
     }
 }
 
@@ -201,6 +214,8 @@ pub enum Expected {
     Uid(Uuid),
     /// Present and not being deleted, as a namespace must be.
     NotTerminating,
+    /// The cluster has this retention policy. The key only names it in a rejection. From level 8.
+    Policy(Option<Box<crate::RetentionPolicy>>),
 }
 
 /// Completes the sentence "expected KEY to be ...".
@@ -208,6 +223,7 @@ impl fmt::Display for Expected {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Absent => f.write_str("absent"),
+            Self::Policy(_) => f.write_str("unchanged"),
             Self::Revision(revision) => write!(f, "at revision {revision}"),
             Self::Uid(uid) => write!(f, "present with uid {uid}"),
             Self::NotTerminating => f.write_str("present and not terminating"),

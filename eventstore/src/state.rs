@@ -13,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 7;
+pub const MAX_SUPPORTED_VERSION: u32 = 8;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
@@ -30,6 +30,10 @@ pub const VERSION_RECOVERY: u32 = 6;
 /// From this level on, the log can hold the retention policy, renewals of Leases, steps of the clock and mirrored changes, and history is stored packed
 /// and indexed.
 pub const VERSION_RETENTION: u32 = 7;
+
+/// From this level on, an archive has an identity, an owner and branches, servers store each other's acknowledgements and can change their
+/// addresses, and a proposal can expect a retention policy.
+pub const VERSION_OWNERSHIP: u32 = 8;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -139,6 +139,14 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 0m, exp_samples: []}
   - {expr: *firing, eval_time: 1m, exp_samples: [{labels: '{alertname="ReckonObjectSetAside"}', value: 1}]}
+- name: controllers have stopped
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_controllers_healthy{job="reckon",instance="a"}', values: 1 0x5}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 0m, exp_samples: []}
+  - {expr: *firing, eval_time: 4m, exp_samples: [{labels: '{alertname="ReckonControllersUnhealthy"}', value: 1}]}
 - name: audit events are dropped
   interval: 1m
   input_series:

@@ -82,11 +82,18 @@ groups:
     annotations:
       summary: A controller panicked on an object, and skips it until it changes.
       description: The log of {{ $labels.instance }} names the object.
+  - alert: ReckonControllersUnhealthy
+    expr: reckon_controllers_healthy == 0
+    for: 2m
+    labels: {severity: critical}
+    annotations:
+      summary: The controllers of {{ $labels.instance }} hang, have panicked or are turned off.
+      description: reckon status gives the cause and the remedy.
   - alert: ReckonObjectSetAside
     expr: max by (job) (reckon_reconciler_set_aside_decisions) > 0
     labels: {severity: warning}
     annotations:
-      summary: Servers repeatedly died while reconciling an object, which is now set aside.
+      summary: Servers hung or repeatedly died while reconciling an object, which is now set aside.
       description: reckon status names the object. Edit or delete it.
   - alert: ReckonAuditEventsLost
     expr: increase(reckon_audit_dropped_events_total[10m]) > 0

@@ -144,7 +144,7 @@ mod tests {
             );
         }
         assert!(
-            all.starts_with("2 seeds passed: 0.0 virtual hours, "),
+            all.starts_with("2 seeds passed: 0.1 virtual hours, "),
             "{all}"
         );
         for (kind, _) in FaultCounts::default().rows() {

@@ -9,6 +9,7 @@ use crate::invariants::durable::FollowerAck;
 use crate::invariants::leaks::Incarnations;
 use apiserver::Api;
 use apiserver::secrets::KeyFile;
+use history::archive::Archive;
 use http::Method;
 use nodes::Hub;
 use replica::Tamper;
@@ -151,6 +152,10 @@ pub struct SimCluster {
     pub retention: HistoryRetention,
     /// The election timeout of servers started from now on.
     pub election_timeout_ms: u64,
+    /// Their `--archive`.
+    pub archive: Option<Archive>,
+    /// Whether they listen on loopback, where no successor can call them.
+    pub is_local: bool,
     /// This count and the next cover only the incarnations that have ended.
     snapshots_installed: u64,
     pruned: u64,
@@ -195,6 +200,8 @@ impl SimCluster {
             incarnations,
             retention: HistoryRetention::default(),
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
+            archive: None,
+            is_local: true,
             snapshots_installed: 0,
             pruned: 0,
             last_log_index: 0,
@@ -212,6 +219,43 @@ impl SimCluster {
                 .fake_supported_version(eventstore::MAX_SUPPORTED_VERSION);
         }
         cluster
+    }
+
+    /// A cluster with the same settings and no servers, in a network of its own.
+    fn sibling(&self, seed: u64) -> Self {
+        Self {
+            started: self.started,
+            archive: self.archive.clone(),
+            initial_members: self.initial_members.clone(),
+            ..Self::new(seed, 0, None, self.node_grace_s, Incarnations::default())
+        }
+    }
+
+    /// Stopped clones of all members' machines, which reach only each other and the archive.
+    pub fn clone_machines(&self, seed: u64) -> Self {
+        let mut copy = self.sibling(seed);
+        for (_, server) in self.members() {
+            let index = copy.add_server(server.name.clone(), server.joined.clone());
+            copy.servers[index].disks.copy_from(&server.disks);
+            copy.servers[index].max_supported_version = server.max_supported_version;
+        }
+        copy
+    }
+
+    /// One stopped server with an empty disk, in this cluster's network.
+    pub fn spare_machine(&self, seed: u64, name: &str) -> Self {
+        let initial_members = vec![Member {
+            name: name.to_owned(),
+            address: format!("{name}:6443"),
+        }];
+        let mut spare = Self {
+            net: self.net.clone(),
+            archive: None,
+            initial_members,
+            ..self.sibling(seed)
+        };
+        spare.add_server(name.to_owned(), None);
+        spare
     }
 
     /// Adds a stopped server with an empty disk, and returns its index.
@@ -436,7 +480,15 @@ impl SimCluster {
         Config {
             name: name.clone(),
             data_dir: name.into(),
-            listen: ([127, 0, 0, 1], 6443).into(),
+            listen: (
+                if self.is_local {
+                    [127, 0, 0, 1]
+                } else {
+                    [0; 4]
+                },
+                6443,
+            )
+                .into(),
             advertise: format!("{name}:6443"),
             initial_cluster: match joined {
                 Some(_) => Vec::new(),
@@ -456,7 +508,7 @@ impl SimCluster {
             default_storage_class: true,
             retention: self.retention,
             snapshots: SNAPSHOTS,
-            archive: None,
+            archive: self.archive.as_ref().map(|it| it.url.clone()),
             archive_retention_s: None,
             queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
@@ -469,6 +521,9 @@ impl SimCluster {
             virtual_ip: None,
             recovery: None,
             mirror: None,
+            archive_store: self.archive.clone(),
+            ignore_other_cluster: false,
+            no_controllers: false,
             security,
         }
     }

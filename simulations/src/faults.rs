@@ -170,6 +170,10 @@ impl Faults {
         }
     }
 
+    pub fn has_lasting(&self) -> bool {
+        self.lasting.is_some()
+    }
+
     /// The index of a random server that has not been removed.
     fn random_member(&self, cluster: &SimCluster) -> usize {
         let members: Vec<_> = cluster.members().map(|(index, _)| index).collect();

@@ -19,6 +19,7 @@ mod history;
 mod injected_bugs;
 pub mod invariants;
 mod members;
+mod mistakes;
 mod objects;
 mod options;
 mod restore_workload;

@@ -48,6 +48,8 @@ pub struct Options {
     pub leases: bool,
     /// A user defines a custom resource, writes its objects, and deletes the definition again.
     pub custom_resources: bool,
+    /// The servers have an archive, and an operator rolls disks back, clones machines, damages the archive and starts old servers.
+    pub mistakes: bool,
     /// The minimum and maximum cluster size for the membership workload; `None` disables it.
     pub sizes: Option<(usize, usize)>,
     pub faults: FaultProfile,
@@ -89,6 +91,7 @@ impl Options {
             holds: retained_revisions.is_some() || (changes_policy && rng.below(3) == 0),
             leases: changes_policy || rng.below(3) == 0,
             custom_resources: rng.below(2) == 0,
+            mistakes: rng.below(2) == 0,
             faults,
             ..Self::fixed(seed)
         }
@@ -113,6 +116,7 @@ impl Options {
             holds: prunes,
             leases: false,
             custom_resources: false,
+            mistakes: false,
             sizes: Some((3, 5)),
             faults: FaultProfile::FIXED,
         }
@@ -153,6 +157,7 @@ impl fmt::Display for Options {
             (self.changes_policy, "retention policies"),
             (self.holds, "holds"),
             (self.leases, "Leases"),
+            (self.mistakes, "operators' mistakes"),
             (self.custom_resources, "custom resources"),
             (self.faults.one_way_ppm > 0, "one-way partitions"),
             (self.faults.common_ppm > 0, "common faults"),

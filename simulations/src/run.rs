@@ -16,6 +16,7 @@ use crate::invariants::linearizable::LostUpdateChecker;
 use crate::invariants::one_leader::OneLeader;
 use crate::invariants::{Violation, no_divergence, panics, replayed, restored, version_supported};
 use crate::members::Operator;
+use crate::mistakes::Mistakes;
 use crate::options::Options;
 use crate::restore_workload::RestoreWorkload;
 use crate::workload::applications::Applications;
@@ -225,6 +226,7 @@ struct Simulation {
     faults: Faults,
     checker: Checker,
     operator: Option<Operator>,
+    mistakes: Option<Mistakes>,
     restore_workload: Option<RestoreWorkload>,
     nodes: Vec<JoinHandle<()>>,
     clients: Vec<JoinHandle<()>>,
@@ -255,6 +257,9 @@ impl Simulation {
         if let Some(retained_revisions) = options.retained_revisions {
             cluster.retention.all = Retain::Revisions(retained_revisions);
         }
+        let mistakes = options
+            .mistakes
+            .then(|| Mistakes::new(SimRng::new(seed, 17), &mut cluster));
         let sizes = options.sizes;
         let operator = sizes.map(|sizes| Operator::new(SimRng::new(seed, 3), &cluster, sizes));
         for index in 0..options.servers {
@@ -287,6 +292,7 @@ impl Simulation {
                 options.nodes,
             ),
             checker: Checker::new(&cluster, options.bug),
+            mistakes,
             operator,
             restore_workload: options
                 .restores
@@ -307,6 +313,11 @@ impl Simulation {
         self.faults.step(&mut self.cluster).await;
         if let Some(operator) = &mut self.operator {
             operator.step(&mut self.cluster).await?;
+        }
+        if let Some(mistakes) = &mut self.mistakes {
+            mistakes
+                .step(step, &mut self.cluster, &mut self.faults)
+                .await?;
         }
         tracing::debug!(step, "stepped");
         for _ in 0..CHECKS_PER_STEP {
@@ -365,6 +376,7 @@ impl Simulation {
     async fn end(&mut self, seed: u64) -> Result<View, Violation> {
         self.clients.iter().for_each(|client| client.abort());
         self.restore_workload.iter().for_each(RestoreWorkload::stop);
+        self.mistakes.iter_mut().for_each(Mistakes::heal);
         self.check_progress(SimRng::new(seed, 16)).await?;
         let (cluster, faults) = (&mut self.cluster, &mut self.faults);
         faults.heal(cluster).await;
@@ -393,6 +405,9 @@ impl Simulation {
             replayed::check_from_the_middle(parts.replica.store())?;
         }
         self.nodes.iter().for_each(|node| node.abort());
+        if let Some(mistakes) = &mut self.mistakes {
+            mistakes.end(cluster, view.revision).await?;
+        }
         Ok(view)
     }
 
@@ -414,6 +429,7 @@ impl Simulation {
             ..self.faults.totals(&self.cluster)
         };
         faults.add(&records.counts);
+        self.mistakes.iter().for_each(|it| faults.add(&it.counts));
         Report {
             seed,
             virtual_s: self.started.elapsed().as_secs(),

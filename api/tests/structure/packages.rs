@@ -51,7 +51,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
+        "admission agent-protocol apiserver checkpoint encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
     ),
     (
         "simulations",
@@ -83,7 +83,7 @@ const LAYERS: &[(&str, &str)] = &[
 const CONFINED: &[(&str, &str)] = &[
     ("rocksdb", "raft-storage"),
     ("openraft", "raft"),
-    ("object_store", "history"),
+    ("object_store", "history simulations"),
     (
         "tonic",
         "raft-grpc agent-protocol agent-streaming agent security nodes server adoption simulations benchmarks",

@@ -33,6 +33,8 @@ pub enum StoreError {
     Broken(String),
     #[error("too many waiting {what} (limit {limit}); retry later")]
     TooMany { what: &'static str, limit: usize },
+    #[error(transparent)]
+    OverBudget(#[from] crate::read_budget::OverBudget),
 }
 
 impl StoreError {
@@ -45,6 +47,7 @@ impl StoreError {
             | Self::Level(_)
             | Self::OutOfOrder { .. }
             | Self::Broken(_)
+            | Self::OverBudget(_)
             | Self::TooMany { .. } => false,
         }
     }

@@ -12,6 +12,7 @@ mod config;
 mod error;
 mod history;
 mod outcomes;
+mod read_budget;
 mod store;
 mod watch;
 
@@ -23,6 +24,7 @@ pub use history::pack::Packing;
 pub use history::past::Version;
 pub use history::prune::Pruned;
 pub use history::times::TimeBound;
+pub use read_budget::{Account, OverBudget, ReadBudget};
 pub use store::outcomes::{OutcomeWaiter, ProposalResult};
 pub use store::past::Page;
 pub use store::scan::EventBatch;

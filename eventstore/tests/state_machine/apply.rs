@@ -860,3 +860,42 @@ fn unsupported_level_is_detected_before_apply() {
         })
     );
 }
+
+#[test]
+fn a_pruning_that_was_planned_under_another_policy_is_rejected() {
+    let mut log = Log::bootstrapped();
+    let policy = eventstore::RetentionPolicy::default();
+    let prune = |number, planned: Option<&eventstore::RetentionPolicy>| {
+        let horizons = eventstore::Horizons {
+            all: 2,
+            ..Default::default()
+        };
+        expecting(
+            proposal(number, Command::Prune(horizons)),
+            &map("policy"),
+            Expected::Policy(planned.cloned().map(Box::new)),
+        )
+    };
+    assert_eq!(prune(1, None).level(), eventstore::VERSION_OWNERSHIP);
+    log.propose(proposal(
+        101,
+        Command::RaiseVersion {
+            level: eventstore::VERSION_OWNERSHIP,
+        },
+    ));
+    log.propose(proposal(
+        102,
+        Command::SetRetention {
+            expected: None,
+            policy: policy.clone(),
+        },
+    ));
+    assert!(matches!(
+        log.propose(prune(103, None)),
+        Outcome::Rejected(why) if matches!(*why, Rejection::Expectation { .. })
+    ));
+    assert!(matches!(
+        log.propose(prune(104, Some(&policy))),
+        Outcome::Accepted { .. }
+    ));
+}

@@ -96,6 +96,19 @@ impl SimDisks {
         })))
     }
 
+    /// Replaces the content with what `source` would have after a power failure now.
+    pub fn copy_from(&self, source: &Self) {
+        {
+            let (mut own, source) = (self.lock(), source.lock());
+            (own.files, own.databases, own.partial) = (
+                source.files.clone(),
+                source.databases.clone(),
+                source.partial.clone(),
+            );
+        }
+        self.crash();
+    }
+
     /// Sets the reported disk space, as if another process had filled or freed the disk.
     pub fn set_space(&self, space: DiskCapacity) {
         self.lock().space = space;

@@ -49,6 +49,12 @@ fault_counts! {
     stalls: "stalls of all disks",
     /// Periods in which the network between the servers was very slow.
     congestions: "network congestions",
+    disks_rolled_back: "disks rolled back",
+    clones: "cloned clusters",
+    archives_slowed: "slow archives",
+    archives_damaged: "damaged archive files",
+    proofs_recovered: "proved recovery points recovered",
+    old_servers: "old servers kept out",
     clock_jumps: "clock jumps",
     /// Crashes of all servers at once.
     power_failures: "power failures",

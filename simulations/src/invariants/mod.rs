@@ -18,6 +18,7 @@ pub mod no_divergence;
 pub mod once;
 pub mod one_leader;
 pub mod panics;
+
 pub mod pruned;
 pub mod replayed;
 pub mod restored;

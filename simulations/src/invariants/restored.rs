@@ -98,6 +98,7 @@ pub async fn check_archive_restore(
             keyring: secrets.keyring().as_deref().cloned(),
             may_leave_out: false,
         },
+        ..RestoreOptions::default()
     };
     let summary = restore_in(&restore_seams, archive, &options).await;
     let summary: Restored = summary.map_err(violated)?;

@@ -12,6 +12,9 @@ use std::ops::Not;
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Chain {
+    /// Why the controllers do not act on the object, if they have a fault. Absent before 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub controllers: Option<String>,
     /// Each event is followed by its cause.
     pub chain: Vec<Link>,
     /// Whether the last event has no cause.

@@ -110,4 +110,7 @@ pub struct HealthPage {
     pub items: Vec<HealthBand>,
     /// The `skip` parameter of the next page.
     pub next: Option<u64>,
+    /// The `continue` parameter of the next page, which is cheaper than `skip`. Absent before 0.4.
+    #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
+    pub resume: Option<String>,
 }

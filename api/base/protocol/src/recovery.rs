@@ -17,11 +17,41 @@ pub struct RecoveryStatus {
     pub reason: Option<String>,
     /// The id of the recovery key, which its file has in a comment.
     pub key_id: Option<String>,
+    /// The last time that a server read the archive back. Absent before 0.4.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proof: Option<RecoveryProof>,
     /// The warnings of all servers that answer this one.
     pub warnings: Vec<RecoveryWarning>,
 }
 
-/// A problem with a server's key files.
+/// What a server has checked by reading the archive. It does not cover the recovery key, which no server has.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RecoveryProof {
+    /// The server's name.
+    pub server: String,
+    /// When it last found all files that a recovery needs, in RFC 3339. It has read each of them.
+    pub read_at: String,
+    /// When it last folded them, and got its own state.
+    pub folded_at: Option<String>,
+}
+
+impl std::fmt::Display for RecoveryProof {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(
+            f,
+            "{} read the archive back at {}, and ",
+            self.server, self.read_at
+        )?;
+        match &self.folded_at {
+            Some(time) => write!(f, "compared its objects with its own at {time}")?,
+            None => f.write_str("has not yet compared its objects with its own")?,
+        }
+        f.write_str("; only 'reckon backup verify --recovery-key-file' can test the recovery key")
+    }
+}
+
+/// A problem with a server's key files, or with the archive.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RecoveryWarning {

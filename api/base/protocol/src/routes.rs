@@ -35,6 +35,7 @@ pub const ROUTES: &[Route] = &[
     ]),
     route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[
         NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before."),
+        optional("continue", Text, "Where the page begins, as the page before has said. It replaces `skip`."),
     ]),
     route("GET", "rights", "List a user's rights, and who granted them", &[Json(of::<Rights>)]).query(&[
         required("user", Text, "The user's name."), optional("group", Text, "A group of the user. It may be repeated."), NAMESPACE, AT,

@@ -134,6 +134,16 @@ impl Share {
         }
         fits
     }
+
+    pub fn shrink_to(&mut self, amount: usize) {
+        let less = self.amount.saturating_sub(amount);
+        let mut state = self.pool.lock();
+        state.used -= less;
+        state.of(self).held -= less;
+        drop(state);
+        self.amount -= less;
+        self.pool.0.released.notify_waiters();
+    }
 }
 
 impl Drop for Share {

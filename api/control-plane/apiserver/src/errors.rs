@@ -1,6 +1,7 @@
 //! Maps the errors of the replica and the store to a Kubernetes `Status`, so that a cause has the same code wherever it arises.
 
 use eventstore::Rejection;
+use eventstore_disk::OverBudget;
 use eventstore_disk::{ReadError, StoreError};
 use replica::{ProposeError, TooLarge, Unavailable};
 use types::error::StatusError;
@@ -93,10 +94,21 @@ pub fn past(error: ReadError) -> StatusError {
         ReadError::Store(error @ StoreError::TooMany { .. }) => {
             StatusError::too_many_requests(error.to_string(), NO_LEADER_RETRY_S)
         }
+        ReadError::Store(StoreError::OverBudget(refusal)) => over_budget(refusal),
         // This disk's alone, so that another server is worth asking.
         ReadError::Store(error) if error.is_corrupt() => StatusError::internal(&format!(
             "{error}; run 'reckon status' for repair steps, or retry on another server"
         )),
         ReadError::Store(error) => StatusError::internal(&error.to_string()),
+    }
+}
+
+pub(crate) fn over_budget(refusal: OverBudget) -> StatusError {
+    match refusal {
+        OverBudget::Request { .. } => StatusError::bad_request(refusal.to_string()),
+        OverBudget::User => StatusError::too_many_requests(
+            format!("Too many requests, please try again later: {refusal}"),
+            1,
+        ),
     }
 }

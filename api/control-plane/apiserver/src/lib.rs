@@ -17,6 +17,7 @@ pub(crate) mod errors;
 pub mod filters;
 mod flow_control;
 pub mod handlers;
+mod history_memory;
 mod memory;
 mod metrics;
 pub mod node_streams;

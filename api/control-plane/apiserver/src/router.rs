@@ -14,6 +14,7 @@ use crate::handlers::{
     aggregated, component_status, connect, create, delete, delete_collection, discovery, health,
     log, patch, read, resource_metrics, subresources, update, virtual_kinds, watch,
 };
+use crate::history_memory::{self, HistoryAccount};
 use crate::memory::ServerMemory;
 use crate::metrics::Metrics;
 use crate::metrics::requests::Answer;
@@ -29,6 +30,7 @@ use crate::response::{self, Body, Reply, errors, pretty};
 use crate::routes::{self, Routes};
 use crate::state::{ApiState, ReadinessCheck, Security, Settings};
 use bytes::Bytes;
+use eventstore_disk::ReadBudget;
 use futures::future::BoxFuture;
 use http::{HeaderMap, HeaderValue, Request, Response, Version, header};
 use kinds::catalog::Catalog;
@@ -61,6 +63,7 @@ struct Inner {
     state: Arc<ApiState>,
     flow_control: FlowControl,
     memory: Arc<ServerMemory>,
+    history_memory: shares::Pool,
     routes: Vec<Box<dyn Routes>>,
 }
 
@@ -104,6 +107,7 @@ impl Api {
             state,
             flow_control,
             memory: ServerMemory::new(),
+            history_memory: shares::Pool::new(history_memory::MAX_BYTES),
             routes,
         }))
     }
@@ -114,6 +118,11 @@ impl Api {
 
     pub fn weak_state(&self) -> std::sync::Weak<ApiState> {
         Arc::downgrade(&self.0.state)
+    }
+
+    /// Whether `/livez` would pass.
+    pub async fn is_live(&self) -> bool {
+        health::is_live(self.state()).await
     }
 
     /// The first fault that `/readyz` would report.
@@ -226,10 +235,13 @@ impl Api {
             if !decision.is_allowed() {
                 return Err(authorization::forbidden(&user, &attributes, decision));
             }
-            if let Some(why) = state.replica().fenced()
+            if let Some(why) = state.replica().refusal()
                 && !info.is_about_the_server()
             {
-                return Err(errors::fenced(&why));
+                return Err(match state.replica().fenced() {
+                    Some(_) => errors::fenced(&why),
+                    None => StatusError::service_unavailable(&*why),
+                });
             }
             if state.registry.is_mirror() {
                 mirror::check(&info)?;
@@ -355,7 +367,7 @@ impl Api {
                             Box::pin(log::websocket::serve(&call, request)).await
                         }
                         (Some(request), None) => Box::pin(connect::serve(&call, request)).await,
-                        (None, _) => self.route(call).await,
+                        (None, _) => self.route_within_budget(call, parts.method.is_safe()).await,
                     })
                 };
                 flow_control.run(admitted, Box::pin(respond)).await
@@ -370,6 +382,30 @@ impl Api {
             "answered a request"
         );
         response
+    }
+
+    async fn route_within_budget(
+        &self,
+        call: RequestContext,
+        is_read: bool,
+    ) -> Result<Reply, StatusError> {
+        let is_administrator = crate::authorizers::baseline::is_master(&call.user);
+        let account = HistoryAccount::new(
+            &self.0.history_memory,
+            call.user.share_holder(),
+            is_administrator,
+        );
+        // An object's write reads only its own event, and must not fail after it has taken effect.
+        let budget = match !is_read && call.info.resource.is_some() && call.info.at.is_none() {
+            true => ReadBudget::default(),
+            false => ReadBudget::new(account.clone()),
+        };
+        let answer = budget.scope(Box::pin(self.route(call))).await;
+        match account.refusal() {
+            // An answer that lacks what could not be read would look complete.
+            Some(refusal) if is_read => Err(errors::over_budget(refusal)),
+            _ => answer,
+        }
     }
 
     async fn route(&self, mut call: RequestContext) -> Result<Reply, StatusError> {

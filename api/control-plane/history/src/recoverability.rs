@@ -2,12 +2,14 @@
 //!
 //! Only the leader knows the archive, and only each server its key files, so servers poll each other.
 
+use crate::archive::reports::Proof;
 use crate::archive::{self, SharedStatus};
-use crate::recovery_key::{Keeper, Record, Sources, ask_peers, serve_peers};
+use crate::recovery_key::{Keeper, Record, Sources};
 use bytes::Bytes;
 use eventstore::{Time, VERSION_RECOVERY, View};
-use protocol::{RecoveryStatus, RecoveryWarning};
+use protocol::{RecoveryProof, RecoveryStatus, RecoveryWarning};
 use replica::Replica;
+use replica::peer_calls::{ask_peers, serve_peers};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -81,6 +83,11 @@ impl Recoverability {
         messages.extend(self.keeper.sources.private_key_warning());
         if self.replica.node().status().leads() {
             messages.extend(record.iter().flat_map(record_warnings));
+            messages.extend(
+                archive::status(&self.replica, &self.archiving)
+                    .iter()
+                    .flat_map(|it| it.warnings(&self.replica)),
+            );
         }
         let warnings = messages.into_iter().map(|message| RecoveryWarning {
             server: self.replica.name().to_owned(),
@@ -89,8 +96,13 @@ impl Recoverability {
         let reach = self.reach(&view, record.as_ref());
         RecoveryStatus {
             recoverable: reach.is_ok(),
-            up_to: reach.as_ref().ok().map(|(_, time)| time.milli()),
-            revision: reach.as_ref().ok().map(|(revision, _)| *revision),
+            up_to: reach.as_ref().ok().map(|it| it.time.milli()),
+            revision: reach.as_ref().ok().map(|it| it.revision),
+            proof: reach.as_ref().ok().map(|it| RecoveryProof {
+                server: it.server.clone(),
+                read_at: it.listed.milli(),
+                folded_at: it.folded.map(Time::milli),
+            }),
             reason: reach.err(),
             key_id: record.map(|record| record.key_id()),
             warnings: warnings.collect(),
@@ -98,7 +110,7 @@ impl Recoverability {
     }
 
     /// The last event that can be recovered, or why there is none.
-    fn reach(&self, view: &View, record: Option<&Record>) -> Result<(u64, Time), String> {
+    fn reach(&self, view: &View, record: Option<&Record>) -> Result<Proof, String> {
         let archive = archive::status(&self.replica, &self.archiving).ok_or(
             "there is no continuous archive; start every server with --archive URL, or check your own backups with 'reckon backup verify'",
         )?;
@@ -106,10 +118,10 @@ impl Recoverability {
             true => "the cluster has no recovery key; upgrade every server, run 'reckon upgrade finish', and then 'reckon recovery-key create FILE'",
             false => "the cluster has no recovery key; run 'reckon recovery-key create FILE'",
         })?;
-        if let Some(error) = archive.error {
+        if let Some(error) = &archive.error {
             return Err(format!("the archive cannot be checked or written: {error}"));
         }
-        let point = archive.recovery_point;
+        let point = archive.archived_keys.clone();
         let point = point.ok_or("no leader has checked the archive yet")??;
         let (archived, key_id) = (&point.record.bundles, record.key_id());
         let opened = Vec::from_iter(archived.values().filter(|it| it.key_id == key_id));
@@ -123,7 +135,12 @@ impl Recoverability {
         {
             "the CA"
         } else {
-            return Ok((point.revision, point.time));
+            let proof = archive.proof()?;
+            // A recovery takes the keys that the proved history names.
+            return match opened.iter().any(|it| it.after < proof.revision) {
+                true => Ok(proof),
+                false => Err("the newest recovery bundle has not been read back yet".to_owned()),
+            };
         };
         Err(format!(
             "the archive does not yet have {lacking} under the recovery key; if this lasts, check that every server runs and has its key files"

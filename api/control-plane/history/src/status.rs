@@ -119,7 +119,7 @@ fn archive_warning(archive: &ArchiveStatus) -> Option<String> {
 fn set_aside_warnings(replica: &Replica) -> Vec<String> {
     let view = replica.view();
     let decisions = reconcilers::set_aside::all(&view, replica.clock()).into_iter();
-    let decisions = decisions.map(|(key, reconciler)| format!("{key} is set aside, because servers repeatedly died in its {reconciler}; edit or delete it"));
+    let decisions = decisions.map(|(key, reconciler)| format!("{key} is set aside, because servers repeatedly died in its {reconciler}, or one hung there; edit or delete it"));
     let pods = view.list("nodes", None).filter_map(|node| {
         // Few nodes have the condition, and decoding all would be slow.
         str::from_utf8(&node.bytes).ok().filter(|json| json.contains(PODS_SET_ASIDE))?;

@@ -13,7 +13,7 @@ use eventstore::{Actor, Cause, Command, Intent, Rejection, View};
 use futures::FutureExt;
 use futures::{Stream, StreamExt};
 use history::restore::new_cluster::{fork, lineage};
-use replica::{Draft, ProposeError};
+use replica::{Draft, ProposeError, Replica, Topic};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -22,6 +22,8 @@ use tokio_util::task::AbortOnDropHandle;
 
 const HELLO_TIMEOUT: Duration = Duration::from_secs(10);
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
+/// An agent that is refused tries again well within this time.
+const AHEAD_WARNING_LIFETIME: Duration = Duration::from_secs(120);
 const OPEN_ATTEMPTS: u32 = 8;
 const HEARTBEAT_MS: u32 = 2_000;
 /// Silence after which a session is given up, by both sides.
@@ -129,10 +131,11 @@ impl Hub {
             true => 0,
             false => hello.last_revision,
         };
-        let view = replica
-            .not_older_than(at_least, deadline)
-            .await
-            .map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
+        let view = replica.not_older_than(at_least, deadline).await;
+        if view.is_err() {
+            warn_if_ahead(replica, hello, deadline).await;
+        }
+        let view = view.map_err(|late| SessionEnd::Unavailable(late.to_string()))?;
         check_cluster(&view, hello).map_err(SessionEnd::Fenced)?;
         // The certificate of simulated nodes is good for any name that is not a real node's. A fork has no real nodes.
         let must_be_simulated = !identity.may_be(&hello.node_name, false) && !fork::is_fork(&view);
@@ -301,13 +304,31 @@ fn lineage_of(view: &View) -> Lineage {
     }
 }
 
+/// An agent's word only warns, because any node could otherwise stop the servers.
+async fn warn_if_ahead(replica: &Replica, hello: &Hello, deadline: Instant) {
+    let Ok(view) = replica.linearizable(deadline).await else {
+        return;
+    };
+    if hello.cluster_id == view.cluster.to_string() && hello.last_revision > view.revision {
+        let warning = format!(
+            "node {} has seen revision {}, which this cluster has not reached, and so cannot connect. If the servers' disks were rolled back, \
+ recover from the archive, or keep this state with 'reckon server --recover-from-disk'",
+            hello.node_name, hello.last_revision
+        );
+        replica
+            .notices()
+            .raise(Topic::AgentAhead, warning, AHEAD_WARNING_LIFETIME);
+    }
+}
+
 /// Whether this cluster was restored in the place of the agent's.
 fn replaces_cluster_of(view: &View, hello: &Hello) -> bool {
     let theirs = hello.lineage.clone().unwrap_or_default();
-    replaces(
-        (&view.cluster.to_string(), &lineage_of(view)),
-        (&hello.cluster_id, &theirs),
-    )
+    !lineage::read(view).is_drill
+        && replaces(
+            (&view.cluster.to_string(), &lineage_of(view)),
+            (&hello.cluster_id, &theirs),
+        )
 }
 
 /// Refuses an agent that would refuse this cluster's Welcome, before its Node is registered as ready.

@@ -7,7 +7,9 @@ use crate::retention::plan::{Limits, Plan, plan};
 use crate::retention::rules::Rules;
 use crate::retention::{meter, peers};
 use crate::{Draft, Replica, pins, store_worker};
-use eventstore::{Actor, Cause, Command, Horizons, Intent};
+use eventstore::{
+    Actor, Cause, Command, Expectation, Expected, Horizons, Intent, Key, VERSION_OWNERSHIP, View,
+};
 use eventstore_disk::ReadError;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -82,6 +84,7 @@ pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
         return;
     }
     let pins = replica.pins().lock().await;
+    let unchanged = policy_unchanged(&replica.view());
     if rules() != first {
         return;
     }
@@ -93,10 +96,10 @@ pub async fn advance_horizons(replica: &Replica, flags: &HistoryRetention) {
     let plan = plan(replica, &first, by_size, limits);
     replica.retention().set_blocker(plan.blocker);
     if plan.horizons != Horizons::default() {
-        propose(replica, plan.horizons).await;
+        propose_command(replica, Command::Prune(plan.horizons), unchanged.clone()).await;
     }
     if let Some(before) = plan.renewals {
-        propose_command(replica, Command::ExpireRenewals { before }).await;
+        propose_command(replica, Command::ExpireRenewals { before }, unchanged).await;
     }
 }
 
@@ -138,16 +141,25 @@ fn pause_after(took: Duration) -> Duration {
 
 /// Proposes these horizons. A failure is only logged, because the next check retries.
 pub async fn propose(replica: &Replica, horizons: Horizons) {
-    propose_command(replica, Command::Prune(horizons)).await;
+    propose_command(replica, Command::Prune(horizons), Vec::new()).await;
 }
 
-async fn propose_command(replica: &Replica, command: Command) {
+/// A longer retention may be committed between the plan and its proposal.
+fn policy_unchanged(view: &View) -> Vec<Expectation> {
+    let expectation = Expectation {
+        key: Key::new("~retention", "", "policy"),
+        is: Expected::Policy(view.settings.policy.clone().map(Box::new)),
+    };
+    Vec::from_iter((view.level >= VERSION_OWNERSHIP).then_some(expectation))
+}
+
+async fn propose_command(replica: &Replica, command: Command, expectations: Vec<Expectation>) {
     let actor = Actor::Server {
         name: replica.name().into(),
     };
     let draft = Draft {
         intent: Intent::Prune,
-        expectations: Vec::new(),
+        expectations,
         command,
     };
     let mut request = replica.request(actor, Cause::default());

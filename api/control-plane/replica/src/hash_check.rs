@@ -54,8 +54,11 @@ pub async fn run(replica: Replica) {
     while replica.fenced().is_none() {
         // Most servers will have applied this revision after the pause.
         let revision = replica.view().revision;
-        sleep(pause).await;
-        if round(&replica, revision).await {
+        for _ in 0..pause.as_secs() {
+            sleep(Duration::from_secs(1)).await;
+            check_logs(&replica);
+        }
+        if replica.fenced().is_none() && round(&replica, revision).await {
             pause = COMPARE_INTERVAL;
         }
     }
@@ -67,6 +70,27 @@ pub async fn run(replica: Replica) {
             tracing::warn!(%error, "failed to transfer leadership away from this fenced server");
         }
         sleep(TRANSFER_INTERVAL).await;
+    }
+}
+
+/// Raft compares the committed entries. That also finds a server that is ahead of the majority, whose digest no peer can confirm.
+fn check_logs(replica: &Replica) {
+    let (node, name) = (replica.node(), replica.name());
+    if replica.view().level >= eventstore::VERSION_OWNERSHIP {
+        node.store_acknowledgements();
+    }
+    let voters = |members: Vec<raft::Member>| {
+        Vec::from_iter(
+            members
+                .into_iter()
+                .filter(|it| it.voter)
+                .map(|it| it.peer.name),
+        )
+    };
+    let differing = voters(node.diverged_members());
+    if differing.len() * 2 > voters(node.status().members).len() && replica.fenced().is_none() {
+        replica.raise_fence(format!("{name} has diverged from a majority of the servers: {} have committed other entries, as after a rollback of a disk. It serves no \
+ reads or writes. It may have writes that they lack, so keep a copy of its data directory. To rebuild it, {}", differing.join(" and "), how_to_rebuild(name)));
     }
 }
 

@@ -41,6 +41,11 @@ pub fn current_database(directory: &dyn Directory) -> Result<String, StoreError>
     Ok(name)
 }
 
+/// For a stopped server.
+pub fn set_current_database(directory: &dyn Directory, name: &str) -> Result<(), DiskError> {
+    directory.write_file(POINTER, name.as_bytes())
+}
+
 /// Removes the initial database if it was replaced, and a crash or a reader prevented its removal then. Raft removes the received ones.
 pub(crate) fn remove_replaced(directory: &dyn Directory, current: &str) {
     if current != INITIAL_DATABASE

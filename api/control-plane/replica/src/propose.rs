@@ -128,7 +128,7 @@ impl Replica {
         lost: &mut bool,
         deadline: Instant,
     ) -> Result<ProposalResult, ProposeError> {
-        if let Some(why) = self.fenced() {
+        if let Some(why) = self.refusal() {
             return Err(ProposeError::Unavailable(why.to_string()));
         }
         // The write would commit, but this server could not answer, because it has stopped applying entries.

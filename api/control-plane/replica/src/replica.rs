@@ -1,10 +1,12 @@
 //! `Replica` joins Raft and the event store. The API, the agents' hub, the controller loop and the simulation all propose and read through it.
 
 use crate::config::DiskReserve;
+use crate::controllers::Health;
 use crate::disk_space::DiskMonitor;
 use crate::fence::Fence;
 use crate::forward::Forward;
 use crate::majority::{MajorityLost, NEXT_STEP, NO_MAJORITY};
+use crate::notices::Notices;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild_status::Rebuild;
@@ -49,6 +51,8 @@ pub(crate) struct Inner {
     pruning: CompactionStats,
     disk_monitor: DiskMonitor,
     pins: Pins,
+    notices: Notices,
+    controllers: Arc<Health>,
     retention: RetentionState,
     pub(crate) majority_lost: MajorityLost,
     pub(crate) scrub: Scrub,
@@ -122,6 +126,8 @@ impl Replica {
             pruning: CompactionStats::default(),
             disk_monitor,
             pins: Pins::default(),
+            notices: Notices::default(),
+            controllers: Arc::default(),
             retention: RetentionState::default(),
             majority_lost: MajorityLost::default(),
             scrub,
@@ -194,6 +200,14 @@ impl Replica {
         &self.0.pins
     }
 
+    pub fn notices(&self) -> &Notices {
+        &self.0.notices
+    }
+
+    pub fn controllers(&self) -> &Arc<Health> {
+        &self.0.controllers
+    }
+
     pub fn retention(&self) -> &RetentionState {
         &self.0.retention
     }
@@ -219,7 +233,7 @@ impl Replica {
     /// A view that holds everything acknowledged anywhere before this call (read index; one round serves all who wait, and this
     /// server has applied up to it).
     pub async fn linearizable(&self, deadline: Instant) -> Result<View, Unavailable> {
-        if let Some(why) = self.fenced() {
+        if let Some(why) = self.refusal() {
             return Err(Unavailable(why.to_string()));
         }
         if !self.wait_for_majority(deadline).await {

@@ -104,7 +104,15 @@ impl Replica {
             .into_iter()
             .chain(lags)
             .chain(low_space);
-        let worst = worst.chain(self.diverges());
+        let controllers = self
+            .controllers()
+            .fault()
+            .map(|it| it.describe(self.name()));
+        let worst = worst
+            .chain(self.diverges())
+            .chain(self.rollback_warning())
+            .chain(controllers)
+            .chain(self.notices().current());
         let warnings = worst.chain(self.certificate_warning()).chain(offset);
         warnings.chain(unpruned).collect()
     }
@@ -124,7 +132,7 @@ impl Replica {
             applied: view.position.index,
             digest: view.digest.to_string(),
             clock: view.time().milli(),
-            fault: raft.failed.or(fenced.as_deref().map(str::to_owned)),
+            fault: raft.failed.or(self.refusal().as_deref().map(str::to_owned)),
             fenced: fenced.is_some(),
             warnings: self.warnings(),
             members: raft

@@ -42,7 +42,7 @@ impl Routes for CheckpointRoutes {
 }
 
 /// The files are read each time, because they rotate. A checkpoint that would not verify later is not handed out.
-fn sign(
+pub fn sign(
     files: &IdentityFiles,
     state: (uuid::Uuid, u64, Digest),
     now: Time,

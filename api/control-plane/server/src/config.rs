@@ -56,6 +56,11 @@ pub struct Config {
     pub election_timeout_ms: u64,
     /// Where the leader writes history away as it is made: a URL.
     pub archive: Option<String>,
+    /// Replaces the store that this URL names, in the simulation.
+    pub archive_store: Option<history::archive::Archive>,
+    /// Start, and take the virtual IP, although another cluster may have taken this one's place.
+    pub ignore_other_cluster: bool,
+    pub no_controllers: bool,
     /// The seconds of history that the archive keeps at least. None keeps everything.
     pub archive_retention_s: Option<u64>,
     pub queue: QueueLimits,
@@ -334,6 +339,9 @@ mod tests {
             security: SecurityConfig::default(),
             recovery: None,
             mirror: None,
+            archive_store: None,
+            ignore_other_cluster: false,
+            no_controllers: false,
         }
     }
 

@@ -19,6 +19,7 @@ mod plan;
 mod readiness;
 mod recovery;
 pub mod server;
+mod succession;
 mod virtual_ip;
 mod webhook_client;
 
@@ -30,3 +31,4 @@ pub use server::{STACK_BYTES, run};
 /// Of every process that a server runs in, simulated ones too.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
+pub use virtual_ip::occupant::is_answered;

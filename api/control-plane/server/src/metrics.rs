@@ -490,9 +490,28 @@ fn recovery(page: &mut Page, recoverability: &Recoverability) -> fmt::Result {
     let status = recoverability.status();
     page.gauge(
         "reckon_recoverable",
-        "1 if the archive and the recovery key would bring the cluster back, else 0",
+        "1 if a server has read the archive back and it has the bundles for the recovery key, else 0",
         u64::from(status.recoverable),
     )?;
+    let proof = status.proof.clone().unwrap_or_default();
+    for (name, help, time) in [
+        (
+            "reckon_archive_proof_timestamp_seconds",
+            "Unix time at which the archive was last read back, or 0. Only 'reckon backup verify' tests the recovery key",
+            Some(proof.read_at),
+        ),
+        (
+            "reckon_archive_fold_timestamp_seconds",
+            "Unix time at which the archive's objects last equalled a server's own, or 0",
+            proof.folded_at,
+        ),
+    ] {
+        page.gauge(
+            name,
+            help,
+            time.as_deref().and_then(Time::parse).map_or(0, |it| it.s()),
+        )?;
+    }
     let up_to = status.up_to.as_deref().and_then(Time::parse);
     page.gauge(
         "reckon_recoverable_timestamp_seconds",
@@ -518,6 +537,11 @@ fn clock(page: &mut Page, replica: &Replica) -> fmt::Result {
 }
 
 fn decisions(page: &mut Page, broken: &BrokenDecisions, replica: &Replica) -> fmt::Result {
+    page.gauge(
+        "reckon_controllers_healthy",
+        "0 if this server's controllers hang, have panicked or are turned off, else 1",
+        u64::from(replica.controllers().fault().is_none()),
+    )?;
     page.gauge(
         "reckon_reconciler_set_aside_decisions",
         "Reconciler decisions that are set aside, because servers repeatedly died in them",

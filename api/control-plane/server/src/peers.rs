@@ -11,6 +11,7 @@ use replica::clock::{self, METHOD_WALL_CLOCKS};
 use replica::disk_check::{self, METHOD_DISK_USAGE};
 use replica::hash_check::{self, METHOD_DIGEST};
 use replica::log_version::{self, METHOD_LOG_VERSION};
+use replica::membership::moves::{self, METHOD_MOVED};
 use replica::pins::{self, METHOD_PIN};
 use replica::rebuild::health::{self, METHOD_HEALTH};
 use replica::retention::peers::{self as retention, METHOD_RETENTION};
@@ -54,6 +55,7 @@ impl Peers {
             METHOD_BUILD,
             METHOD_CALL_BACK,
             METHOD_WALL_CLOCKS,
+            METHOD_MOVED,
         ];
         for method in methods {
             replica.node().handle(method, peers.clone());
@@ -77,6 +79,7 @@ impl Handler for Peers {
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica(), &body)),
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
             METHOD_CALL_BACK => reachability::answer(hub.replica(), &from.name).await,
+            METHOD_MOVED => moves::answer(hub.replica(), &from.name, &body).await,
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_RETENTION => Ok(retention::answer(hub.replica())),

@@ -1,4 +1,4 @@
-//! Tells systemd when the server has started, so that a rolling restart waits for each server.
+//! Tells systemd when the server has started, so that a rolling restart waits for each server, and that it is still alive.
 
 use apiserver::Api;
 use sd_notify::NotifyState;
@@ -30,4 +30,18 @@ pub(crate) async fn notify(api: Api) {
         sleep(CHECK_INTERVAL).await;
     }
     let _ = sd_notify::notify(&[NotifyState::Ready, NotifyState::Status("")]);
+}
+
+/// Feeds the unit's watchdog while the API and the log answer. A restart would help neither the controllers nor a lost majority.
+pub(crate) fn start_watchdog(api: &Api) -> Option<tokio::task::AbortHandle> {
+    let interval = sd_notify::watchdog_enabled()? / 4;
+    let api = api.clone();
+    Some(tasks::spawn("watchdog", async move {
+        loop {
+            if api.registry().replica().node().responds().await && api.is_live().await {
+                let _ = sd_notify::notify(&[NotifyState::Watchdog]);
+            }
+            sleep(interval).await;
+        }
+    }))
 }

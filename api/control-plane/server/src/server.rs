@@ -7,6 +7,7 @@ use crate::log::Log;
 use crate::members::{self, MemberRoutes, reachability};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
+use crate::succession::Succession;
 use crate::virtual_ip::Holder;
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation, bootstrap, recovery};
@@ -22,7 +23,9 @@ use nodes::{Hub, Kubelets};
 use raft::DiskIdentity;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
+use replica::controllers::{self, Fault, FaultKind};
 use replica::damage::recovery_advice;
+use replica::membership::moves;
 use replica::membership::reconcile;
 use replica::rebuild::{self, handover};
 use replica::retention::budget;
@@ -55,6 +58,7 @@ pub const STACK_BYTES: usize = 8 << 20;
 const CERTIFICATE_WARNING_EVERY: Duration = Duration::from_secs(86_400);
 /// How long a stop waits for leadership to move and the fold to be flushed.
 const STOP_TIMEOUT: Duration = Duration::from_secs(10);
+const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 /// For tests: how often agents report their usage and autoscalers read it.
 const USAGE_PERIOD_VARIABLE: &str = "RECKON_METRICS_PERIOD_MS";
 
@@ -261,7 +265,8 @@ pub async fn run_on(
         ))
         .abort_handle(),
     );
-    let holding = holder.map(|holder| holder.start(parts.replica.clone(), drain.clone()));
+    background.extend(crate::readiness::start_watchdog(&parts.api));
+    let holding = holder.map(|holder| holder.start(parts.replica.clone(), drain.clone(), &config));
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
@@ -276,6 +281,7 @@ pub async fn run_on(
             let error = if removed { RunError::Removed(fault) } else { RunError::Fault(fault) };
             Err(error.with_advice(&config.name, damaged))
         }
+        Ok(Err(why)) = parts.admission => Err(RunError::Fault(why)),
         result = parts.leading => Err(RunError::Fault(format!("the controller loop exited: {result:?}"))),
     };
     match timeout(STOP_TIMEOUT, parts.replica.stop()).await {
@@ -287,6 +293,20 @@ pub async fn run_on(
     }
     if let Some(holding) = holding {
         holding.stop().await;
+    }
+    if config.archive.is_some()
+        && !matches!(
+            timeout(
+                RELEASE_TIMEOUT,
+                archive::owner::release(&parts.replica, &parts.archiving)
+            )
+            .await,
+            Ok(Ok(()))
+        )
+    {
+        tracing::warn!(
+            "failed to release the archive; the next start waits for its ownership to expire"
+        );
     }
     accepting.abort();
     background.iter().for_each(AbortHandle::abort);
@@ -305,6 +325,8 @@ pub struct Parts {
     /// The decisions that the controller loop has set aside.
     pub broken: BrokenDecisions,
     pub leading: JoinHandle<Result<(), LeaderError>>,
+    /// Fails if a recovered cluster has replaced this server's.
+    pub admission: JoinHandle<Result<(), String>>,
     /// What goes on beside, as long as the server runs.
     background: Vec<AbortHandle>,
 }
@@ -332,7 +354,8 @@ impl Parts {
         };
         begin(&seams.directory, &cluster, &config.peers(), &*seams.entropy)?;
         let known = DiskIdentity::read(&*seams.directory)?;
-        let replica = ReplicaConfig {
+        let (has_run, moved) = (known.is_some(), moves::read(&*seams.directory)?);
+        let mut replica = ReplicaConfig {
             name: config.name.clone(),
             raft: config
                 .raft(cluster, known)
@@ -342,7 +365,16 @@ impl Parts {
             disk_reserve: config.disk_reserve,
             tamper,
         };
+        replica.raft.holds_elections = has_run;
         let replica = Replica::start(replica, seams).await?;
+        if archive::lineage::read(&replica.view()).is_drill {
+            replica.node().become_drill();
+            if config.archive.is_some() || config.virtual_ip.is_some() {
+                let why =
+                    "this cluster is a recovery drill: start it without --archive and --virtual-ip";
+                return Err(RunError::Configuration(why.to_owned()));
+            }
+        }
         let registry = Registry::new(
             replica.clone(),
             Catalogs::new(replica.store().clone()),
@@ -451,7 +483,23 @@ impl Parts {
             background.push(tasks::spawn("manifests", task));
         }
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
+        let succession = Succession::new(&replica, config);
+        let admission = tokio::spawn(succession.clone().admit(has_run));
+        if config.no_controllers {
+            replica.controllers().set(Some(Fault {
+                kind: FaultKind::Disabled,
+                object: None,
+            }));
+        }
         background.extend([
+            admission.abort_handle(),
+            tasks::spawn("succession", succession.run()),
+            tasks::spawn("controller-handover", controllers::run(replica.clone())),
+            tokio::spawn(tasks::finite(
+                "address-changes",
+                moves::run(replica.clone(), moved),
+            ))
+            .abort_handle(),
             tasks::spawn(
                 "bootstrap",
                 bootstrap::run(registry.clone(), config.clone()),
@@ -481,7 +529,7 @@ impl Parts {
             let keeper = recovery.map(|it| it.keeper.clone());
             let keeping = archive::run(
                 replica.clone(),
-                url,
+                (url, config.archive_store.clone()),
                 config.archive_retention_s,
                 archiving.clone(),
                 keeper,
@@ -506,6 +554,7 @@ impl Parts {
             archiving,
             broken,
             leading,
+            admission,
             background,
         })
     }

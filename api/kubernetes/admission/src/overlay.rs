@@ -70,6 +70,8 @@ impl Overlay {
     pub fn satisfies(&self, expectation: &Expectation) -> bool {
         match (&expectation.is, self.base.get(&expectation.key)) {
             (expected, None) => *expected == Expected::Absent,
+            // Only apply knows the policy.
+            (Expected::Policy(_), _) => true,
             (Expected::Absent, Some(_)) => false,
             (Expected::Revision(revision), Some(object)) => object.revision() == *revision,
             (Expected::Uid(uid), Some(object)) => object.uid() == *uid,

@@ -59,3 +59,13 @@ pub async fn choose_cluster(archive: &Archive, named: Option<Uuid>) -> Result<Uu
     }
     Ok(choice.cluster)
 }
+
+/// For a command that must not guess.
+pub async fn choose_unambiguous(archive: &Archive, named: Option<Uuid>) -> Result<Uuid> {
+    let choice = archive::choose_cluster(archive, named).await?;
+    if let Some(why) = choice.ambiguity {
+        anyhow::bail!(why);
+    }
+    choice.note.iter().for_each(|note| eprint_line(note));
+    Ok(choice.cluster)
+}

@@ -35,7 +35,8 @@ pub enum LoadError {
 
 /// Builds a new database from a backup's files, verifying every event.
 pub struct Loader {
-    writer: Writer,
+    /// None: it only folds.
+    writer: Option<Writer>,
     state: State,
     /// Resources whose history is incomplete in the archive. They are not loaded at all.
     excluded: BTreeSet<Text>,
@@ -60,12 +61,23 @@ impl Loader {
         }
         let opened = open::open(directory, name, config)?;
         Ok(Self {
-            writer: opened.writer,
+            writer: Some(opened.writer),
             state: opened.state,
             excluded: excluded.into_iter().collect(),
             horizons: Vec::new(),
             last: u64::MAX,
         })
+    }
+
+    /// Checks and folds in memory, and keeps no history.
+    pub fn without_database() -> Self {
+        Self {
+            writer: None,
+            state: State::default(),
+            excluded: BTreeSet::new(),
+            horizons: Vec::new(),
+            last: u64::MAX,
+        }
     }
 
     /// Stops loading after this revision, even if the files contain more.
@@ -134,13 +146,16 @@ impl Loader {
             let key = layout::event(beginning.revision);
             let value = seal_event(&key, beginning.digest, &page.head.event);
             batch.put(key, value);
-            self.writer
-                .pending_index
-                .set_checkpoint(&mut batch, beginning.revision);
+
             self.end_base(&mut batch);
         }
-        let disk = &self.writer.history.disk;
-        disk.write(batch, Synced::No).map_err(StoreError::from)?;
+        if let Some(writer) = &self.writer {
+            writer
+                .history
+                .disk
+                .write(batch, Synced::No)
+                .map_err(StoreError::from)?;
+        }
         Ok(())
     }
 
@@ -148,6 +163,10 @@ impl Loader {
     fn end_base(&mut self, batch: &mut Batch) {
         self.set_horizons(self.view().revision + 1);
         let view = self.state.view();
+        let Some(writer) = &mut self.writer else {
+            return;
+        };
+        writer.pending_index.set_checkpoint(batch, view.revision);
         batch.put(
             layout::RETENTION,
             seal_coded(layout::RETENTION, &*view.retention),
@@ -158,7 +177,7 @@ impl Loader {
                 last_change: view.last_change(resource),
                 key_changes: 0,
             };
-            self.writer.stats.insert(resource.clone(), stats);
+            writer.stats.insert(resource.clone(), stats);
             let key = layout::resource(resource);
             let value = seal_coded(&key, &stats);
             batch.put(key, value);
@@ -242,28 +261,31 @@ impl Loader {
     }
 
     fn write(&mut self, events: Vec<(Arc<eventstore::Event>, Bytes)>) -> Result<(), LoadError> {
-        if events.is_empty() {
+        let Some(writer) = self.writer.as_mut().filter(|_| !events.is_empty()) else {
             return Ok(());
-        }
+        };
         let applied = Applied {
-            position: self.view().position,
+            position: self.state.view().position,
             events,
             ..Applied::default()
         };
-        self.writer.begin();
+        writer.begin();
         let view = self.state.view();
-        self.writer.write(&[applied], view, &[])?;
+        writer.write(&[applied], view, &[])?;
         Ok(())
     }
 
     /// Flushes the database. Excluded resources get a horizon after the last loaded revision.
     pub fn finish(mut self) -> Result<View, LoadError> {
+        let Some(mut writer) = self.writer.take() else {
+            return Ok(self.view().clone());
+        };
         let mut batch = Batch::new();
         // Write the whole current-revision index, or startup would rebuild it from events that mention excluded objects.
         let all = self.view().revision + 1;
-        self.writer.pending_index.write_due(&mut batch, all);
+        writer.pending_index.write_due(&mut batch, all);
         // If only a base was loaded, the metadata has not been written yet.
-        self.writer.put_meta(&mut batch, self.state.view(), &[]);
+        writer.put_meta(&mut batch, self.state.view(), &[]);
         if self.view().level >= VERSION_RETENTION {
             put_settings(&mut batch, self.state.view());
         }
@@ -274,7 +296,7 @@ impl Loader {
             let value = seal_coded(layout::RETENTION, &*self.view().retention);
             batch.put(layout::RETENTION, value);
         }
-        let disk = &self.writer.history.disk;
+        let disk = &writer.history.disk;
         disk.write(batch, Synced::No).map_err(StoreError::from)?;
         disk.flush().map_err(StoreError::from)?;
         Ok(self.state.view().clone())

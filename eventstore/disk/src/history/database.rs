@@ -10,6 +10,7 @@ use crate::history::record::{
     unseal_version,
 };
 use crate::history::unpack::LastUnpacked;
+use crate::read_budget::{ReadBudget, charged, fetch_limit};
 use bytes::Bytes;
 use eventstore::{Digest, Envelope, Event, Folded, Key, Object, Retention, decode};
 use seams::{
@@ -136,12 +137,22 @@ impl History {
         horizon: u64,
         limit: usize,
     ) -> Result<Vec<(u64, Versioned)>, StoreError> {
-        let pairs = self
-            .disk
-            .scan(&layout::versions_to(key, from), Order::Descending, limit)
-            .map_err(|error| {
-                self.read_error(format_args!("object {key} as of revision {from}"), error)
-            })?;
+        let (mut pairs, mut next) = (Vec::new(), Some(from));
+        while let Some(to) = next.filter(|_| pairs.len() < limit) {
+            let wanted = fetch_limit(limit - pairs.len());
+            let page = self
+                .disk
+                .scan(&layout::versions_to(key, to), Order::Descending, wanted)
+                .map_err(|error| {
+                    self.read_error(format_args!("object {key} as of revision {from}"), error)
+                })?;
+            next = page
+                .get(wanted - 1)
+                .and_then(|(disk_key, _)| layout::last_number(disk_key)?.checked_sub(1));
+            for (disk_key, value) in page {
+                pairs.push((disk_key, charged(value)?));
+            }
+        }
         let is_retained =
             |(disk_key, _): &(Bytes, Bytes)| layout::last_number(disk_key) >= Some(horizon);
         let retained = pairs.partition_point(is_retained);
@@ -157,7 +168,16 @@ impl History {
     ///
     /// Each key needs its own seek, so the keys are divided among threads, as the disk does for `multi_get`.
     pub fn objects_at(&self, keys: &[Key], revision: u64) -> Result<Vec<Arc<Object>>, StoreError> {
-        let read = |keys: &[Key]| self.seek_objects(keys, revision);
+        let budget = ReadBudget::current();
+        let read = |keys: &[Key]| {
+            budget.clone().sync_scope(|| {
+                let mut objects = Vec::with_capacity(keys.len());
+                for chunk in keys.chunks(fetch_limit(keys.len())) {
+                    objects.extend(self.seek_objects(chunk, revision)?);
+                }
+                Ok(objects)
+            })
+        };
         let keys_per_reader = keys.len().div_ceil(READERS).max(MIN_KEYS_PER_READER);
         if keys.len() <= keys_per_reader || !has_threads() {
             return read(keys);
@@ -208,7 +228,7 @@ impl History {
     /// In place of an expired renewal it returns the last version before it that remains.
     pub fn objects(&self, wanted: &[(Key, u64)]) -> Result<Vec<Arc<Object>>, StoreError> {
         let mut objects = Vec::with_capacity(wanted.len());
-        for chunk in wanted.chunks(FETCH_KEYS) {
+        for chunk in wanted.chunks(fetch_limit(FETCH_KEYS)) {
             let keys: Vec<_> = chunk
                 .iter()
                 .map(|(key, revision)| layout::version(key, *revision))
@@ -263,7 +283,7 @@ impl History {
     ) -> Result<(u64, Versioned), StoreError> {
         let revision = layout::last_number(disk_key).unwrap_or_default();
         let damaged = |damage| self.corrupt(VersionLabel(key, revision), damage);
-        let version = match unseal_packed(disk_key, value).map_err(damaged)? {
+        let mut version = match unseal_packed(disk_key, value).map_err(damaged)? {
             Some(packed) => {
                 let salt = packed.salt;
                 let content = self.unpack(key, revision, packed)?;
@@ -271,6 +291,10 @@ impl History {
             }
             None => unseal_version(disk_key, key, value).map_err(damaged)?,
         };
+        if let Versioned::Object(object) = &mut version {
+            let bytes = &mut Arc::make_mut(object).bytes;
+            *bytes = charged(std::mem::take(bytes))?;
+        }
         match &version {
             Versioned::Object(object) if object.revision() != revision => Err(damaged(
                 Damage::Invalid("the object's revision does not match the key"),
@@ -350,7 +374,7 @@ impl History {
         Ok(Recorded {
             envelope,
             digest,
-            encoded,
+            encoded: charged(encoded)?,
         })
     }
 

@@ -73,6 +73,37 @@ impl Store {
         Ok(Page { objects, more })
     }
 
+    /// The keys of [`Self::list_at`], so that a caller can authorize an object before it is read.
+    pub fn keys_at(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+        revision: u64,
+        range: impl RangeBounds<Name>,
+        limit: usize,
+    ) -> Result<Vec<Key>, ReadError> {
+        let bounds = within(namespace, &range);
+        let names = self.read_at(Some(resource), revision, |published| {
+            if published.view.last_change(resource) > revision {
+                return blocking(|| {
+                    key_sets::names_at(&published.history, resource, revision, &bounds, limit)
+                });
+            }
+            let names = published
+                .view
+                .range(resource, bounds.0.clone())
+                .map(|it| (it.key.namespace.clone(), it.key.name.clone()));
+            Ok(names
+                .take_while(|name| !key_sets::is_past_end(&bounds, name))
+                .take(limit)
+                .collect())
+        })?;
+        Ok(names
+            .into_iter()
+            .map(|(namespace, name)| Key::new(resource, namespace, name))
+            .collect())
+    }
+
     /// The event whose range holds a revision. None: there is no such event yet, or the revision is 0.
     pub fn event_at(&self, revision: u64) -> Result<Option<Arc<Event>>, ReadError> {
         if revision > self.published().view.revision {

@@ -3,7 +3,7 @@
 //! RBAC and the Node authorizer read this server's state, which may lag. So a refusal is first checked again after a read index, and an
 //! allow needs a recent one. `system:masters` and the paths of `baseline` depend on no state.
 
-mod baseline;
+pub(crate) mod baseline;
 mod chain;
 mod followed;
 mod freshness;

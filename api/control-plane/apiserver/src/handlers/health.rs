@@ -13,6 +13,9 @@ use tokio::time::Instant;
 const READY_WAIT: Duration = Duration::from_secs(2);
 const ENDPOINTS: [&str; 3] = ["healthz", "livez", "readyz"];
 
+/// Runs only when it is asked for by name, because a server without controllers must still get requests.
+const CONTROLLERS: &str = "controllers";
+
 /// A check's name, and why it fails.
 type Outcome = (&'static str, Option<String>);
 
@@ -44,6 +47,13 @@ async fn run(api: &ApiState, names: Vec<&'static str>, deadline: Instant) -> Vec
                 .await
                 .err()
                 .map(|error| error.to_string()),
+            CONTROLLERS => replica.controllers().fault().map(|fault| {
+                replica::controllers::Fault {
+                    object: None,
+                    ..fault
+                }
+                .describe(replica.name())
+            }),
             "secrets-key" => api.registry().secrets().fault(&replica.view()),
             _ => api
                 .readiness
@@ -56,13 +66,21 @@ async fn run(api: &ApiState, names: Vec<&'static str>, deadline: Instant) -> Vec
     outcomes
 }
 
+pub(crate) async fn is_live(api: &ApiState) -> bool {
+    run(api, names(api, "livez"), Instant::now())
+        .await
+        .iter()
+        .all(|(_, fault)| fault.is_none())
+}
+
 pub(crate) async fn readiness(api: &ApiState) -> Vec<Outcome> {
     run(api, names(api, "readyz"), Instant::now() + READY_WAIT).await
 }
 
 /// None if there is no such check.
 pub(super) async fn serve(call: &RequestContext, endpoint: &str, check: &[&str]) -> Option<Reply> {
-    let all = names(&call.api, endpoint);
+    let mut all = names(&call.api, endpoint);
+    all.extend((endpoint == "healthz" && check == [CONTROLLERS]).then_some(CONTROLLERS));
     let excluded = Vec::from_iter(call.query.all("exclude"));
     // Only what is asked for is run: `healthz/ping` must not wait for a leader.
     let wanted = all.iter().copied().filter(|name| {

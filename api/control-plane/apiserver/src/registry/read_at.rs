@@ -170,6 +170,48 @@ impl Moment {
         }
     }
 
+    /// Like [`Self::list`], but reads only the objects whose keys pass `is_wanted`.
+    pub fn list_where(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+        is_wanted: impl Fn(&Key) -> bool,
+    ) -> Result<Vec<Arc<Object>>, StatusError> {
+        let keys = self.keys(resource, namespace, None, usize::MAX)?;
+        keys.iter()
+            .filter(|key| is_wanted(key))
+            .filter_map(|key| self.get(key).transpose())
+            .collect()
+    }
+
+    /// The keys of [`Self::chunk`], without reading the objects.
+    pub fn keys(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+        after: Option<&Place>,
+        limit: usize,
+    ) -> Result<Vec<Key>, StatusError> {
+        let Self::Past {
+            store, revision, ..
+        } = self
+        else {
+            return Ok(self
+                .chunk(resource, namespace, after, limit)?
+                .objects
+                .iter()
+                .map(|it| it.key.clone())
+                .collect());
+        };
+        let range = (
+            after.cloned().map_or(Bound::Unbounded, Bound::Excluded),
+            Bound::Unbounded,
+        );
+        store
+            .keys_at(resource, namespace, *revision, range, limit)
+            .map_err(past_error)
+    }
+
     /// At most `limit` objects of a resource behind a place; of one namespace if one is named.
     pub fn chunk(
         &self,

@@ -173,9 +173,19 @@ impl fmt::Display for Chain {
 }
 
 pub(super) async fn read_page(archive: &Archive, page: &StoredFile) -> Result<Base, ArchiveError> {
-    Base::read(&archive.read(page).await?).map_err(file_error(page))
+    let bytes = archive.read(page).await?;
+    let read = seams::blocking(|| Base::read(&bytes));
+    archive
+        .checked
+        .record(page, read.as_ref().ok().map(|it| &it.head));
+    read.map_err(file_error(page))
 }
 
 pub async fn read_segment(archive: &Archive, file: &StoredFile) -> Result<Segment, ArchiveError> {
-    Segment::read(&archive.read(file).await?).map_err(file_error(file))
+    let bytes = archive.read(file).await?;
+    let read = seams::blocking(|| Segment::read(&bytes));
+    archive
+        .checked
+        .record(file, read.as_ref().ok().map(|it| &it.head));
+    read.map_err(file_error(file))
 }

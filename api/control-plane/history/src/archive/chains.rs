@@ -133,8 +133,11 @@ impl Chains {
         let first_event = (since == 0).then_some(None);
         let starts = first_event.into_iter().chain(bases.into_iter().map(Some));
         chains.join(starts.collect(), &segments);
-        for chain in &mut chains.all {
-            chain.count_twice(archive).await?;
+        // The count is only shown in a listing, and is not worth a read at each of many scans.
+        if !archive.checked.is_on() {
+            for chain in &mut chains.all {
+                chain.count_twice(archive).await?;
+            }
         }
         chains.find_disconnected(archive, segments).await?;
         chains.separate_redundant();
@@ -242,7 +245,8 @@ damaged: false });
             let before = number.checked_sub(1).and_then(|before| heads.get(before));
             let begins = before.is_none_or(|before| follows((before, &head)));
             let ends = heads.get(number + 1);
-            if !begins || !ends.is_some_and(|next| follows((&head, next))) {
+            let is_boundary = !begins || !ends.is_some_and(|next| follows((&head, next)));
+            if is_boundary && archive.checked.read_at(&file).is_none() {
                 match read_segment(archive, &file).await {
                     Ok(_) => {}
                     Err(ArchiveError::File { error, .. }) => {

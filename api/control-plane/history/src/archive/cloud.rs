@@ -5,15 +5,123 @@
 
 use object_store::ClientConfigKey;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
+use object_store::azure::MicrosoftAzureBuilder;
+use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::path::Path;
+use object_store::{ObjectStore, RetryConfig};
 use outbound::proxy;
+use std::collections::BTreeMap;
 use std::ffi::OsString;
+use std::sync::Arc;
+use std::time::Duration;
+use url::Url;
 
-/// The settings for a `gs` or `az` URL, as `object_store::parse_url_opts` takes them.
-pub(super) fn settings(
+use super::profile::Profile;
+use super::transfer_timeout::Connector;
+
+/// For how long a failed request to S3 is retried: several times the 30 s after which one that hangs fails.
+pub(super) const RETRY: Duration = Duration::from_secs(120);
+
+/// The store of an `s3`, `gs` or `az` URL, and the prefix in it.
+pub(super) fn open(
+    url: &Url,
+    environment: impl Iterator<Item = (OsString, OsString)>,
+) -> object_store::Result<(Arc<dyn ObjectStore>, Path)> {
+    let mut settings = BTreeMap::from_iter(settings(url.scheme(), environment));
+    check_plain_http(&settings)?;
+    // A bucket with Object Lock refuses an upload without a checksum.
+    let checksum = "aws_checksum_algorithm";
+    if settings
+        .entry(checksum.to_owned())
+        .or_insert("sha256".to_owned())
+        == "none"
+    {
+        settings.remove(checksum);
+    }
+    let has = |names: &[&str]| names.iter().any(|name| settings.contains_key(*name));
+    // The builders share no trait.
+    macro_rules! configured {
+        ($builder:ty) => {{
+            let known = settings
+                .iter()
+                .filter_map(|(key, value)| Some((key.parse().ok()?, value)));
+            let builder = known.fold(<$builder>::new(), |it, (key, value)| {
+                it.with_config(key, value)
+            });
+            match has(&["aws_timeout", "azure_timeout", "google_timeout"]) {
+                true => builder.with_url(url.as_str()),
+                false => builder
+                    .with_url(url.as_str())
+                    .with_http_connector(Connector),
+            }
+        }};
+    }
+    Ok(match url.scheme() {
+        "gs" => (
+            Arc::new(configured!(GoogleCloudStorageBuilder).build()?),
+            Path::from_url_path(url.path())?,
+        ),
+        "az" => (
+            Arc::new(configured!(MicrosoftAzureBuilder).build()?),
+            Path::from_url_path(url.path())?,
+        ),
+        _ => {
+            let mut s3 = with_proxy_exceptions(configured!(AmazonS3Builder), proxy::variable);
+            if has(&["aws_profile"])
+                && !has(&["aws_access_key_id"])
+                && let Some(profile) = Profile::find()
+            {
+                s3 = s3.with_credentials(Arc::new(profile));
+            }
+            let retry = RetryConfig {
+                retry_timeout: RETRY,
+                ..RetryConfig::default()
+            };
+            // This encodes the URL's path a second time. Existing archives lie under such prefixes.
+            (
+                Arc::new(s3.with_retry(retry).build()?),
+                Path::from(url.path()),
+            )
+        }
+    })
+}
+
+/// object_store would only say "builder error".
+fn check_plain_http(settings: &BTreeMap<String, String>) -> object_store::Result<()> {
+    let endpoints = [
+        "aws_endpoint",
+        "aws_endpoint_url",
+        "aws_endpoint_url_s3",
+        "azure_endpoint",
+        "azure_storage_endpoint",
+    ];
+    let plain = endpoints.into_iter().find(|name| {
+        settings
+            .get(*name)
+            .is_some_and(|it| it.starts_with("http://"))
+    });
+    let is_allowed = settings
+        .keys()
+        .any(|name| name.ends_with("_allow_http") || name.ends_with("_use_emulator"));
+    let Some(name) = plain.filter(|_| !is_allowed).map(str::to_ascii_uppercase) else {
+        return Ok(());
+    };
+    let store = if name.starts_with("AWS") {
+        "AWS"
+    } else {
+        "AZURE"
+    };
+    let source = format!("{name} has no TLS; use https://, or set {store}_ALLOW_HTTP=true").into();
+    Err(object_store::Error::Generic { store, source })
+}
+
+/// The store's own variables, with their names in lower case.
+fn settings(
     scheme: &str,
     environment: impl Iterator<Item = (OsString, OsString)>,
 ) -> Vec<(String, String)> {
     let is_own = |name: &str| match scheme {
+        "s3" => name.starts_with("AWS_"),
         "gs" => name.starts_with("GOOGLE_"),
         // Azure's platform sets IDENTITY_ENDPOINT for managed identities.
         "az" => name.starts_with("AZURE_") || name == "IDENTITY_ENDPOINT",
@@ -27,7 +135,7 @@ pub(super) fn settings(
 }
 
 /// object_store follows the proxy variables by itself, but would also send an S3 server inside the cluster through the proxy.
-pub(super) fn with_proxy_exceptions(
+fn with_proxy_exceptions(
     s3: AmazonS3Builder,
     variable: fn(&str) -> Option<String>,
 ) -> AmazonS3Builder {

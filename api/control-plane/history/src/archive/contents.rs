@@ -16,6 +16,13 @@ pub struct StoredFile {
     pub bytes: u64,
 }
 
+impl StoredFile {
+    /// Whether it is a page of a base.
+    pub(super) fn is_page(&self) -> bool {
+        self.name.as_ref().rsplit('/').nth(1) == Some(BASES)
+    }
+}
+
 /// What there is of one cluster.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Contents {
@@ -26,6 +33,14 @@ pub struct Contents {
 }
 
 impl Contents {
+    pub fn into_files(self) -> Vec<StoredFile> {
+        self.bases
+            .into_values()
+            .flat_map(BTreeMap::into_values)
+            .chain(self.segments.into_values())
+            .collect()
+    }
+
     /// Drops the files that a load from the base at this revision does not need. True if there were any.
     pub(super) fn retain_since(&mut self, base: u64) -> bool {
         let files = self.bases.len() + self.segments.len();
@@ -146,7 +161,7 @@ impl Archive {
 
     /// Object stores list by name, a thousand files a request, so that who wants the first need not ask for the rest. Directories don't, nor do
     /// S3's directory buckets, which are known by how they are named.
-    fn lists_by_name(&self) -> bool {
+    pub(super) fn lists_by_name(&self) -> bool {
         let by_name = |url: Url| {
             let bucket = url.host_str().unwrap_or_default();
             let is_directory = bucket.ends_with("--x-s3") || bucket.ends_with("--xa-s3");

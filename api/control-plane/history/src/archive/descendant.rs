@@ -1,27 +1,29 @@
 //! Chooses among several clusters at one URL: the newest descendant, if all of them are related.
 
+use super::lineage::{self, Lineage};
 use super::tail::Tail;
-use super::{Archive, ArchiveError};
-use eventstore::{Key, Time};
+use super::{Archive, ArchiveError, branches};
+use eventstore::Time;
+use replica::membership::stored;
 use std::collections::BTreeSet;
 use uuid::Uuid;
-
-/// The hidden object whose `spec.ancestors` lists the clusters that a restored cluster descends from.
-pub(crate) fn lineage_key() -> Key {
-    Key::new("~lineage", "", "cluster")
-}
 
 /// The cluster that a command reads.
 pub struct Choice {
     pub cluster: Uuid,
     /// For the user, if it was chosen among several.
     pub note: Option<String>,
+    /// Why a recovery must not rely on this choice.
+    pub ambiguity: Option<String>,
 }
 
 struct Candidate {
     id: Uuid,
     ancestors: Vec<Uuid>,
     end: Option<(Time, u64)>,
+    /// When it was recovered, if that is recorded.
+    start: Option<Time>,
+    is_drill: bool,
 }
 
 impl Candidate {
@@ -44,16 +46,30 @@ impl Candidate {
 pub(super) async fn newest(archive: &Archive, clusters: &[Uuid]) -> Result<Choice, ArchiveError> {
     let mut candidates = Vec::new();
     for &id in clusters {
-        let tail = Tail::read(archive, id, &[lineage_key()]).await?;
-        let listed = tail
-            .get(&lineage_key())
-            .map(|it| it.to_value()["spec"]["ancestors"].take());
-        let listed = listed.and_then(|ids| serde_json::from_value(ids).ok());
+        let mut tail = Tail::default();
+        for branch in branches::all(archive, id).await? {
+            let other = Tail::read(&branch, id, &[lineage::key()]).await?;
+            if other.end > tail.end {
+                tail = other;
+            }
+        }
+        let lineage: Lineage = tail
+            .get(&lineage::key())
+            .and_then(stored::spec)
+            .unwrap_or_default();
         candidates.push(Candidate {
             id,
-            ancestors: [listed.unwrap_or_default(), tail.restored_from].concat(),
+            start: lineage
+                .predecessor
+                .filter(|it| it.successor == id)
+                .map(|it| Time::from_ms(it.replaced_ms)),
+            is_drill: lineage.is_drill,
+            ancestors: [lineage.ancestors, tail.restored_from].concat(),
             end: tail.end,
         });
+    }
+    if candidates.iter().any(|it| !it.is_drill) {
+        candidates.retain(|it| !it.is_drill);
     }
     candidates.sort_by_key(|it| it.end);
     choose(&candidates).ok_or_else(|| {
@@ -81,15 +97,21 @@ fn choose(all: &[Candidate]) -> Option<Choice> {
         chosen.describe(),
         all.len()
     );
-    if let Some(later) = all.last().filter(|last| last.end > chosen.end) {
+    let start = chosen.start.or(chosen.end.map(|(time, _)| time));
+    let rival = all
+        .iter()
+        .rfind(|it| it.id != chosen.id && it.end.map(|(time, _)| time) > start);
+    if let Some(later) = rival {
         note += &format!(
             " Warning: the older cluster {} has later changes.",
             later.describe()
         );
     }
+    let ambiguity = rival.map(|it| format!("cluster {} went on after cluster {} was recovered, so either may be the one in use; choose with --cluster", it.describe(), chosen.describe()));
     Some(Choice {
         cluster: chosen.id,
         note: Some(note),
+        ambiguity,
     })
 }
 
@@ -116,6 +138,8 @@ mod tests {
                 id: id(ids.as_bytes()[0]),
                 ancestors: ids.bytes().skip(1).map(id).collect(),
                 end: Some((Time::from_s(end), 1)),
+                start: None,
+                is_drill: false,
             });
             let chosen = choose(&Vec::from_iter(all))
                 .map(|it| (it.cluster, it.note.unwrap().contains("Warning")));

@@ -21,6 +21,13 @@ pub enum ArchiveError {
     Source(String),
     #[error("{0}")]
     Refused(String),
+    /// The archive has another history of this cluster.
+    #[error("{0}")]
+    Diverged(String),
+    #[error(
+        "another process of {server} owns the archive, until it has been silent for {expiry_s} s. That is normal after a crash; if it lasts, stop the copy of this cluster that uses the same URL"
+    )]
+    Owned { server: String, expiry_s: u64 },
 }
 
 /// Where S3's credentials are missing, object_store asks the cloud's machine that this may be: nobody would guess it from what comes of that.
@@ -30,7 +37,7 @@ fn without_credentials(error: &object_store::Error) -> &'static str {
     match error.to_string().contains(MACHINES) {
         true => {
             ". No credentials were found: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY (and AWS_REGION, or AWS_ENDPOINT for a \
-             self-hosted store)"
+             self-hosted store), or install the AWS CLI and set AWS_PROFILE"
         }
         false => "",
     }
@@ -45,7 +52,7 @@ impl ArchiveError {
     }
 
     pub(super) fn different_history(what: &str) -> Self {
-        Self::Refused(format!(
+        Self::Diverged(format!(
             "{what}. Either this cluster's disks were rolled back, or a copy of this cluster writes to the same URL: archive to another URL, or \
              move this cluster's folder out of the archive"
         ))

@@ -10,6 +10,7 @@ use eventstore_disk::backup::{
 };
 use futures::StreamExt;
 use seams::Directory;
+use seams::blocking;
 use std::fmt;
 use std::time::Duration;
 use tokio::time::sleep;
@@ -55,6 +56,28 @@ pub(super) async fn load_until(
     last: u64,
     directory: &dyn Directory,
     database: &str,
+    on_progress: impl Fn(Progress),
+) -> Result<Loaded, ArchiveError> {
+    load_into(archive, chain, last, Some(directory), database, on_progress).await
+}
+
+/// The same checks, with no database. Returns the state at revision `last`.
+pub(super) async fn fold(
+    archive: &Archive,
+    chain: &Chain,
+    last: u64,
+) -> Result<View, ArchiveError> {
+    Ok(load_into(archive, chain, last, None, "the fold", |_| {})
+        .await?
+        .view)
+}
+
+async fn load_into(
+    archive: &Archive,
+    chain: &Chain,
+    last: u64,
+    directory: Option<&dyn Directory>,
+    database: &str,
     mut on_progress: impl Fn(Progress),
 ) -> Result<Loaded, ArchiveError> {
     let mut omissions = chain.omissions(last);
@@ -76,7 +99,7 @@ pub(super) async fn load_until(
                 ..
             }) if chain.without().contains(&key.resource) => {
                 omissions.add(&Omissions::total([key.resource.clone()]));
-                let removed = directory.remove(database);
+                let removed = directory.map_or(Ok(()), |it| it.remove(database));
                 removed.map_err(|error| ArchiveError::Source(error.to_string()))?;
             }
             _ => return loaded,
@@ -88,18 +111,21 @@ async fn load_once(
     archive: &Archive,
     chain: &Chain,
     (last, omissions): (u64, &Omissions),
-    directory: &dyn Directory,
+    directory: Option<&dyn Directory>,
     database: &str,
     on_progress: &mut impl Fn(Progress),
 ) -> Result<Loaded, ArchiveError> {
     let mut segments = chain.segments.clone();
     segments.retain(|(_, head)| head.first <= last);
-    let pages = chain.base.iter().flat_map(|base| &base.pages);
-    let files = pages.chain(segments.iter().map(|(file, _)| file));
+    let bytes = Chain {
+        segments: segments.clone(),
+        ..chain.clone()
+    }
+    .bytes();
     let mut progress = Progress {
         step: Step::Loading,
         done: 0,
-        total: files.map(|file| file.bytes).sum(),
+        total: bytes,
     };
     let mut file_loaded = |file: &StoredFile| {
         progress.done = progress.total.min(progress.done + file.bytes);
@@ -110,17 +136,21 @@ async fn load_once(
         move |error| ArchiveError::Load { file, error }
     };
     let config = StoreConfig::default();
-    let loader = Loader::new(directory, database, &config, []).map_err(of(database))?;
+    let loader = match directory {
+        Some(directory) => Loader::new(directory, database, &config, []).map_err(of(database))?,
+        None => Loader::without_database(),
+    };
     let mut loader = loader.with_omissions(omissions, last).up_to(last);
     let mut begins = None;
     if let Some(base) = &chain.base {
-        let reads = base.pages.iter().map(|page| read_with_retry(archive, page));
+        let reads = Vec::from_iter(base.pages.iter().map(|page| read_with_retry(archive, page)));
         let mut reads = futures::stream::iter(reads).buffered(READS);
         for (page, number) in base.pages.iter().zip(0..) {
             let Some(read) = reads.next().await else {
                 break;
             };
-            let read = Base::read(&read?).map_err(file_error(page))?;
+            let read = read?;
+            let read = blocking(|| Base::read(&read)).map_err(file_error(page))?;
             let (at, wanted) = (&read.head.beginning, &base.head.beginning);
             if (at.revision, read.head.page) != (wanted.revision, number) {
                 return Err(file_error(page)(other(format_args!(
@@ -128,12 +158,12 @@ async fn load_once(
                     read.head.page, at.revision
                 ))));
             }
-            loader.base(read).map_err(of(page.name.as_ref()))?;
+            blocking(|| loader.base(read)).map_err(of(page.name.as_ref()))?;
             file_loaded(page);
             // As in `replay`.
             tokio::task::yield_now().await;
         }
-        begins = Some(loader.view().clone());
+        begins = directory.map(|_| loader.view().clone());
     }
     let (mut events, mut scans) = (0, 0);
     loop {
@@ -166,27 +196,28 @@ async fn replay(
     loader: &mut Loader,
     mut on_progress: impl FnMut(u64, &StoredFile),
 ) -> Result<(), ArchiveError> {
-    let reads = segments
-        .iter()
-        .map(|(file, _)| read_with_retry(archive, file));
+    let reads = Vec::from_iter(
+        segments
+            .iter()
+            .map(|(file, _)| read_with_retry(archive, file)),
+    );
     let mut reads = futures::stream::iter(reads).buffered(READS);
     for (file, head) in segments {
         let Some(read) = reads.next().await else {
             break;
         };
-        let segment = Segment::read(&read?).map_err(file_error(file))?;
+        let read = read?;
+        let segment = blocking(|| Segment::read(&read)).map_err(file_error(file))?;
         if segment.head != *head {
             return Err(file_error(file)(other(format_args!(
                 "revisions {} to {}",
                 segment.head.first, segment.head.last
             ))));
         }
-        let added = loader
-            .segment(segment)
-            .map_err(|error| ArchiveError::Load {
-                file: file.name.to_string(),
-                error,
-            })?;
+        let added = blocking(|| loader.segment(segment)).map_err(|error| ArchiveError::Load {
+            file: file.name.to_string(),
+            error,
+        })?;
         on_progress(added, file);
         // Files that were fetched ahead would let nobody else have this thread: not even who is to stop it.
         tokio::task::yield_now().await;

@@ -6,11 +6,14 @@
 //! Files are immutable, so several writers can share an archive: the
 //! first one wins, and the others would have written the same history.
 
+mod archived_keys;
 pub mod archiver;
 pub mod authority;
+pub mod branches;
 mod bundles;
 pub mod chain;
 mod chains;
+mod checked;
 mod cloud;
 mod contents;
 mod defects;
@@ -19,31 +22,40 @@ pub(crate) mod download;
 mod error;
 pub mod expire;
 mod expired;
+mod fold_check;
 pub mod holes;
-pub mod integrity;
+mod identity;
 pub mod keyring;
+pub(crate) mod later;
 mod latest_base;
+pub mod lineage;
 mod load;
 mod locate;
+pub mod markers;
 pub mod merge;
 pub mod new_base;
 pub mod opener;
+pub mod owner;
+mod profile;
 mod progress;
+mod prover;
+pub mod read_back;
 mod recompute;
-mod recovery_point;
+mod repair;
+pub mod reports;
 pub mod retention;
 mod select;
+mod sources;
+mod status;
 mod tail;
 mod times;
+mod transfer_timeout;
 mod unlock;
-mod upload_timeout;
 mod verify;
 pub mod write;
 
-pub use archiver::{ArchiveStatus, StoreSource, run};
-pub use archiver::{
-    METHOD_ARCHIVED, SEGMENT_BYTES, SharedStatus, initial_status, serve_status, status,
-};
+pub use archived_keys::ArchivedKeys;
+pub use archiver::run;
 pub use bundles::has_bundles;
 pub use chain::{BaseFiles, Chain};
 pub use chains::Chains;
@@ -56,20 +68,22 @@ pub use load::{Loaded, load};
 pub use locate::revision_at;
 pub use merge::merge;
 pub use progress::{Progress, Step};
-pub use recovery_point::RecoveryPoint;
 pub use select::{Moment, choose_cluster, select_cluster};
+pub use sources::{SEGMENT_BYTES, StoreSource};
+pub use status::{
+    ArchiveStatus, METHOD_ARCHIVED, SharedStatus, initial_status, serve_status, status,
+};
 pub use unlock::{Opened, unlock};
 pub use verify::{Report, Verified, verify};
-pub use write::{Next, Source, Written, write};
+pub use write::{End, Next, Source, Written, write};
 
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, BaseHead, FileError, Segment, SegmentHead};
 use futures::StreamExt;
-use object_store::aws::AmazonS3Builder;
 use object_store::local::LocalFileSystem;
 use object_store::memory::InMemory;
 use object_store::path::Path;
-use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload, RetryConfig};
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
 use std::fs::DirBuilder;
 use std::os::unix::fs::DirBuilderExt;
 use std::sync::Arc;
@@ -83,8 +97,7 @@ const HEAD_BYTES: u64 = 4 << 10;
 const BASE_HEAD_BYTES: u64 = 64 << 10;
 /// Files that are read at once, ahead of where they are needed: a request takes long and a file is short.
 const READS: usize = 8;
-/// For how long a failed request to S3 is retried: several times the 30 s after which one that hangs fails.
-const RETRY: Duration = Duration::from_secs(120);
+
 /// Attempts of a write that the store answers with a conflict, and the pause after the first. It doubles each time.
 const PUT_ATTEMPTS: u32 = 5;
 const PUT_PAUSE: Duration = Duration::from_millis(50);
@@ -95,6 +108,8 @@ pub struct Archive {
     pub url: String,
     pub store: Arc<dyn ObjectStore>,
     pub prefix: Path,
+    /// See [`Self::remembering`].
+    checked: checked::Checked,
 }
 
 impl Archive {
@@ -137,44 +152,27 @@ impl Archive {
                 let store = LocalFileSystem::new_with_prefix(&folder).map_err(failed)?;
                 (Arc::new(store.with_fsync(true)), Path::default())
             }
-            "s3" => {
-                let retry = RetryConfig {
-                    retry_timeout: RETRY,
-                    ..RetryConfig::default()
-                };
-                let store = cloud::with_proxy_exceptions(
-                    upload_timeout::by_size(AmazonS3Builder::from_env()),
-                    outbound::proxy::variable,
-                )
-                .with_url(url)
-                .with_retry(retry)
-                .build()
-                .map_err(failed)?;
-                // This encodes the URL's path a second time. Existing archives lie under such prefixes.
-                (Arc::new(store), Path::from(parsed.path()))
-            }
-            "gs" | "az" => {
-                let settings = cloud::settings(parsed.scheme(), std::env::vars_os());
-                let (store, prefix) =
-                    object_store::parse_url_opts(&parsed, settings).map_err(failed)?;
-                (Arc::from(store), prefix)
-            }
+            "s3" | "gs" | "az" => cloud::open(&parsed, std::env::vars_os()).map_err(failed)?,
             other => return Err(no_url(format!("unknown scheme {other}"))),
         };
         Ok(Self {
+            prefix,
+            ..Self::in_store(url, store)
+        })
+    }
+
+    pub fn in_store(url: &str, store: Arc<dyn ObjectStore>) -> Self {
+        Self {
             url: url.to_owned(),
             store,
-            prefix,
-        })
+            prefix: Path::default(),
+            checked: checked::Checked::default(),
+        }
     }
 
     /// In this process's memory, as long as anybody holds it: the simulation has no files and no network of the machine.
     pub fn in_memory() -> Self {
-        Self {
-            url: "memory:///".to_owned(),
-            store: Arc::new(InMemory::new()),
-            prefix: Path::default(),
-        }
+        Self::in_store("memory:///", Arc::new(InMemory::new()))
     }
 
     pub fn url(&self) -> &str {
@@ -206,18 +204,23 @@ impl Archive {
     }
 
     pub async fn read(&self, file: &StoredFile) -> Result<Bytes, ArchiveError> {
+        self.checked.pace(file.bytes).await;
         let found = self.store.get(&file.name).await.map_err(self.failed())?;
         found.bytes().await.map_err(self.failed())
     }
 
     /// What a segment says it has.
     pub async fn segment_head(&self, file: &StoredFile) -> Result<SegmentHead, ArchiveError> {
-        self.head(file, HEAD_BYTES, Segment::read_head).await
+        self.checked
+            .head(file, self.head(file, HEAD_BYTES, Segment::read_head))
+            .await
     }
 
     /// What a page of a base says it has.
     pub async fn base_head(&self, file: &StoredFile) -> Result<BaseHead, ArchiveError> {
-        self.head(file, BASE_HEAD_BYTES, Base::read_head).await
+        self.checked
+            .head(file, self.head(file, BASE_HEAD_BYTES, Base::read_head))
+            .await
     }
 
     async fn head<H>(
@@ -294,7 +297,15 @@ impl Archive {
         Ok(())
     }
 
+    /// Where the chosen branch keeps its history and keys.
     fn folder(&self, cluster: Uuid) -> Path {
+        match self.branch() {
+            None | Some(branches::MAIN) => self.root(cluster),
+            Some(name) => self.root(cluster).join(branches::FOLDER).join(name),
+        }
+    }
+
+    fn root(&self, cluster: Uuid) -> Path {
         self.prefix.clone().join(cluster.to_string())
     }
 }
@@ -333,6 +344,6 @@ mod tests {
         let timeout = timeout.unwrap();
         let seconds = timeout.strip_suffix('s').unwrap().parse().unwrap();
         let hangs = std::time::Duration::from_secs(seconds);
-        assert!(RETRY >= 3 * hangs, "{timeout}");
+        assert!(cloud::RETRY >= 3 * hangs, "{timeout}");
     }
 }

@@ -2,9 +2,10 @@
 //!
 //! The events before the base stay until they expire, so earlier moments can still be restored. Every release reads such an archive.
 
-use super::archiver::{ReplicaSource, is_archiver};
+use super::archiver::is_archiver;
 use super::chain::read_segment;
 use super::opener::Opener;
+use super::sources::ReplicaSource;
 use super::write::{Source, Writer, Written, find_end, invalid_source_file};
 use super::{Archive, ArchiveError, Contents};
 use eventstore::Digest;

@@ -2,6 +2,7 @@
 //!
 //! The open runs on a thread of its own, at most one at a time. It is not one of the runtime's blocking threads, because shutdown waits for those.
 
+use super::status::{SharedStatus, update};
 use super::{Archive, ArchiveError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -14,6 +15,8 @@ use tokio::time::timeout;
 /// Past it whoever archives says that nothing answers.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
+const WRITER_POLL: Duration = Duration::from_secs(1);
+
 type Opened = Result<Archive, ArchiveError>;
 
 /// Opens the same archive again and again.
@@ -21,6 +24,9 @@ pub struct Opener {
     open: Arc<dyn Fn() -> Opened + Send + Sync>,
     /// What was begun and has not come back yet.
     in_flight: Option<oneshot::Receiver<Opened>>,
+    may_block: bool,
+    /// See [`Self::while_writing`].
+    writer: Option<SharedStatus>,
 }
 
 /// Each waits for its own.
@@ -28,6 +34,8 @@ impl Clone for Opener {
     fn clone(&self) -> Self {
         Self {
             open: self.open.clone(),
+            may_block: self.may_block,
+            writer: self.writer.clone(),
             in_flight: None,
         }
     }
@@ -38,15 +46,38 @@ impl Opener {
         Self {
             open: Arc::new(open),
             in_flight: None,
+            may_block: true,
+            writer: None,
+        }
+    }
+
+    /// Uses no thread.
+    pub fn fixed(archive: Archive) -> Self {
+        Self {
+            may_block: false,
+            ..Self::of(move || Ok(archive.clone()))
+        }
+    }
+
+    /// Waits until this server's archiver owns the archive, and opens its branch.
+    pub(super) fn while_writing(self, shared: &SharedStatus) -> Self {
+        Self {
+            writer: Some(shared.clone()),
+            ..self
         }
     }
 
     /// A directory is made once. One that was there and is gone lies on a disk that is not mounted: what was written in its place would fill
     /// this server's own disk, and be hidden when the other one is back.
     pub fn at(url: &str) -> Self {
+        Self::creating_if(url, || true)
+    }
+
+    /// `is_new`: the directory has not been used before this start either.
+    pub fn creating_if(url: &str, is_new: impl Fn() -> bool + Send + Sync + 'static) -> Self {
         let (url, was_there) = (url.to_owned(), AtomicBool::new(false));
         Self::of(move || {
-            let opened = match was_there.load(Ordering::Relaxed) {
+            let opened = match was_there.load(Ordering::Relaxed) || !is_new() {
                 true => Archive::open(&url).map_err(|error| match error {
                     ArchiveError::Url { why, .. } => ArchiveError::Refused(format!(
                         "{url} no longer exists: {why}. Mount its file system, or create the directory again"
@@ -63,7 +94,22 @@ impl Opener {
     }
 
     pub async fn archive(&mut self) -> Opened {
-        self.within(OPEN_TIMEOUT).await
+        while self
+            .writer
+            .as_ref()
+            .is_some_and(|shared| !update(shared, |it| it.is_writing))
+        {
+            tokio::time::sleep(WRITER_POLL).await;
+        }
+        let archive = match self.may_block {
+            true => self.within(OPEN_TIMEOUT).await?,
+            false => (self.open)()?,
+        };
+        let branch = self
+            .writer
+            .as_ref()
+            .and_then(|shared| update(shared, |it| it.branch.clone()));
+        Ok(archive.on_branch(branch.as_deref()))
     }
 
     async fn within(&mut self, limit: Duration) -> Opened {

@@ -46,9 +46,10 @@ pub async fn choose_cluster(
     let only = |cluster| Choice {
         cluster,
         note: None,
+        ambiguity: None,
     };
     let clusters = archive.clusters().await?;
-    match (cluster, &clusters[..]) {
+    let choice = match (cluster, &clusters[..]) {
         (Some(cluster), _) if clusters.contains(&cluster) => Ok(only(cluster)),
         (Some(cluster), _) => Err(ArchiveError::Refused(format!(
             "{} has no backup of cluster {cluster}",
@@ -61,7 +62,9 @@ pub async fn choose_cluster(
         ))),
         (None, [one]) => Ok(only(*one)),
         (None, many) => descendant::newest(archive, many).await,
-    }
+    }?;
+    super::branches::require_one(archive, choice.cluster).await?;
+    Ok(choice)
 }
 
 impl Chains {

@@ -100,23 +100,8 @@ impl Tail {
             if let EventKind::Restored { before, .. } = envelope.happened {
                 self.restored_from.push(before);
             }
-            let mut bodies = event.bodies.into_iter();
-            for change in envelope.happened.changes() {
-                let body = change.hash.and_then(|_| bodies.next().flatten());
-                if !keys.contains(&change.key) {
-                    continue;
-                }
-                let stamps = Stamps {
-                    uid: change.uid,
-                    revision: change.revision,
-                    created: change.created,
-                    deletion: change.deletion,
-                };
-                let object =
-                    body.map(|(salt, body)| Object::stamp(change.key.clone(), &body, stamps, salt));
-                if object.as_ref().map(|object| object.hash) == change.hash {
-                    self.versions.entry(change.key.clone()).or_insert(object);
-                }
+            for (key, object) in versions(&envelope, event.bodies, |key| keys.contains(key)) {
+                self.versions.entry(key).or_insert(object);
             }
         }
     }
@@ -152,4 +137,31 @@ impl Tail {
         }
         Ok(is_whole)
     }
+}
+
+/// The versions of hidden objects that an event wrote. None is a removal.
+pub(super) fn versions(
+    event: &Envelope,
+    bodies: eventstore::Bodies,
+    is_wanted: impl Fn(&Key) -> bool,
+) -> Vec<(Key, Option<Object>)> {
+    let (mut bodies, mut found) = (bodies.into_iter(), Vec::new());
+    for change in event.happened.changes() {
+        let body = change.hash.and_then(|_| bodies.next().flatten());
+        if !is_wanted(&change.key) {
+            continue;
+        }
+        let stamps = Stamps {
+            uid: change.uid,
+            revision: change.revision,
+            created: change.created,
+            deletion: change.deletion,
+        };
+        let object =
+            body.map(|(salt, body)| Object::stamp(change.key.clone(), &body, stamps, salt));
+        if object.as_ref().map(|object| object.hash) == change.hash {
+            found.push((change.key.clone(), object));
+        }
+    }
+    found
 }

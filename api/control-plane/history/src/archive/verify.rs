@@ -177,7 +177,7 @@ async fn find_damaged(
 ) -> Result<Vec<String>, ArchiveError> {
     let mut wrong = Vec::new();
     let reads = files.map(|file| async move {
-        if file.name.as_ref().contains("/base/") {
+        if file.is_page() {
             return read_page(archive, file).await.map(drop);
         }
         match read_segment(archive, file).await {

@@ -13,7 +13,7 @@ use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, expired
 use crate::recovery_key::BundleSet;
 use async_trait::async_trait;
 use bytes::Bytes;
-use eventstore::{Digest, encode};
+use eventstore::{Digest, View, encode};
 use eventstore_disk::backup::{Base, Continue, FileError, Segment, SegmentHead};
 use object_store::path::Path;
 use uuid::Uuid;
@@ -30,6 +30,8 @@ const MAX_ALTERNATE_NAMES: usize = 8;
 pub trait Source: Send + Sync {
     async fn cluster(&self) -> Result<Uuid, ArchiveError>;
 
+    /// Where its history ends now.
+    async fn end(&self) -> Result<End, ArchiveError>;
     /// A page of the base; None: none is needed.
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError>;
 
@@ -44,6 +46,24 @@ pub trait Source: Send + Sync {
     /// The recovery bundles, if there is a recovery key and they have changed after this revision.
     async fn bundles_after(&self, _after: u64) -> Result<Option<BundleSet>, ArchiveError> {
         Ok(None)
+    }
+}
+
+#[derive(Clone, Debug)]
+pub struct End {
+    pub revision: u64,
+    /// In hexadecimal.
+    pub digest: String,
+    pub level: u32,
+}
+
+impl From<View> for End {
+    fn from(view: View) -> Self {
+        Self {
+            revision: view.revision,
+            digest: view.digest.to_string(),
+            level: view.level,
+        }
     }
 }
 
@@ -64,6 +84,8 @@ pub struct Written {
     pub digest: Digest,
     /// Why nobody could look whether all before it is there: it was gone on behind the last file.
     pub unchecked: Option<String>,
+    /// A warning, if replaced keys could not be deleted.
+    pub undeleted_keys: Option<String>,
     /// The file that ends there; None: there is none.
     last: Option<Path>,
     /// Where files begin that lie behind a hole: once it is filled up to there, they are of use again.
@@ -72,13 +94,15 @@ pub struct Written {
     bundles: SavedBundles,
 }
 
-/// Writes all that is not there yet. `on_progress` is called with how far it reaches, first as it was found and then after each file. `known`: what
+/// Writes what the source has when the call begins, so it ends under steady writes too.
+///
+/// `on_progress` is called with how far it reaches, first as it was found and then after each file. `known`: what
 /// an earlier call returned or told, so that the archive need not be looked through again.
 pub async fn write(
     archive: &Archive,
     source: &dyn Source,
     known: Option<&Written>,
-    on_progress: impl Fn(&Written) + Send,
+    mut on_progress: impl FnMut(&Written) + Send,
 ) -> Result<Written, ArchiveError> {
     let cluster = source.cluster().await?;
     let known = known.filter(|known| known.cluster == cluster && known.last.is_some());
@@ -96,6 +120,7 @@ pub async fn write(
         writer.scan().await?;
     }
     on_progress(&writer.written);
+    let (mut target, mut is_first) = (source.end().await?.revision, true);
     loop {
         let next = source.segment_after(writer.written.revision).await?;
         // Fetched after the events and written before them, so that it has all their keys.
@@ -106,29 +131,23 @@ pub async fn write(
         let bundles = source
             .bundles_after(writer.written.bundles.revision)
             .await?;
-        let mut is_record_new = false;
+
         if let Some(set) = bundles {
             writer.written.bundles = SavedBundles::add(archive, cluster, set).await?;
-            is_record_new = writer.written.bundles.revision > writer.written.revision;
         }
         if let Some(file) = keyring {
             writer.written.keyring = Saved::add(archive, cluster, file).await?;
         }
+        // Fetching the bundles may have recorded one, and old keys go only once the archive has the record of the new ones.
+        let was_first = std::mem::take(&mut is_first);
+        if was_first {
+            target = target
+                .max(writer.written.bundles.revision)
+                .max(writer.written.keyring.revision);
+        }
         match next {
-            Next::Nothing if is_record_new => continue,
-            Next::Nothing => {
-                let mut written = writer.written;
-                let archived = written.revision;
-                written
-                    .keyring
-                    .retire_older(archive, cluster, archived)
-                    .await?;
-                written
-                    .bundles
-                    .retire_older(archive, cluster, archived)
-                    .await?;
-                return Ok(written);
-            }
+            Next::Nothing if was_first => {}
+            Next::Nothing => break,
             Next::Pruned => writer.base().await?,
             Next::Segment(file) => match writer.last_file_exists().await? {
                 true => writer.segment(file).await?,
@@ -138,7 +157,23 @@ pub async fn write(
         }
         writer.join().await?;
         on_progress(&writer.written);
+        if writer.written.revision >= target {
+            break;
+        }
     }
+    let mut written = writer.written;
+    let retired = [
+        written
+            .keyring
+            .retire_older(archive, cluster, written.revision)
+            .await,
+        written
+            .bundles
+            .retire_older(archive, cluster, written.revision)
+            .await,
+    ];
+    written.undeleted_keys = retired.into_iter().find_map(Result::err).map(|error| format!("failed to delete replaced keys from the archive, so any shredded Secrets stay readable there ({error}). Run 'reckon backup create' with credentials that may delete"));
+    Ok(written)
 }
 
 /// What a call of `write` knows.
@@ -278,6 +313,11 @@ impl<'a> Writer<'a> {
         if oldest.map_or(0, |head| head.beginning.revision) < expired {
             next = self.source.base_page(Some(Continue::at(expired))).await?;
         }
+        self.pages(next).await
+    }
+
+    /// Writes the base that begins with this page.
+    pub async fn pages(&mut self, mut next: Option<Bytes>) -> Result<(), ArchiveError> {
         while let Some(page) = next {
             next = match self.base_page(page).await? {
                 Some(from) => self.source.base_page(Some(from)).await?,
@@ -388,7 +428,7 @@ impl Written {
 }
 
 /// What an earlier leader has left, as `write` would have returned it. It is looked for from about the newest revision back, so that not all is
-/// listed; whether all before it is there is looked at later (`integrity`). None: there is nothing, or its last file is damaged.
+/// listed; whether all before it is there is looked at later (`prover`). None: there is nothing, or its last file is damaged.
 pub async fn find_end(
     archive: &Archive,
     cluster: Uuid,

@@ -129,16 +129,17 @@ impl Search<'_> {
     }
 
     fn bindings(&mut self, user: &User, namespace: &str) -> Result<(), StatusError> {
-        let mut bindings = self.moment.list(CLUSTER_ROLE_BINDINGS, None)?;
-        bindings.extend(self.moment.list(
+        let (viewer, at, mut bytes) = (self.viewer, self.moment.revision(), 0);
+        let visible = |resource, namespace| {
+            self.moment
+                .list_where(resource, namespace, |key| viewer.sees_at(key, at))
+        };
+        let mut bindings = visible(CLUSTER_ROLE_BINDINGS, None)?;
+        bindings.extend(visible(
             ROLE_BINDINGS,
             Some(namespace).filter(|name| !name.is_empty()),
         )?);
-        let (viewer, at, mut bytes) = (self.viewer, self.moment.revision(), 0);
-        for object in bindings
-            .iter()
-            .filter(|object| viewer.sees_at(&object.key, at))
-        {
+        for object in &bindings {
             let (key, binding) = (&object.key, object.to_value());
             let subjects = |binding: &Value| rbac::subjects_for(binding, &key.namespace, user);
             let Some(role) =

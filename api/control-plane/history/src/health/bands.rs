@@ -1,6 +1,7 @@
 //! `GET /reckon/v1/health`: the periods of health of each workload and node that existed at either end of a range, with users' changes.
 
-use super::rules::{self, JOBS, NODES, REPLICA_SETS, WORKLOADS};
+use super::listing::Listing;
+use super::rules::{self};
 use super::versions::Versions;
 use crate::audit::compare::{moment_or_now, start_of_range};
 use crate::audit::event_json;
@@ -13,10 +14,7 @@ use eventstore::{Key, Object};
 use eventstore_disk::{Origin, ReadError, Store};
 use protocol::{Health, HealthBand, HealthPage, HealthSpan, Point};
 use serde_json::Value;
-use std::collections::BTreeMap;
-use std::sync::Arc;
 use types::error::StatusError;
-use types::json::items;
 
 const PAGE_OBJECTS: usize = 200;
 /// Of the versions that one page reads.
@@ -32,53 +30,45 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
     };
     let start = (from > 0).then(|| Moment::at(store, from)).transpose()?;
     let skip = number(call, "skip")?.unwrap_or(0);
+    let after = match call.query.text("continue") {
+        "" => None,
+        token => Some(
+            parse_token(token).ok_or_else(|| StatusError::bad_request("invalid continue token"))?,
+        ),
+    };
+    let mut listing = Listing::new(
+        viewer,
+        [&to].into_iter().chain(&start).collect(),
+        call.query.text("namespace"),
+        after.clone(),
+    );
     seams::blocking(|| {
-        let mut objects = BTreeMap::new();
-        for moment in start.iter().chain([&to]) {
-            objects.extend(listed(viewer, moment, call.query.text("namespace"))?);
-        }
-        let (mut page, mut bytes) = (HealthPage::default(), 0);
-        for (position, object) in (0..).zip(objects.values()).skip(skip as usize) {
+        let (mut page, mut bytes, mut last) = (HealthPage::default(), 0, None::<Key>);
+        let mut position = if after.is_some() { skip } else { 0 };
+        while let Some((key, moment)) = listing.next()? {
             if page.items.len() == PAGE_OBJECTS || bytes > PAGE_BYTES {
                 page.next = Some(position);
+                page.resume =
+                    last.map(|key| format!("{},{},{}", key.resource, key.namespace, key.name));
                 break;
             }
-            page.items.push(
-                band(store, viewer, object, [from, to.revision()], &mut bytes)
-                    .map_err(past_error)?,
-            );
+            if position >= skip
+                && let Some(object) = moment.get(&key)?
+            {
+                page.items.push(
+                    band(store, viewer, &object, [from, to.revision()], &mut bytes)
+                        .map_err(past_error)?,
+                );
+            }
+            (position, last) = (position + 1, Some(key));
         }
         Ok(Reply::json(200, &page))
     })
 }
 
-/// A Deployment's ReplicaSets and a CronJob's Jobs have no bands of their own.
-fn listed(
-    viewer: &Viewer,
-    moment: &Moment,
-    namespace: &str,
-) -> Result<Vec<(Key, Arc<Object>)>, StatusError> {
-    let mut found = Vec::new();
-    for resource in WORKLOADS.into_iter().chain([NODES]) {
-        let is_part = |object: &Object| {
-            [REPLICA_SETS, JOBS].contains(&resource)
-                && items(&object.to_value()["metadata"]["ownerReferences"])
-                    .iter()
-                    .any(|owner| owner["kind"] == "Deployment" || owner["kind"] == "CronJob")
-        };
-        let objects = moment
-            .list(
-                resource,
-                Some(namespace).filter(|name| !name.is_empty() && resource != NODES),
-            )?
-            .into_iter();
-        found.extend(
-            objects
-                .filter(|object| viewer.sees_at(&object.key, moment.revision()) && !is_part(object))
-                .map(|object| (object.key.clone(), object)),
-        );
-    }
-    Ok(found)
+fn parse_token(token: &str) -> Option<Key> {
+    let mut parts = token.splitn(3, ',');
+    Some(Key::new(parts.next()?, parts.next()?, parts.next()?))
 }
 
 fn band(

@@ -2,7 +2,11 @@
 //!
 //! Inspection folds the unapplied log entries in memory only, because a leader may still overwrite them.
 
+mod addresses;
+mod earlier;
 mod recovery_entries;
+
+pub use addresses::set_addresses;
 
 use crate::secret_keys::SecretKeys;
 use apiserver::secrets::Keyring;
@@ -14,6 +18,7 @@ use raft_storage::FileDirectory;
 use recovery_entries::{RecoveryEntries, recovery_entries};
 use seams::{Directory, DiskError, SystemClock, SystemEntropy};
 use serde::Serialize;
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -38,6 +43,8 @@ pub enum OfflineError {
     Fenced(String),
     #[error("failed to recover the cluster from this disk: {0}")]
     Refused(String),
+    #[error("{0}")]
+    Addresses(String),
 }
 
 /// A moment of the history.
@@ -86,6 +93,16 @@ pub struct InspectedMember {
     pub voter: bool,
 }
 
+impl Inspection {
+    fn other_servers(&self) -> BTreeMap<String, String> {
+        self.members
+            .iter()
+            .filter(|it| it.id != self.id)
+            .map(|it| (it.name.clone(), it.address.clone()))
+            .collect()
+    }
+}
+
 impl From<Member> for InspectedMember {
     fn from(member: Member) -> Self {
         Self {
@@ -116,6 +133,9 @@ pub struct Recovery {
     /// The PersistentVolumes whose claims are gone or going. Their reclaim policy is Retain.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retained_volumes: Vec<String>,
+    /// With `--at`.
+    #[serde(flatten)]
+    pub earlier: Option<earlier::Earlier>,
 }
 
 /// What others may have acknowledged that the cluster goes on without.
@@ -143,6 +163,7 @@ impl Recovery {
             on_servers: others,
         });
         Self {
+            earlier: None,
             cluster,
             revision: before.whole.revision,
             gap: next.map_or(0, |next| next.gap),
@@ -164,6 +185,8 @@ pub struct RecoveryOptions {
     /// Who asks.
     pub user: String,
     pub secrets: SecretKeys,
+    /// None: the end of the log.
+    pub at: Option<crate::archive::Moment>,
 }
 
 /// The file of a stopped server's keyring, if it has one.
@@ -187,6 +210,9 @@ pub fn recover(data_dir: &Path, asked: &RecoveryOptions) -> Result<Recovery, Off
         return Err(OfflineError::Fenced(why));
     }
     let log = Offline::open(directory.clone())?;
+    if let Some(moment) = asked.at {
+        return earlier::recover(directory, log, moment, asked);
+    }
     let opened = Opened::of(directory, log)?;
     let (before, state) = opened.inspect()?;
     let at = opened.log.recovery_position(&opened.applied);
@@ -194,7 +220,13 @@ pub fn recover(data_dir: &Path, asked: &RecoveryOptions) -> Result<Recovery, Off
         term: at.term,
         index: at.index,
     };
-    let next = recovery_entries(state, at, asked, &SystemClock, &SystemEntropy)?;
+    let next = recovery_entries(
+        state,
+        at,
+        (asked, before.other_servers()),
+        &SystemClock,
+        &SystemEntropy,
+    )?;
     let entries = next.as_ref().map(|next| next.entries.clone());
     let whose = opened
         .log
@@ -248,6 +280,10 @@ impl Opened {
 
     /// What is there, and the state with all of the log.
     fn inspect(&self) -> Result<(Inspection, State), OfflineError> {
+        self.inspect_until(u64::MAX)
+    }
+
+    fn inspect_until(&self, last_index: u64) -> Result<(Inspection, State), OfflineError> {
         let members = self.log.members(&self.applied)?;
         let whose = self.log.identity();
         let applied = stands(&self.state);
@@ -255,23 +291,11 @@ impl Opened {
         let committed_index = self.log.committed().map_or(0, |committed| committed.index);
         let (mut committed, mut uncommitted_entries) = (applied.clone(), 0);
         self.log.entries(self.applied.position, |entry| {
-            let position = Position {
-                term: entry.position.term,
-                index: entry.position.index,
-            };
-            // The entry with which a cluster begins: the store counts from 1.
-            if position.index == 0 {
+            if !(1..=last_index).contains(&entry.position.index) {
                 return Ok(());
             }
-            match &entry.payload {
-                Some(payload) => {
-                    let entry = Store::read_entry(position, payload)?;
-                    state.can_apply(&entry)?;
-                    state.apply(position, &entry);
-                }
-                None => state.advance(position),
-            }
-            if position.index <= committed_index {
+            apply(&mut state, &entry)?;
+            if entry.position.index <= committed_index {
                 committed = stands(&state);
             } else {
                 uncommitted_entries += 1;
@@ -297,6 +321,24 @@ impl Opened {
         };
         Ok((inspection, state))
     }
+}
+
+fn apply(state: &mut State, entry: &raft::Committed) -> Result<(), OfflineError> {
+    let position = Position {
+        term: entry.position.term,
+        index: entry.position.index,
+    };
+    match &entry.payload {
+        Some(payload) => {
+            let entry = Store::read_entry(position, payload)?;
+            state.can_apply(&entry)?;
+            state.apply(position, &entry);
+        }
+        // The entry with which a cluster begins: the store counts from 1.
+        None if position.index == 0 => {}
+        None => state.advance(position),
+    }
+    Ok(())
 }
 
 fn stands(state: &State) -> HistoryPoint {

@@ -4,7 +4,10 @@
 //! two meanings. From then on the cluster has a new id and its own archive. Its objects are those that a recovery from a backup gives. Agents
 //! recognise the unchanged first half of the id, and their sessions are reopened with new epochs.
 
+use std::collections::BTreeMap;
+
 use super::{OfflineError, RecoveryOptions};
+use crate::archive::lineage::{self, Predecessor};
 use crate::local_proposal::{new_id, operator_actor, random};
 use crate::restore::new_cluster::plan;
 use crate::secret_keys::SecretKeys;
@@ -36,7 +39,7 @@ pub(super) struct RecoveryEntries {
 pub(super) fn recovery_entries(
     state: State,
     at: Position,
-    asked: &RecoveryOptions,
+    (asked, servers): (&RecoveryOptions, BTreeMap<String, String>),
     clock: &dyn Clock,
     entropy: &dyn Entropy,
 ) -> Result<Option<RecoveryEntries>, OfflineError> {
@@ -87,6 +90,19 @@ pub(super) fn recovery_entries(
     // One each, because an object may be large.
     for change in changes {
         writer.take(Intent::Restore { at }, Command::Objects(vec![change]))?;
+    }
+    let (now, mut lineage) = (writer.state.view(), lineage::read(&before));
+    if before.level >= eventstore::VERSION_OWNERSHIP && !lineage.is_drill {
+        lineage.predecessor = Some(Predecessor {
+            cluster: before.cluster,
+            successor: now.cluster,
+            replaced_ms: now.time().ms(),
+            servers,
+        });
+        writer.take(
+            Intent::Restore { at },
+            Command::Objects(vec![lineage.change()]),
+        )?;
     }
     // The token of an invitation is a join token too.
     for invited in record::all(&before) {
@@ -222,11 +238,20 @@ mod tests {
         let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
+            at: None,
             user: "operator".to_owned(),
             secrets: SecretKeys::default(),
         };
         let at = Position { term: 2, index: 5 };
-        let make = |state, asked| recovery_entries(state, at, asked, &SystemClock, &SystemEntropy);
+        let make = |state, asked| {
+            recovery_entries(
+                state,
+                at,
+                (asked, BTreeMap::new()),
+                &SystemClock,
+                &SystemEntropy,
+            )
+        };
         assert!(make(State::default(), &asked).unwrap().is_none());
         for (level, raised) in [(1, 1), (2, 0)] {
             let mut state = founded(level);
@@ -267,12 +292,19 @@ mod tests {
         let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
+            at: None,
             user: "operator".to_owned(),
             secrets: SecretKeys::default(),
         };
         for level in [1, 2] {
             let (state, at) = (founded(level), Position { term: 2, index: 5 });
-            let next = recovery_entries(state, at, &asked, &SystemClock, &SystemEntropy);
+            let next = recovery_entries(
+                state,
+                at,
+                (&asked, BTreeMap::new()),
+                &SystemClock,
+                &SystemEntropy,
+            );
             let next = next.unwrap().unwrap();
             let folder = tempfile::tempdir().unwrap();
             let directory = Arc::new(FileDirectory::open(folder.path()).unwrap());

@@ -1,12 +1,13 @@
 //! Keeps a server's bundle current, and copies of the others', so that any server can write a whole backup while another is down.
 
-use super::{Bundle, BundleEntry, BundleSet, Record, Sources, ask_peers, serve_peers};
+use super::{Bundle, BundleEntry, BundleSet, Record, Sources};
 use apiserver::secrets::records::State;
 use apiserver::server_write;
 use bytes::Bytes;
 use eventstore::{Digest, Key, VERSION_RECOVERY, View, decode, encode};
 use replica::Replica;
 use replica::membership::stored;
+use replica::peer_calls::{ask_peers, serve_peers};
 use serde::{Deserialize, Serialize};
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};

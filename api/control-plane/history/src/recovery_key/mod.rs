@@ -6,7 +6,6 @@
 mod bundle;
 mod keeper;
 mod key;
-mod peers;
 mod record;
 pub(crate) mod route;
 mod sources;
@@ -14,6 +13,5 @@ mod sources;
 pub use bundle::{Bundle, BundleSet, ServerSettings};
 pub use keeper::Keeper;
 pub use key::RecoveryKey;
-pub(crate) use peers::{ask_peers, serve_peers};
 pub use record::{BundleEntry, Record};
 pub use sources::Sources;

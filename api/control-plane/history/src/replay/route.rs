@@ -5,6 +5,7 @@ use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use bytes::Bytes;
+use eventstore_disk::ReadBudget;
 use futures::StreamExt;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -82,7 +83,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
         replay.run(worker, sender.clone()).await;
         drop(permit);
     };
-    tokio::spawn(task.in_current_span());
+    tokio::spawn(ReadBudget::current().scope(task).in_current_span());
     let lines =
         ReceiverStream::new(receiver).map(|line| Ok(Frame::data(Bytes::from(to_line(&line)))));
     Ok(Reply::stream(

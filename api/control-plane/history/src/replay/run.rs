@@ -5,6 +5,7 @@ use super::request::Selection;
 use super::{Reason, ReplayError, ReplayedRound, Request, Rounds, Source, Verdict};
 use crate::audit::viewer::Viewer;
 use eventstore::{Key, Time};
+use eventstore_disk::ReadBudget;
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
 use protocol::{Breakpoint, ReplayFailure, ReplayLine, ReplayProgress, ReplaySummary};
@@ -96,8 +97,9 @@ impl Replay {
                 to: *replay.range.end(),
             });
             let running = Arc::downgrade(&running);
+            let budget = ReadBudget::current();
             let mut step = std::pin::pin!(seams::run(&*worker, move || {
-                let stepped = replay.step(&|| running.strong_count() == 0);
+                let stepped = budget.sync_scope(|| replay.step(&|| running.strong_count() == 0));
                 (replay, stepped)
             }));
             let stepped = loop {

@@ -23,6 +23,7 @@ use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use bytes::Bytes;
 use eventstore::{Rejection, View};
+use eventstore_disk::ReadBudget;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
 use protocol::{RestoreLine, RestoreProgress, RestoreRequest, RestoreResult, to_line};
@@ -157,7 +158,7 @@ impl Restore {
             // Whoever asked may have gone.
             drop(sender.send(last).await);
         };
-        tokio::spawn(task.in_current_span());
+        tokio::spawn(ReadBudget::current().scope(task).in_current_span());
         let lines = futures::stream::unfold(receiver, |mut receiver| async {
             let line = match timeout(KEEPALIVE, receiver.recv()).await {
                 Ok(line) => to_line(&line?),

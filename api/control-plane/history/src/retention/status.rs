@@ -5,7 +5,7 @@ use protocol::{Bytesize, HistorySize};
 use replica::Replica;
 use replica::retention::plan::Blocker;
 
-/// A bound above this percentage of the disk gets a warning. It is a little over the default, because equal disks differ slightly.
+/// A bound above this percentage of the disk gets a warning.  It is a little over half, because equal disks differ slightly.
 const DISK_PERCENT_MAX: u64 = 55;
 
 fn max_bytes(replica: &Replica) -> Option<u64> {
@@ -36,7 +36,18 @@ pub(crate) fn flags(replica: &Replica) -> Vec<String> {
 
 pub(crate) fn warnings(replica: &Replica) -> Vec<String> {
     let small_disk = small_disk_warning(replica, max_bytes(replica));
-    Vec::from_iter(over_bound_warning(replica).into_iter().chain(small_disk))
+    Vec::from_iter(
+        over_bound_warning(replica)
+            .into_iter()
+            .chain(small_disk.or_else(|| no_room_for_copy(replica))),
+    )
+}
+
+/// A cluster that was created by 0.3 has a bound of half the disk.
+fn no_room_for_copy(replica: &Replica) -> Option<String> {
+    let third = replica.disk_monitor().own()?.total / replica::retention::defaults::DISK_DIVISOR;
+    let size = replica.retention().size()?.bytes.min(max_bytes(replica)?);
+    (size > third + third / 10 && replica.node().status().members.len() > 1).then(|| format!("history takes over a third of {}'s disk, so after an absence or damage a new copy may not fit: enlarge it, or run 'reckon retention set --max-size {}Mi'", replica.name(), third >> 20))
 }
 
 /// Only the leader knows why it does not prune.

@@ -23,12 +23,13 @@ use apiserver::response::{Reply, past_error};
 use eventstore::{Envelope, Event, Folded, Key};
 use eventstore_disk::ReadError;
 use protocol::{Chain, Link};
+use replica::controllers::FaultKind;
 use types::error::StatusError;
 
 /// Links shown at most.
 const LINKS_MAX: usize = 64;
 /// Versions read at once while the creation is looked for.
-const VERSIONS: usize = 256;
+const VERSIONS: usize = 32;
 
 /// `?resource=&namespace=&name=[&revision=][&at=][&state=true][&diagnose=true][&showSecrets=true]`
 pub(crate) async fn serve(
@@ -57,7 +58,20 @@ async fn explain(
     viewer.require_moment(&key, moment.revision())?;
     let exists = moment.get(&key)?.is_some();
     let revision = number(call, "revision")?;
-    let wants_state = call.query.flag("state");
+    let fault = match call.query.text("at") {
+        "" => replica::controllers::leader_fault(call.replica()).await,
+        _ => None,
+    };
+    let is_stopped = fault
+        .as_ref()
+        .is_some_and(|(_, fault)| fault.stops_controllers());
+    // The state comes from the fold that has panicked.
+    let has_world = call
+        .replica()
+        .controllers()
+        .fault()
+        .is_none_or(|it| it.kind != FaultKind::Panicked);
+    let wants_state = call.query.flag("state") && has_world;
     let created = match revision.is_none() || wants_state {
         true => created(call, &key, moment.revision())?
             .filter(|revision| exists || viewer.sees_at(&key, *revision)),
@@ -71,7 +85,8 @@ async fn explain(
         true => Some(state::of(call, viewer, worlds, &moment, &key, created).await?),
         false => None,
     };
-    let found = (exists && call.query.flag("diagnose"))
+    // While no controller runs, a workload's symptoms say nothing about the changes to it.
+    let found = (exists && !is_stopped && call.query.flag("diagnose"))
         .then(|| seams::blocking(|| diagnosis::of(call, viewer, &moment, &key)));
     drop(turn);
     let diagnosis = match found.transpose()?.flatten() {
@@ -84,7 +99,7 @@ async fn explain(
         .is_some_and(|state| !state.waiting.is_empty() || state.scheduling.is_some());
     let mut answer = match revision.or(created) {
         Some(start) => chain(call, viewer, key, start)?,
-        None if has_state || diagnosis.is_some() => Chain::default(),
+        None if has_state || is_stopped || diagnosis.is_some() => Chain::default(),
         None => {
             before_horizon(call, &key)?;
             return Err(StatusError::not_found(&kind.group, &kind.plural, &key.name));
@@ -92,6 +107,10 @@ async fn explain(
     };
     answer.state = state.map(Box::new);
     answer.diagnosis = diagnosis;
+    answer.controllers = fault.map(|(leader, mut fault)| {
+        fault.object.take_if(|key| !viewer.sees(key));
+        fault.describe(&leader)
+    });
     answer.at = (!call.query.text("at").is_empty()).then(|| moment.revision());
     Ok(Reply::json(200, &answer))
 }

@@ -9,8 +9,9 @@ use tokio::time::Instant;
 
 const RENEWALS_S: u64 = 3_600;
 const EVENTS_S: u64 = 30 * 86_400;
-/// The rest of the disk is for the Raft log, for snapshots, and for pruned data that is not freed yet.
-const DISK_DIVISOR: u64 = 2;
+/// An absent or damaged server receives a whole copy beside its own. The last third is for the Raft log, the reserve, and pruned data that
+/// is not freed yet.
+pub const DISK_DIVISOR: u64 = 3;
 /// One namespace needs this long to replace all history, so that an operator can act on the alert even after a weekend.
 const FLOOD_HOURS: u64 = 72;
 /// Several times what a whole medium cluster writes, so that a small disk throttles no routine work.

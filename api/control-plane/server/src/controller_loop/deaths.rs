@@ -35,6 +35,8 @@ struct Death {
     reconciler: String,
     uid: Uuid,
     version: i64,
+    /// A hang has no other cause, so one is enough.
+    is_hang: bool,
 }
 
 /// A key without an object is not marked, because nobody could edit it. Nor is one that is set aside, because it is not decided.
@@ -59,6 +61,7 @@ impl Death {
             uid: words.next()?.parse().ok()?,
             version: words.next()?.parse().ok()?,
             reconciler: words.next()?.to_owned(),
+            is_hang: false,
         })
     }
 
@@ -77,9 +80,17 @@ impl Death {
             .unwrap_or_default();
         let own = deaths.entry(self.reconciler.clone()).or_default();
         *own = own.and_another(self.version, clock_ms);
+        while self.is_hang && own.set_aside_until(self.version, clock_ms).is_none() {
+            *own = own.and_another(self.version, clock_ms);
+        }
         let is = before.map_or(Expected::Absent, |it| Expected::Revision(it.revision()));
         let what = format!(
-            "record a server's death in a decision of {}",
+            "record {} in a decision of {}",
+            if self.is_hang {
+                "a hang"
+            } else {
+                "a server's death"
+            },
             self.reconciler
         )
         .into();
@@ -125,6 +136,17 @@ impl DeathRecorder {
             attempted_from: None,
             failures_as_leader: 0,
         }
+    }
+
+    /// The next [`Self::record`] sets this decision aside.
+    pub(super) fn note_hang(&mut self, world: &World, reconciler: &str, key: &Key) {
+        self.unrecorded = world.get(key).map(|cached| Death {
+            reconciler: reconciler.to_owned(),
+            uid: cached.object.uid(),
+            version: set_aside::version(cached),
+            is_hang: true,
+        });
+        (self.attempted_from, self.failures_as_leader) = (None, 0);
     }
 
     /// False while the death is not in the log. The server must not start its controllers then: leaders that die at once commit nothing.

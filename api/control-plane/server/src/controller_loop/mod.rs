@@ -11,7 +11,9 @@ pub(crate) mod decision;
 mod metrics;
 mod propose;
 mod readings;
+mod supervisor;
 mod term;
+mod thread;
 
 pub use broken::BrokenDecisions;
 pub use deaths::DeathRecorder;
@@ -22,7 +24,7 @@ use eventstore::Event;
 use eventstore_disk::Events;
 use nodes::Hub;
 use propose::Proposer;
-use reconcilers::{Config, Reconcilers, ServedKind, World, all_indexes};
+use reconcilers::{Config, Reconcilers, ServedKind, World};
 use security::authority::Trust;
 use std::sync::Arc;
 use std::time::Duration;
@@ -42,12 +44,19 @@ pub enum LeaderError {
     Worker(#[from] seams::WorkerError),
     #[error("failed to follow the event log: {0}")]
     Events(#[from] eventstore_disk::ReadError),
+    #[error("a controller hangs")]
+    Hung(thread::Hang),
 }
 
 /// The requests of `history::Worlds`.
 type Borrowers = tokio::sync::mpsc::Receiver<tokio::sync::oneshot::Sender<World>>;
 
 struct ControllerLoop {
+    collector: readings::Collector,
+    deaths: DeathRecorder,
+    trust: watch::Receiver<Arc<Trust>>,
+    /// Those whose threads still hang.
+    hangs: Vec<thread::Hang>,
     borrowers: Borrowers,
     shared: Shared,
     /// From this server's flags and catalog. Rounds never read it, only what is stored.
@@ -78,12 +87,12 @@ pub async fn run(
     api: Api,
     mut config: Config,
     broken: BrokenDecisions,
-    mut deaths: DeathRecorder,
-    mut trust: watch::Receiver<Arc<Trust>>,
+    deaths: DeathRecorder,
+    trust: watch::Receiver<Arc<Trust>>,
     (metrics, borrowers): (LoopMetrics, Borrowers),
 ) -> Result<(), LeaderError> {
     let registry = hub.registry().clone();
-    let mut collector = readings::Collector::new(hub, api);
+    let collector = readings::Collector::new(hub, api);
     // The reconcilers read the custom kinds from their definitions.
     let catalog = registry.catalogs().base();
     config.kinds = Vec::from_iter(catalog.served().iter().map(|kind| ServedKind {
@@ -93,41 +102,69 @@ pub async fn run(
         resource: kind.resource(),
     }));
     let replica = registry.replica().clone();
-    let view = replica.view();
-    let mut events = replica.store().all_events(view.revision)?;
-    let mut this = ControllerLoop {
-        world: World::from_view(&view, &all_indexes()),
+    let this = ControllerLoop {
+        world: supervisor::world_of(eventstore::State::default().view()),
         wanted: config,
         borrowers,
         term: None,
         configured_term: None,
         shared: Shared {
-            worker: replica.seams().runtime.worker("rounds")?,
+            thread: thread::Thread {
+                worker: replica.seams().runtime.worker("rounds")?,
+                marks: deaths.marks.clone(),
+            },
             registry,
             reconcilers: Arc::new(Reconcilers::new(Vec::new())),
             broken,
-            marks: deaths.marks.clone(),
             metrics,
         },
+        collector,
+        deaths,
+        trust,
+        hangs: Vec::new(),
     };
-    drop(view);
-    loop {
-        this.wait(&mut events).await?;
-        if trust.has_changed().unwrap_or(false) {
-            this.set_root_ca(&trust.borrow_and_update().ca_pem);
-        }
-        if !deaths.record(&replica).await {
-            continue;
-        }
-        this.follow_leadership().await;
-        if let Some(term) = &mut this.term {
-            collector.poll(&this.world, &this.wanted.kinds);
-            term.step(&this.shared, &this.world).await?;
-        }
-    }
+    this.supervise().await
 }
 
 impl ControllerLoop {
+    /// Builds the world, and runs until something fails.
+    async fn run(&mut self) -> Result<(), LeaderError> {
+        let replica = self.shared.registry.replica().clone();
+        let mut events = self.rebuild()?;
+        loop {
+            self.wait(&mut events).await?;
+            if self.trust.has_changed().unwrap_or(false) {
+                let trust = self.trust.borrow_and_update().clone();
+                self.set_root_ca(&trust.ca_pem);
+            }
+            if !self.deaths.record(&replica).await {
+                continue;
+            }
+            self.follow_leadership().await;
+            if let Some(term) = &mut self.term {
+                self.collector.poll(&self.world, &self.wanted.kinds);
+                term.step(&self.shared, &self.world).await?;
+            }
+            self.publish_health();
+        }
+    }
+
+    /// Returns the events after the new world.
+    fn rebuild(&mut self) -> Result<Events, LeaderError> {
+        let replica = self.shared.registry.replica();
+        let view = replica.view();
+        let events = replica.store().all_events(view.revision)?;
+        self.world = supervisor::world_of(&view);
+        self.end_term();
+        Ok(events)
+    }
+
+    fn end_term(&mut self) {
+        self.term = None;
+        self.shared.broken.clear();
+        self.shared.metrics.end_term();
+    }
+
     /// Waits until events arrive, which it folds, or a timer fires, or a webhook answers.
     async fn wait(&mut self, events: &mut Events) -> Result<(), LeaderError> {
         let replica = self.shared.registry.replica().clone();
@@ -153,18 +190,14 @@ impl ControllerLoop {
             Err(error) => {
                 // A snapshot has replaced the history that was being read.
                 tracing::warn!(%error, "failed to follow the event log; rebuilding the controllers' cache");
-                let view = replica.view();
-                *events = replica.store().all_events(view.revision)?;
-                self.world = World::from_view(&view, &all_indexes());
-                self.term = None;
-                self.shared.broken.clear();
-                self.shared.metrics.end_term();
+                *events = self.rebuild()?;
             }
         }
         Ok(())
     }
 
     fn fold(&mut self, event: &Event) {
+        tasks::inject::panic_in(event.envelope.happened.changes().iter().map(|it| &it.key));
         match &mut self.term {
             Some(term) => {
                 let changes = term
@@ -198,9 +231,7 @@ impl ControllerLoop {
         if number == self.term.as_ref().map(|term| term.number) {
             return;
         }
-        self.shared.broken.clear();
-        self.shared.metrics.end_term();
-        self.term = None;
+        self.end_term();
         let Some(number) = number else { return };
         // Raft learns of the applied entry after the store does. Until then, the time would be estimated from this server's wall clock.
         if replica.node().stamp_ms().await.is_none() {

@@ -5,7 +5,7 @@
 use super::admission::Batch;
 use super::decision::{Admitted, Answered, Decision, Source, decisions};
 use super::propose::Proposer;
-use super::{BrokenDecisions, LeaderError, LoopMetrics, POLL_INTERVAL, deaths};
+use super::{BrokenDecisions, LeaderError, LoopMetrics, POLL_INTERVAL};
 use apiserver::registry::Registry;
 use eventstore::{Command, Round, Time, VERSION_ROUND_DIGEST};
 use reconcilers::{
@@ -15,7 +15,7 @@ use reconcilers::{
 use shares::Pool;
 use std::sync::Arc;
 use std::time::Duration;
-use tasks::CrashMarks;
+
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 
@@ -36,9 +36,9 @@ pub(super) struct Shared {
     pub registry: Registry,
     /// Built from the stored configuration when a term starts.
     pub reconcilers: Arc<Reconcilers>,
-    pub worker: Box<dyn seams::Worker>,
+    pub thread: super::thread::Thread,
     pub broken: BrokenDecisions,
-    pub marks: CrashMarks,
+
     pub metrics: LoopMetrics,
 }
 
@@ -112,41 +112,40 @@ impl Term {
             std::mem::take(&mut self.queue),
             Batch::new(&shared.registry, self.number),
         );
-        let marks = shared.marks.clone();
+
         let metrics = shared.metrics.clone();
-        let (queue, outcome, batch) = seams::run(&*shared.worker, move || {
-            metrics.count_queue(&mut queue, &reconcilers);
-            let mut times = Vec::new();
-            let mut mark = None;
-            let mut begins = |reconciler, key: &_| {
-                drop(mark.take());
-                mark = deaths::mark(&marks, &own_world, reconciler, key, now);
-            };
-            let mut outcome = run_observed_round(
-                &reconcilers,
-                &own_world,
-                &mut queue,
-                now,
-                Limits::default(),
-                &mut |reconciler, key| {
-                    times.push(Instant::now());
-                    begins(reconciler, key);
-                },
-            );
-            times.push(Instant::now());
-            metrics.decided(
-                &outcome,
-                &Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0])),
-                &own_world,
-            );
-            metrics.count_queue(&mut queue, &reconcilers);
-            for decision in decisions(std::mem::take(&mut outcome.drafts)) {
-                begins(decision.source.reconciler, &decision.source.key);
-                batch.admit(decision, &reconcilers, &own_world, now);
-            }
-            (queue, outcome, batch)
-        })
-        .await?;
+        let (queue, outcome, batch) = shared
+            .thread
+            .run(move |tracker| {
+                metrics.count_queue(&mut queue, &reconcilers);
+                let mut times = Vec::new();
+                let mut begins =
+                    |reconciler, key: &_| tracker.begin(&own_world, reconciler, key, now);
+                let mut outcome = run_observed_round(
+                    &reconcilers,
+                    &own_world,
+                    &mut queue,
+                    now,
+                    Limits::default(),
+                    &mut |reconciler, key| {
+                        times.push(Instant::now());
+                        begins(reconciler, key);
+                    },
+                );
+                times.push(Instant::now());
+                metrics.decided(
+                    &outcome,
+                    &Vec::from_iter(times.windows(2).map(|pair| pair[1] - pair[0])),
+                    &own_world,
+                );
+                metrics.count_queue(&mut queue, &reconcilers);
+                for decision in decisions(std::mem::take(&mut outcome.drafts)) {
+                    begins(decision.source.reconciler, &decision.source.key);
+                    batch.admit(decision, &reconcilers, &own_world, now);
+                }
+                (queue, outcome, batch)
+            })
+            .await?;
         self.queue = queue;
         shared.broken.note(&outcome, world);
         let decided = outcome.decided.into_iter();
@@ -178,27 +177,37 @@ impl Term {
         }
         let (reconcilers, world) = (shared.reconcilers.clone(), world.clone());
         let mut batch = Batch::new(&shared.registry, self.number);
-        let marks = shared.marks.clone();
-        let batch = seams::run(&*shared.worker, move || {
-            let mut state = RoundState::default();
-            for answered in resumed {
-                let Decision { source, drafts } = &answered.decision;
-                let (name, key) = (source.reconciler, &source.key);
-                let _mark = deaths::mark(&marks, &world, name, key, now);
-                if reconcilers::confirm(&reconcilers, name, &world, key, drafts, &mut state, now) {
-                    batch.resume(answered, &reconcilers, &world, now);
-                } else {
-                    batch.push(
-                        Admitted::conflict(answered.decision.source),
+
+        let batch = shared
+            .thread
+            .run(move |tracker| {
+                let mut state = RoundState::default();
+                for answered in resumed {
+                    let Decision { source, drafts } = &answered.decision;
+                    let (name, key) = (source.reconciler, &source.key);
+                    tracker.begin(&world, name, key, now);
+                    if reconcilers::confirm(
                         &reconcilers,
+                        name,
                         &world,
+                        key,
+                        drafts,
+                        &mut state,
                         now,
-                    );
+                    ) {
+                        batch.resume(answered, &reconcilers, &world, now);
+                    } else {
+                        batch.push(
+                            Admitted::conflict(answered.decision.source),
+                            &reconcilers,
+                            &world,
+                            now,
+                        );
+                    }
                 }
-            }
-            batch
-        })
-        .await?;
+                batch
+            })
+            .await?;
         self.propose(shared, None, batch, now).await;
         Ok(())
     }

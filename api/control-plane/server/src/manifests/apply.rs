@@ -31,7 +31,8 @@ pub enum Outcome {
 }
 
 /// The error may be logged.
-pub async fn apply(api: Arc<ApiState>, file: Manifest) -> Result<Outcome, String> {
+/// `is_stale`: the file has come back with a rolled-back disk, so it is only noted.
+pub async fn apply(api: Arc<ApiState>, file: Manifest, is_stale: bool) -> Result<Outcome, String> {
     let (replica, deadline) = (api.replica(), Instant::now() + TIMEOUT);
     let name = file.name.clone();
     let digest = Digest::of(&[file.text.as_bytes()]).to_string();
@@ -56,6 +57,7 @@ pub async fn apply(api: Arc<ApiState>, file: Manifest) -> Result<Outcome, String
         match record.step(&own, &digest) {
             Step::Nothing => return Ok(Outcome::Known { digest }),
             Step::Note => {}
+            Step::Apply if is_stale => {}
             Step::Apply => {
                 let plan = manifest.plan(view.clone()).await;
                 if !plan.failures.is_empty() {

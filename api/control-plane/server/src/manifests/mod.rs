@@ -57,6 +57,8 @@ struct File {
     /// None: it is no longer listed.
     entry: Option<Entry>,
     is_settled: bool,
+    /// It was there when this server learnt that its disk was rolled back.
+    is_stale: bool,
     state: State,
     reports: Reports,
 }
@@ -67,6 +69,8 @@ struct Watcher {
     files: BTreeMap<String, File>,
     /// The revision of the records with which the applied files were last compared.
     compared: u64,
+    /// Stale files are being noted.
+    is_rolled_back: bool,
 }
 
 /// Never returns.
@@ -84,9 +88,11 @@ pub async fn run(api: Api, root: PathBuf, data_dir: PathBuf, metrics: Metrics) {
         root,
         files: BTreeMap::new(),
         compared: 0,
+        is_rolled_back: false,
     };
     loop {
         watcher.list().await;
+        watcher.follow_rollback();
         watcher.forget_removed().await;
         let has_applied = watcher.apply_due().await;
         watcher.compare();
@@ -105,6 +111,7 @@ impl File {
         Self {
             entry,
             is_settled: false,
+            is_stale: false,
             state: State::Pending,
             reports: Reports::default(),
         }
@@ -138,6 +145,26 @@ impl Watcher {
         let new = listed.into_iter();
         self.files
             .extend(new.map(|(name, entry)| (name, File::new(Some(entry)))));
+    }
+
+    fn follow_rollback(&mut self) {
+        let node = self.api.registry().replica().node();
+        if !node.has_stale_files() {
+            return;
+        }
+        if !std::mem::replace(&mut self.is_rolled_back, true) {
+            for file in self.files.values_mut() {
+                (file.is_stale, file.state) = (true, State::Pending);
+            }
+        }
+        if !self
+            .files
+            .values()
+            .any(|it| it.is_stale && matches!(it.state, State::Pending))
+        {
+            node.forget_stale_files();
+            self.is_rolled_back = false;
+        }
     }
 
     async fn forget_removed(&mut self) {
@@ -183,7 +210,8 @@ impl Watcher {
                 break;
             }
             // As in a request, a panic must not end the server, which would meet the same file at its next start.
-            let attempt = AssertUnwindSafe(attempt(&self.api, &self.root, name, entry));
+            let attempt =
+                AssertUnwindSafe(attempt(&self.api, &self.root, name, entry, file.is_stale));
             let outcome = attempt.catch_unwind().await;
             let digest = match outcome.unwrap_or_else(|_| Err("internal error".to_owned())) {
                 Ok(Outcome::Applied { digest, objects }) => {
@@ -271,7 +299,13 @@ impl Watcher {
     }
 }
 
-async fn attempt(api: &Api, root: &Path, name: &str, entry: Entry) -> Result<Outcome, String> {
+async fn attempt(
+    api: &Api,
+    root: &Path,
+    name: &str,
+    entry: Entry,
+    is_stale: bool,
+) -> Result<Outcome, String> {
     let (path, stamp) = (root.join(name), entry?);
     let text = spawn_blocking(move || directory::read(&path, stamp)).await;
     let (Some(text), Some(state)) = (
@@ -281,5 +315,5 @@ async fn attempt(api: &Api, root: &Path, name: &str, entry: Entry) -> Result<Out
         return Ok(Outcome::Postponed);
     };
     let name = name.to_owned();
-    apply::apply(state, Manifest { name, text }).await
+    apply::apply(state, Manifest { name, text }, is_stale).await
 }

@@ -4,11 +4,13 @@
 
 mod announce;
 mod interface;
+pub(crate) mod occupant;
 
 use crate::config::VirtualIp;
 use crate::listener::Drain;
 use announce::Announcer;
 use interface::Interface;
+use occupant::Occupant;
 use replica::Replica;
 use std::io;
 use std::net::IpAddr;
@@ -62,19 +64,37 @@ impl Holder {
         })
     }
 
-    pub fn start(self, replica: Replica, drain: Drain) -> Running {
+    pub fn start(self, replica: Replica, drain: Drain, config: &crate::Config) -> Running {
         let stop = CancellationToken::new();
-        let task = tasks::finite("virtual-ip", self.run(replica, drain, stop.clone()));
+        let occupant = Occupant::new(&replica, (self.address, config.listen.port()).into());
+        let (stopped, checks) = (stop.clone(), !config.ignore_other_cluster);
+        let task = tasks::finite("virtual-ip", async move {
+            tokio::select! {
+                () = self.run(replica, drain, stopped, checks.then_some(&occupant)) => {}
+                () = occupant.follow() => {}
+            }
+        });
         let task = tokio::spawn(task);
         Running { stop, task }
     }
 
-    async fn run(self, replica: Replica, drain: Drain, stop: CancellationToken) {
+    async fn run(
+        self,
+        replica: Replica,
+        drain: Drain,
+        stop: CancellationToken,
+        occupant: Option<&Occupant>,
+    ) {
         let (address, interface) = (self.address, self.interface.name());
         let may_hold = || !stop.is_cancelled() && leads_a_majority(&replica);
         while !stop.is_cancelled() {
             if !may_hold() {
                 sleep(CHECK_EVERY).await;
+                continue;
+            }
+            if let Some(occupant) = occupant
+                && !occupant.may_take().await
+            {
                 continue;
             }
             tracing::info!(%address, interface, "taking the virtual IP");
@@ -134,5 +154,5 @@ impl Running {
 /// An isolated leader keeps its role, and a fenced one serves no client.
 fn leads_a_majority(replica: &Replica) -> bool {
     let replication = replica.node().replication_status();
-    replication.is_some_and(|it| it.has_majority()) && replica.fenced().is_none()
+    replication.is_some_and(|it| it.has_majority()) && replica.refusal().is_none()
 }

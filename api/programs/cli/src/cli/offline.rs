@@ -8,6 +8,9 @@ use history::offline::{self, HistoryPoint, Inspection, Recovery, RecoveryOptions
 
 use client::output::{self, Format, table};
 
+use super::join;
+use crate::address;
+
 pub fn inspect(data_dir: &Path, format: Option<Format>) -> Result<ExitCode> {
     let found = offline::inspect(data_dir)
         .with_context(|| format!("failed to inspect {}", data_dir.display()))?;
@@ -23,6 +26,35 @@ pub fn recover(
     let made = offline::recover(data_dir, asked)
         .with_context(|| format!("failed to recover from {}", data_dir.display()))?;
     output::print(format, &made, || recovered(&made))?;
+    Ok(ExitCode::SUCCESS)
+}
+
+pub fn set_addresses(
+    data_dir: &Path,
+    wanted: &[(String, String)],
+    format: Option<Format>,
+) -> Result<ExitCode> {
+    let checked = wanted
+        .iter()
+        .map(|(name, at)| Ok((name.clone(), address::with_port(at, address::DEFAULT_PORT)?)));
+    let found = checked
+        .collect::<Result<Vec<_>>>()
+        .and_then(|wanted| Ok(offline::set_addresses(data_dir, &wanted)?))
+        .context("failed to change the addresses")?;
+    if let Some(mut membership) = join::known(data_dir)?
+        && let Some(own) = found.members.iter().find(|it| it.id == found.id)
+    {
+        membership.address.clone_from(&own.address);
+        join::remember(data_dir, &membership)?;
+    }
+    output::print(format, &found, || {
+        let rows = found
+            .members
+            .iter()
+            .map(|it| vec![it.name.clone(), it.address.clone()]);
+        table(&["MEMBER", "ADDRESS"], rows.collect())
+            + "\nCorrect any old address in this server's flags, and start it. The cluster records the change once a majority runs.\n"
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -85,7 +117,11 @@ fn recovered(made: &Recovery) -> String {
         goes_on_above,
         may_be_missing,
         retained_volumes,
+        earlier,
     } = made;
+    let earlier = earlier.as_ref().map_or(String::new(), |it| {
+let dropped = match it.dropped_entries { 0 => String::new(), count => format!("\nWarning: {count} entries were dropped, because the first cannot be applied; repeat any revocation or shred among them.") };
+format!("\nIts objects are as of revision {}.{}{dropped}", it.at, super::recover::text::exceptions(&it.notes)) });
     let name = before.name.as_deref().unwrap_or("this server");
     let uncertain = match before.uncommitted_entries {
         0 => "Its whole log is known to be committed.".to_string(),
@@ -110,7 +146,7 @@ fn recovered(made: &Recovery) -> String {
     });
     format!(
         "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
-         {}).\n{uncertain}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
+         {}).\n{uncertain}{earlier}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
          clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
          member add NAME HOST:PORT --promote\n",
         before.whole.time,
@@ -226,6 +262,7 @@ This server is fenced and serves no requests, because its state diverged from th
                 revision: 27,
                 gap: 1_000,
                 goes_on_above: 1_027,
+                earlier: None,
                 retained_volumes: Vec::new(),
                 may_be_missing,
             };

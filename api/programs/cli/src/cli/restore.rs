@@ -48,6 +48,8 @@ async fn new_cluster(url: &str, args: &Args) -> Result<ExitCode> {
         passphrase_file: flags.passphrase_file.clone(),
         keys: keys(flags),
         without_secrets: flags.without_secrets,
+        accepts_unreadable: false,
+        is_drill: false,
         pki: args.connection.pki_directories(),
     };
     data_dir::run(&request, args.dry_run, args.connection.output).await

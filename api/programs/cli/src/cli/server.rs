@@ -68,7 +68,7 @@ advertised host, O=system:reckon:servers, and the usages serverAuth and clientAu
 
 On SIGTERM the server transfers leadership and stops. A server that was removed from the cluster exits with status 3 and should not be \
 restarted (systemd: RestartPreventExitStatus=3).")]
-#[command(group = ArgGroup::new("mode").required(true).args(["init", "join", "initial_cluster", "inspect", "recover_from_disk"]))]
+#[command(group = ArgGroup::new("mode").required(true).args(["init", "join", "initial_cluster", "inspect", "recover_from_disk", "set_address"]))]
 #[command(group = ArgGroup::new("any_token").args(["token", "token_file"]).requires("join"))]
 #[command(mut_arg("token", |token| token.conflicts_with_all(NO_TOKEN)))]
 #[command(mut_arg("token_file", |token| token.conflicts_with_all(NO_TOKEN)))]
@@ -140,6 +140,18 @@ pub struct Args {
     /// print its revision. Writes that only the lost servers had are lost. The server must be stopped
     #[arg(long, conflicts_with_all = ["join", "initial_cluster"])]
     recover_from_disk: bool,
+    /// With --recover-from-disk: recover the objects as of this revision or RFC 3339 time, and drop any later entry that cannot be applied
+    #[arg(long, value_name = "REVISION|TIME", requires = "recover_from_disk")]
+    at: Option<String>,
+    /// Change the addresses of these members, and exit. Run it on each server that has moved, while that is stopped, and list all that have
+    #[arg(long, value_name = "NAME=HOST:PORT,…", value_delimiter = ',', value_parser = member)]
+    set_address: Vec<(String, String)>,
+    /// Start although another cluster answers at the virtual IP, or was recovered from this one
+    #[arg(long)]
+    ignore_other_cluster: bool,
+    /// Serve the API without the scheduler and the controllers, to mend an object that breaks them
+    #[arg(long)]
+    no_controllers: bool,
     /// With --recover-from-disk: the number of revisions to skip, because the lost servers may have issued more than this disk has
     #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "recover_from_disk")]
     revision_gap: u64,
@@ -149,7 +161,7 @@ pub struct Args {
     /// With --recover-from-disk: if the key of the Secrets is lost, delete them for good and recover everything else
     #[arg(long, requires = "recover_from_disk")]
     without_secrets: bool,
-    /// With --inspect or --recover-from-disk: print machine-readable output in this format
+    /// With --inspect, --recover-from-disk or --set-address: print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
     #[command(flatten)]
@@ -176,9 +188,17 @@ pub fn run(args: Args) -> Result<ExitCode> {
     if args.inspect {
         return offline::inspect(&args.data_dir, args.output);
     }
+    if !args.set_address.is_empty() {
+        return offline::set_addresses(&args.data_dir, &args.set_address, args.output);
+    }
     if args.recover_from_disk {
         let asked = RecoveryOptions {
             gap: args.revision_gap,
+            at: args
+                .at
+                .as_deref()
+                .map(|at| history::archive::Moment::parse(Some(at)))
+                .transpose()?,
             even_if_fenced: args.even_if_fenced,
             user: operator(),
             secrets: super::block_on(secret_keys_on_disk(&args))?,

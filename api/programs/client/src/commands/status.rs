@@ -162,9 +162,14 @@ fn recovery(members: &[Report], leader: Option<&str>) -> Option<RecoveryStatus> 
 /// The verdict, and each warning once with the servers that have it.
 fn recovery_notes(recovery: &RecoveryStatus) -> Vec<String> {
     let mut verdict = match (&recovery.up_to, recovery.revision) {
-        (Some(time), Some(revision)) => {
-            format!("The cluster is recoverable up to {time} (revision {revision}).")
-        }
+        (Some(time), Some(revision)) => match &recovery.proof {
+            Some(proof) => {
+                format!("The cluster is recoverable up to {time} (revision {revision}).\n{proof}.")
+            }
+            None => format!(
+                "History is archived up to {time} (revision {revision}), but a leader before 0.4 does not read it back; run 'reckon backup verify'."
+            ),
+        },
         _ => format!(
             "The cluster is not recoverable: {}.",
             output::cell(&recovery.reason)

@@ -99,6 +99,9 @@ fn text(target: &str, answer: &Chain) -> String {
             .map(diagnosis::text)
             .unwrap_or_default(),
     );
+    if let Some(fault) = &answer.controllers {
+        state.insert_str(0, &format!("Warning: {}.\n", output::escape(fault)));
+    }
     let at = answer
         .at
         .map(|at| format!(", at revision {at}"))

@@ -412,6 +412,10 @@ export interface CertificateRequest {
  */
 export interface Chain {
   /**
+   * Why the controllers do not act on the object, if they have a fault. Absent before 0.4.
+   */
+  controllers?: string | null;
+  /**
    * Each event is followed by its cause.
    */
   chain: Link[];
@@ -1246,6 +1250,10 @@ export interface HealthPage {
    * The `skip` parameter of the next page.
    */
   next: number | null;
+  /**
+   * The `continue` parameter of the next page, which is cheaper than `skip`. Absent before 0.4.
+   */
+  continue?: string | null;
 }
 
 /**
@@ -2355,6 +2363,24 @@ export interface RecoveryKeyRequest {
 }
 
 /**
+ * What a server has checked by reading the archive. It does not cover the recovery key, which no server has.
+ */
+export interface RecoveryProof {
+  /**
+   * The server's name.
+   */
+  server: string;
+  /**
+   * When it last found all files that a recovery needs, in RFC 3339. It has read each of them.
+   */
+  readAt: string;
+  /**
+   * When it last folded them, and got its own state.
+   */
+  foldedAt: string | null;
+}
+
+/**
  * Whether the archive and the recovery key would bring the cluster back.
  */
 export interface RecoveryStatus {
@@ -2379,13 +2405,17 @@ export interface RecoveryStatus {
    */
   keyId: string | null;
   /**
+   * The last time that a server read the archive back. Absent before 0.4.
+   */
+  proof?: RecoveryProof | null;
+  /**
    * The warnings of all servers that answer this one.
    */
   warnings: RecoveryWarning[];
 }
 
 /**
- * A problem with a server's key files.
+ * A problem with a server's key files, or with the archive.
  */
 export interface RecoveryWarning {
   /**

@@ -34,9 +34,9 @@ function useBands(range: Range) {
   return useInfiniteQuery({
     queryKey: ["health", search],
     queryFn: ({ signal, pageParam }) =>
-      json<HealthPage>(withQuery("/reckon/v1/health", { ...search, skip: pageParam }), { signal }),
-    initialPageParam: 0,
-    getNextPageParam: (page) => page.next,
+      json<HealthPage>(withQuery("/reckon/v1/health", { ...search, ...pageParam }), { signal }),
+    initialPageParam: { skip: 0, continue: "" },
+    getNextPageParam: (page) => (page.next ? { skip: page.next, continue: page.continue ?? "" } : undefined),
     enabled: range.isKnown,
     ...caching(isLive),
   });

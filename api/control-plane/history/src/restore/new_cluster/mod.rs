@@ -7,18 +7,20 @@
 mod first_start;
 pub mod fork;
 pub mod import;
-pub mod lineage;
+
 mod past;
 pub(crate) mod plan;
+mod readable;
 mod sessions;
 mod writer;
 
+pub use crate::archive::lineage;
 pub use first_start::{FirstStartError, Stage, begin, relocate, stage};
 pub use plan::{Note, Notes};
+pub use readable::MAY_COME_BACK;
+pub(crate) use writer::roll_back;
 
-use crate::archive::{
-    Archive, ArchiveError, Chain, Chains, Moment, Progress, Until, select_cluster,
-};
+use crate::archive::{Archive, ArchiveError, Chain, Chains, Moment, Progress, select_cluster};
 use crate::local_proposal::new_id;
 use crate::secret_keys::SecretKeys;
 use apiserver::registry::former_nodes;
@@ -41,7 +43,7 @@ use writer::{Revisions, Writer};
 const SERVER_DATA: [&str; 2] = [IDENTITY, "state"];
 
 /// What is asked for.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub struct RestoreOptions {
     pub cluster: Option<Uuid>,
     /// A revision or a time; None: the end.
@@ -54,6 +56,11 @@ pub struct RestoreOptions {
     /// Also load the history before the newest base.
     pub full_history: bool,
     pub secrets: SecretKeys,
+    /// Go on although later revocations and keys may be unreadable.
+    pub accepts_unreadable: bool,
+    pub is_drill: bool,
+    /// The old servers' `host:port` by name, in addition to those that the history has.
+    pub former_servers: BTreeMap<String, String>,
 }
 
 /// What was made.
@@ -102,6 +109,7 @@ pub async fn restore(
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
+    let archive = &archive.remembering();
     let (chains, moment) = scan(archive, asked).await?;
     // Before anything is made.
     let chain = chains.holding(moment)?;
@@ -122,6 +130,7 @@ pub async fn restore_in(
     archive: &Archive,
     asked: &RestoreOptions,
 ) -> Result<Restored, ArchiveError> {
+    let archive = &archive.remembering();
     let (chains, moment) = scan(archive, asked).await?;
     restore_from_chains(archive, chains, moment, outside, asked, |_, _| {}).await
 }
@@ -145,15 +154,23 @@ async fn restore_from_chains(
     asked: &RestoreOptions,
     on_progress: impl Fn(u64, u64),
 ) -> Result<Restored, ArchiveError> {
-    let gap = revision_gap(chains.holding(moment)?, &chains, asked)?;
     let directory = &outside.directory;
     directory.write_file(MARKER, UNFINISHED).map_err(failed)?;
     let database = replica::current_database(&**directory).map_err(failed)?;
     let on_progress = |progress: Progress| on_progress(progress.done, progress.total);
-    let extent = (moment, Until::EndOfChain);
-    let loading = chains.load(archive, extent, &**directory, &database, on_progress);
-    let (chains, loaded) = loading.await?;
+    let loading = readable::load(
+        archive,
+        (chains, moment),
+        (&**directory, &database),
+        asked,
+        on_progress,
+    );
+    // The operator repeats the command with another moment or a flag, in the same directory.
+    let (chains, loaded, later) = loading
+        .await
+        .inspect_err(|_| drop(directory.remove(&database)))?;
     let chain = chains.holding(moment)?;
+    let gap = revision_gap(chain, &chains, asked)?;
     let base = loaded.begins.as_ref().map(|view| view.revision);
     // The store reads its own copy of every object.
     drop(loaded.view);
@@ -167,8 +184,14 @@ async fn restore_from_chains(
         None => as_of(&store, at)?,
     };
     let before = store.view();
+    let latest = later.as_ref().map_or(&before, |it| &it.view);
     let nodes = known_nodes(&then, &before);
-    let (steps, mut notes) = plan::from_backup(&store, at, then, asked)?;
+    let (steps, mut notes) = plan::from_backup(&store, at, then, latest, asked)?;
+    notes.unreadable = later
+        .iter()
+        .flat_map(|it| &it.unreadable)
+        .map(ToString::to_string)
+        .collect();
     let is_missing = |resource: &&Text| before.retention.horizon_of(resource) > at;
     notes.missing_resources = chain
         .without()
@@ -188,8 +211,8 @@ async fn restore_from_chains(
     let (cluster, passed_over) = start_new_cluster(&mut writer, gap)?;
     writer.steps(steps)?;
     sessions::reopen(&mut writer, &before)?;
-    let mut records = vec![lineage::record(&before, store.view().time())];
-    records.extend(asked.secrets.state_change(&before));
+    let mut records = vec![new_lineage(&before, &store.view(), asked).change()];
+    records.extend(asked.secrets.state_change(latest));
     if !asked.keep_workloads && !nodes.is_empty() {
         records.push(former_nodes::record(nodes, store.view().time()));
     }
@@ -230,6 +253,27 @@ async fn restore_from_chains(
     let marker = serde_json::to_vec_pretty(&restored).unwrap_or_default();
     directory.write_file(MARKER, &marker).map_err(failed)?;
     Ok(restored)
+}
+
+fn new_lineage(before: &View, now: &View, asked: &RestoreOptions) -> lineage::Lineage {
+    let members = replica::membership::record::all(before)
+        .into_iter()
+        .filter(|it| it.is_wanted());
+    let servers = members
+        .map(|it| (it.name, it.address))
+        .chain(asked.former_servers.clone())
+        .collect();
+    let predecessor = lineage::Predecessor {
+        cluster: before.cluster,
+        successor: now.cluster,
+        replaced_ms: now.time().ms(),
+        servers,
+    };
+    lineage::Lineage {
+        is_drill: asked.is_drill,
+        predecessor: Some(predecessor).filter(|_| !asked.is_drill),
+        ..lineage::after(before, now.time())
+    }
 }
 
 /// The Nodes of the moment and of the backup's end, and those that an earlier restore was still waiting for.

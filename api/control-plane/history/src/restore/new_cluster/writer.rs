@@ -1,9 +1,11 @@
 //! Writes a restore's events directly to the store, which has no Raft log yet.
 
+use super::Notes;
 use super::plan::Step;
 use super::{RestoreSeams, failed, refused};
 use crate::archive::ArchiveError;
-use crate::local_proposal::{operator_actor, random};
+use crate::local_proposal::{new_id, operator_actor, random};
+use crate::secret_keys::SecretKeys;
 use eventstore::{
     Archived, Calendar, Cause, Change, ChangeRecord, Command, Digest, Entry, Envelope, EventKind,
     Intent, Outcome, Position, Proposal, ProposalId, Salt, Time, encode,
@@ -181,4 +183,25 @@ impl Writer<'_> {
             )),
         }
     }
+}
+
+/// Makes the objects of a stopped server's store what they were at revision `at`, with the exceptions of any recovery.
+pub(crate) fn roll_back(
+    store: &Store,
+    at: u64,
+    outside: &RestoreSeams,
+    user: &str,
+    keys: &SecretKeys,
+) -> Result<Notes, ArchiveError> {
+    let ((steps, notes), end) = (super::plan::from_own_past(store, at, keys)?, store.view());
+    let mut writer = Writer {
+        store,
+        outside,
+        user,
+        at,
+        id: new_id(outside.entropy),
+        before: end.revision,
+        not_before: end.time(),
+    };
+    writer.steps(steps).map(|()| notes)
 }

@@ -28,7 +28,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
 
-/// The size of the selected changes' versions, which stay in memory.
+/// The size of the selected changes' versions, which stay in memory. It bounds an administrator, whose requests have no other limit.
 const MAX_BYTES: usize = 512 << 20;
 
 pub(super) struct Undo {
@@ -159,15 +159,20 @@ impl Undo {
 
 /// The objects of each change, with the revision before its event.
 fn load(store: &Store, versions: &[Version]) -> Result<Vec<(u64, Folded)>, StatusError> {
-    let (mut loaded, mut bytes) = (Vec::new(), 0);
+    let (mut loaded, mut newest, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
     for version in versions {
-        let change = store.change_objects(&version.record).map_err(past_error)?;
+        let mut change = store.change_objects(&version.record).map_err(past_error)?;
+        // Consecutive changes share the version between them.
+        if let Some(Some(previous)) = newest.insert(change.key.clone(), change.after.clone())
+            && previous.revision() == version.record.before
+        {
+            change.before = Some(previous);
+        }
         bytes += change
-            .before
-            .iter()
-            .chain(&change.after)
-            .map(|object| object.bytes.len())
-            .sum::<usize>();
+            .after
+            .as_ref()
+            .or(change.before.as_ref())
+            .map_or(0, |it| it.bytes.len());
         if bytes > MAX_BYTES {
             return Err(scan::too_much());
         }

@@ -190,6 +190,9 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         manifests_dir: None,
         virtual_ip: None,
         mirror: None,
+        archive_store: None,
+        ignore_other_cluster: false,
+        no_controllers: false,
         recovery: Some(history::recovery_key::ServerSettings {
             name: place.name,
             ..Default::default()

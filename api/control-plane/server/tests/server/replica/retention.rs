@@ -90,7 +90,7 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
     let (_, mut shown) = server.get(POLICY).await;
     let history = shown["history"].take();
     let expected = json!({
-        "recorded": true, "all": "forever", "resources": {"events": "30d"}, "renewals": "1h", "maxBytes": 2_048 * MIB,
+        "recorded": true, "all": "forever", "resources": {"events": "30d"}, "renewals": "1h", "maxBytes": 4_096 * MIB / 3,
         "namespaceBytesPerHour": 256 * MIB, "history": null, "warnings": [],
     });
     assert_eq!(shown, expected);
@@ -99,12 +99,12 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
         number(&history["reachS"]),
     );
     assert!(
-        reach_s.abs_diff(2_048 * MIB * 86_400 / growth) < reach_s / 100,
+        reach_s.abs_diff(4_096 * MIB / 3 * 86_400 / growth) < reach_s / 100,
         "{history}"
     );
     let (_, page) = server.get("/metrics").await;
     for line in [
-        "\nreckon_history_max_bytes 2147483648\n",
+        "\nreckon_history_max_bytes 1431655765\n",
         "\nreckon_history_growth_bytes_per_day ",
         "\nreckon_history_reach_seconds ",
     ] {
@@ -125,7 +125,7 @@ async fn a_new_cluster_records_the_defaults_first_and_a_small_disk_warns() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_default_budget_follows_the_size_bound() {
     let server = server_with(Setup {
-        disk: Some(Arc::new(AtomicU64::new(144 << 30))),
+        disk: Some(Arc::new(AtomicU64::new(216 << 30))),
         ..Setup::default()
     })
     .await;

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, bail};
 use history::archive::authority::{self, Authority};
 use history::archive::holes;
 use history::archive::new_base::{self, MIN_EVENT_BYTES, When};
-use history::archive::{Archive, ArchiveError, Written, merge, write};
+use history::archive::{Archive, ArchiveError, Source, Written, branches, merge, read_back, write};
 use protocol::{HoldList, Status};
 use serde_json::json;
 
@@ -30,7 +30,7 @@ Examples:
 
 A backup contains the whole history, so 'reckon restore --from URL --at MOMENT --data-dir DIR' can create a cluster as of any moment \
 that it covers. A repeated run writes only the new events, plus any that are missing from the backup and that the cluster still has. \
-The revision that it prints can always be restored. Small files are merged into larger ones, so the credentials must allow deletion. \
+It first reads back the newest base and its events. Small files are merged into larger ones, if the credentials allow deletion. \
 Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
 
 The backup also holds the CA, the key of the Secrets and the servers' settings, encrypted for the cluster's recovery key. Without a \
@@ -72,6 +72,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         client: &client,
         progress: &progress,
     };
+    let archive = branch_to_continue(&archive, &source).await?;
+    let url = archive.url();
     let start = OnceLock::new();
     let told = |written: &Written| {
         let start = *start.get_or_init(|| written.revision);
@@ -115,7 +117,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
         ));
     }
-    if let Some(warning) = written.missing_bundle() {
+    for warning in written
+        .missing_bundle()
+        .into_iter()
+        .chain(written.undeleted_keys.as_deref())
+    {
         output::eprint_line(&format!("warning: {warning}"));
     }
     if let Err(error) = merged {
@@ -128,7 +134,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         saved.context("the history was backed up, but the CA was not")?;
     }
     let mut answer = json!({
-        "url": args.to,
+        "url": url,
         "cluster": written.cluster,
         "revision": written.revision,
         "digest": written.digest.to_string(),
@@ -161,10 +167,26 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         format!(
             "Backed up to revision {} at {}: {what}.{base}{ca}\nTo recover the cluster from it: reckon recover --from {} --recovery-key-file FILE [--at \
              REVISION|TIME]\n",
-            written.revision, args.to, args.to
+            written.revision, url, url
         )
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+/// Also reads back what a recovery would load, so that the write replaces any damaged file.
+async fn branch_to_continue(archive: &Archive, source: &ApiSource<'_>) -> Result<Archive> {
+    let archive = branches::for_writing(archive, source).await?.remembering();
+    if let Some(branch) = archive.branch() {
+        output::eprint_line(&format!("warning: {}", branches::warning(branch)));
+    }
+    match read_back::newest_chain(&archive, source.cluster().await?).await {
+        // A refusal says that there is no backup yet.
+        Ok(_) | Err(ArchiveError::Refused(_)) => {}
+        Err(error) => output::eprint_line(&format!(
+            "warning: failed to read the existing backup back: {error}"
+        )),
+    }
+    Ok(archive)
 }
 
 /// Writes a new base if one is due, and fills the holes before existing ones. Adds the files to `written`, and returns the new base's

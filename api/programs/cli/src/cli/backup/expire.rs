@@ -9,7 +9,7 @@ use serde_json::json;
 use uuid::Uuid;
 
 use super::{URLS, size};
-use crate::backup_keys::choose_cluster;
+use crate::backup_keys::choose_unambiguous;
 use crate::cli::progress::Progress;
 use client::input::duration;
 use client::output::{self, Format};
@@ -45,7 +45,7 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
-    let cluster = choose_cluster(&archive, args.cluster).await?;
+    let cluster = choose_unambiguous(&archive, args.cluster).await?;
     let progress = Progress::start("Checking the backup");
     let plan = Plan::new(&archive, cluster, args.retention, None).await;
     let plan = plan.context("nothing was deleted; check the backup with 'reckon backup verify'")?;

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use history::archive::{Archive, Chains, Moment};
+use history::archive::{Archive, Chains, Moment, branches};
 use serde_json::{Value, json};
 
 use super::{URLS, size};
@@ -32,7 +32,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
     let mut items = Vec::new();
     let (mut gaps, mut wrong, mut needless) = (Vec::new(), Vec::new(), Vec::new());
+    let mut histories = Vec::new();
     for cluster in archive.clusters().await? {
+        histories.extend(
+            branches::all(&archive, cluster)
+                .await?
+                .into_iter()
+                .map(|it| (cluster, it)),
+        );
+    }
+    for (cluster, archive) in histories {
         let chains = match Chains::of(&archive, cluster).await {
             Ok(chains) => chains,
             Err(error) => {
@@ -54,6 +63,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let bases: Vec<Value> = bases.collect();
             if chain.base.as_ref().is_some_and(|base| base.revision() == chains.expired) {
                 item["expiredBefore"] = chains.expired.into();
+            }
+            if let Some(branch) = archive.branch() {
+                item["branch"] = branch.into();
             }
             if !bases.is_empty() {
                 item["bases"] = bases.into();
@@ -82,7 +94,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 return vec![text("cluster"), format!("unusable: {}", text("error"))];
             }
             vec![
-                text("cluster"),
+                item["branch"].as_str().map_or(text("cluster"), |branch| {
+                    format!("{}#branch={branch}", text("cluster"))
+                }),
                 format!("{} to {}", number("first"), number("last")),
                 item["begins"]
                     .as_str()

@@ -1,6 +1,7 @@
 //! `reckon backup`: history as files, from which a cluster can be restored as of any moment. One file per subcommand.
 
 mod create;
+mod currency;
 mod expire;
 mod list;
 mod source;

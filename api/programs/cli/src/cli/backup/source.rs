@@ -3,7 +3,7 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, Continue};
-use history::archive::{ArchiveError, Next, Source};
+use history::archive::{ArchiveError, End, Next, Source};
 use history::recovery_key::BundleSet;
 use http::StatusCode;
 use protocol::Status;
@@ -30,6 +30,24 @@ impl Source for ApiSource<'_> {
         status
             .cluster
             .ok_or_else(|| ArchiveError::Source("the server's status has no cluster id".to_owned()))
+    }
+
+    async fn end(&self) -> Result<End, ArchiveError> {
+        let status = || self.client.read::<Status>("/reckon/v1/status");
+        // The status alone may lag behind acknowledged writes, which this read waits for.
+        self.segment_after(status().await.map_err(failed)?.revision)
+            .await?;
+        let Status {
+            revision,
+            digest,
+            level,
+            ..
+        } = status().await.map_err(failed)?;
+        Ok(End {
+            revision,
+            digest,
+            level,
+        })
     }
 
     async fn base_page(&self, from: Option<Continue>) -> Result<Option<Bytes>, ArchiveError> {

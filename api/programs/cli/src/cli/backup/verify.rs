@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{URLS, size};
-use crate::backup_keys::{BackupKeyArgs, choose_cluster};
+use crate::backup_keys::{BackupKeyArgs, choose_unambiguous};
 use crate::cli::progress::Progress;
 use crate::cli::{REVISION_GAP, recover};
 use client::exit_code::INTERRUPTED;
@@ -38,6 +38,8 @@ pub struct Args {
     cluster: Option<Uuid>,
     #[command(flatten)]
     keys: BackupKeyArgs,
+    #[command(flatten)]
+    currency: super::currency::CurrencyArgs,
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
@@ -45,9 +47,17 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
-    let cluster = choose_cluster(&archive, args.cluster).await?;
+    let cluster = choose_unambiguous(
+        &archive,
+        args.currency.live_cluster().await?.or(args.cluster),
+    )
+    .await?;
     let progress = Progress::start("Scanning the backup");
     let chains = Chains::of(&archive, cluster).await?;
+    let objection = args
+        .currency
+        .objection(&archive, &chains, &progress)
+        .await?;
     // What is loaded has Secrets, and must not stay.
     let stop = shutdown_signal()?;
     let folder = tempfile::Builder::new()
@@ -100,7 +110,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
         None => {}
     }
+    if let Some(why) = &objection {
+        (answer["ok"], answer["notCurrent"]) = (json!(false), json!(why));
+    }
     output::print(args.output, &answer, || text)?;
+    if let Some(why) = objection {
+        bail!("backup verification failed: {why}");
+    }
     recovery
         .transpose()
         .context("backup verification failed: a recovery would fail")?;
@@ -123,6 +139,8 @@ async fn try_recovery(args: &Args, cluster: Uuid) -> Option<Result<()>> {
         passphrase_file: None,
         keys: Some(args.keys.clone()).filter(BackupKeyArgs::is_given)?,
         without_secrets: false,
+        accepts_unreadable: false,
+        is_drill: false,
         pki: Vec::new(),
     };
     Some(recover::data_dir::check(&request).await)

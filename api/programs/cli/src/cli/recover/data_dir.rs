@@ -11,7 +11,7 @@ use serde_json::json;
 use super::keys::{Ca, Keys};
 use super::text::{self, summary};
 use super::{Request, servers};
-use crate::backup_keys::choose_cluster;
+use crate::backup_keys::choose_unambiguous;
 use crate::cli::operator;
 use crate::cli::progress::Progress;
 use crate::pki::saved;
@@ -51,13 +51,20 @@ pub async fn check(request: &Request) -> Result<()> {
 
 async fn prepare(request: &Request) -> Result<(RestoreOptions, Keys)> {
     let archive = Archive::open(&request.url)?;
-    let cluster = choose_cluster(&archive, request.cluster).await?;
+    let cluster = choose_unambiguous(&archive, request.cluster).await?;
     let keys = request.unlock(&archive, cluster).await?;
     let options = RestoreOptions {
         cluster: Some(cluster),
         at: request.at.clone(),
         gap: request.revision_gap,
         user: operator(),
+        accepts_unreadable: request.accepts_unreadable,
+        is_drill: request.is_drill,
+        former_servers: keys
+            .servers
+            .iter()
+            .map(|it| (it.settings.name.clone(), it.settings.advertise.clone()))
+            .collect(),
         keep_workloads: request.keep_workloads,
         full_history: request.full_history,
         secrets: keys.secrets.keys.clone(),
@@ -75,7 +82,12 @@ async fn create(
     let archive = Archive::open(&request.url)?;
     let ca = keys.ca;
     let has_ca = matches!(ca, Ca::Decrypted(_)) || saved::read(&data_dir.join("pki")).is_ok();
-    let servers = servers::plan(&keys.servers, data_dir, has_ca)?;
+    let bundles = if request.is_drill {
+        servers::for_drill(keys.servers)
+    } else {
+        keys.servers
+    };
+    let servers = servers::plan(&bundles, data_dir, has_ca)?;
     let restored = restore(&archive, data_dir, options).await?;
     let mut answer = json!(restored);
     if let Ca::Decrypted(authority) = &ca {
@@ -95,7 +107,7 @@ async fn create(
     if !servers.is_empty() {
         answer["servers"] = json!(servers);
     }
-    let start = servers::instructions(&servers, data_dir, has_ca).unwrap_or_else(|| {
+    let start = servers::instructions(&servers, data_dir, has_ca, request.is_drill).unwrap_or_else(|| {
         format!("Start its first server, at an address that the agents know:\n  reckon server --init --data-dir {directory}\n")
     });
     output::print(format, &answer, || {

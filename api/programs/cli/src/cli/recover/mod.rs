@@ -57,6 +57,12 @@ pub struct Args {
     /// If the key of the backup's Secrets is lost, recover everything else
     #[arg(long)]
     without_secrets: bool,
+    /// Go on although part of the backup after --at is unreadable, so that revocations and replaced keys there are undone
+    #[arg(long, requires = "at")]
+    accept_unreadable: bool,
+    /// Create a cluster for a rehearsal: it takes no archive, virtual IP or agent, and keeps no old server from starting
+    #[arg(long)]
+    drill: bool,
     /// Recover in a temporary directory, show the result, and keep nothing
     #[arg(long)]
     dry_run: bool,
@@ -79,6 +85,8 @@ pub struct Request {
     pub passphrase_file: Option<PathBuf>,
     pub keys: BackupKeyArgs,
     pub without_secrets: bool,
+    pub accepts_unreadable: bool,
+    pub is_drill: bool,
     /// Further directories that may have the key of the Secrets.
     pub pki: Vec<PathBuf>,
 }
@@ -94,21 +102,23 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         overrides: Default::default(),
         output: None,
     };
-    // A drill on a running server must not fail because that server uses the default directory.
-    let is_drill = args.dry_run && args.data_dir.as_os_str() == DATA_DIR;
+    // A dry run on a running server must not fail because that server uses the default directory.
+    let is_trial = args.dry_run && args.data_dir.as_os_str() == DATA_DIR;
     let mut pki = connection.pki_directories();
-    pki.extend(is_drill.then(|| args.data_dir.join("pki")));
+    pki.extend(is_trial.then(|| args.data_dir.join("pki")));
     let request = Request {
         url: args.from,
         cluster: args.cluster,
         at,
-        data_dir: (!is_drill).then_some(args.data_dir),
+        data_dir: (!is_trial).then_some(args.data_dir),
         revision_gap: args.revision_gap,
         keep_workloads: true,
         full_history: args.full_history,
         passphrase_file: args.passphrase_file,
         keys: args.keys,
         without_secrets: args.without_secrets,
+        accepts_unreadable: args.accept_unreadable,
+        is_drill: args.drill,
         pki,
     };
     data_dir::run(&request, args.dry_run, args.output).await

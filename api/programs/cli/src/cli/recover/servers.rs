@@ -16,6 +16,7 @@ use crate::{address, files};
 use client::output::{escape, shell_quote};
 
 const DIRECTORY: &str = "settings";
+const DRILL_ADDRESS: &str = "127.0.0.1:16443";
 
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -43,6 +44,25 @@ pub fn plan(bundles: &[Bundle], data_dir: &Path, has_ca: bool) -> Result<Vec<Ser
     });
     let server = |bundle: &&Bundle| server(bundle, &bundles[0].settings, &data_dir, has_ca);
     bundles.iter().map(server).collect()
+}
+
+/// One server on loopback, without the settings that it would share with the cluster in use.
+pub fn for_drill(mut bundles: Vec<Bundle>) -> Vec<Bundle> {
+    bundles.truncate(1);
+    for Bundle { settings, .. } in &mut bundles {
+        let is_own = |flag: &str| {
+            !["archive", "virtual-ip", "audit-", "pod-facing-ip"]
+                .iter()
+                .any(|it| flag.starts_with(it))
+        };
+        settings.flags.retain(|flag, _| is_own(flag));
+        settings.file_flags.retain(|flag, _| is_own(flag));
+        settings
+            .flags
+            .insert("listen".to_owned(), vec![DRILL_ADDRESS.to_owned()]);
+        DRILL_ADDRESS.clone_into(&mut settings.advertise);
+    }
+    bundles
 }
 
 fn is_this_machine(settings: &ServerSettings) -> bool {
@@ -175,8 +195,18 @@ pub fn write(servers: &[Server]) -> Result<()> {
 }
 
 /// None: the settings are unknown.
-pub fn instructions(servers: &[Server], data_dir: &Path, has_ca: bool) -> Option<String> {
-    let advice = "Give the servers their old environment, such as the archive's credentials. In a drill, leave out --archive, and use other addresses.";
+pub fn instructions(
+    servers: &[Server],
+    data_dir: &Path,
+    has_ca: bool,
+    is_drill: bool,
+) -> Option<String> {
+    let advice = match is_drill {
+        true => "This is a drill: stop it and delete its directory when you are done.",
+        false => {
+            "Give the servers their old environment, such as the archive's credentials. Once they serve, the old servers no longer start; for a rehearsal, use --drill."
+        }
+    };
     Some(format!(
         "{} {advice}\n",
         start_steps(servers, data_dir, has_ca)?

@@ -1,6 +1,6 @@
 //! Describes a new cluster to the operator.
 
-use history::restore::new_cluster::{Note, Notes, RestoreOptions, Restored};
+use history::restore::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;
@@ -20,6 +20,9 @@ pub(super) fn summary(restored: &Restored) -> String {
 
 fn workloads(options: &RestoreOptions) -> &'static str {
     match options.keep_workloads {
+        _ if options.is_drill => {
+            "Nodes and pods are kept, but the old cluster's agents cannot join a drill."
+        }
         true => {
             "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
         }
@@ -30,6 +33,11 @@ fn workloads(options: &RestoreOptions) -> &'static str {
 }
 
 pub(super) fn notes(options: &RestoreOptions, notes: &Notes) -> String {
+    workloads(options).to_owned() + &exceptions(notes)
+}
+
+pub fn exceptions(notes: &Notes) -> String {
+    let unreadable = format!("Warning: part of the backup could not be read, so {MAY_COME_BACK}");
     let newer = "These Secrets are as the backup's end has them, because the versions of that moment were shredded";
     let missing = "These Secrets are left out, because they cannot be decrypted";
     let pruned =
@@ -37,7 +45,7 @@ pub(super) fn notes(options: &RestoreOptions, notes: &Notes) -> String {
     let kept = "These objects follow the end of the backup, in whole or in part";
     let revived = "Warning: these credentials were deleted or changed after that moment, and are valid again; delete those that were revoked";
     [
-        workloads(options).to_owned(),
+        line(&unreadable, &notes.unreadable),
         volumes(&notes.retained_volumes),
         line(newer, &notes.newer_secrets),
         line(missing, &notes.missing_secrets),

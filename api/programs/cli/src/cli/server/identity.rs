@@ -20,6 +20,21 @@ const RAFT_IDENTITY: &str = "node";
 /// `reckon restore --from` writes this one.
 const RESTORE_MARKER: &str = "restored";
 
+/// The first server keeps `--init` in its command, so an empty or unmounted disk would create a second cluster.
+pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
+    let is_new = !args.data_dir.join(RAFT_IDENTITY).exists() && !args.ignore_other_cluster;
+    if let Some(ip) = args.virtual_ip.given().filter(|_| is_new)
+        && server::is_answered((ip, args.port()).into()).await
+    {
+        bail!(
+            "a cluster already answers at the virtual IP {ip}, and --init would start another in {}. If that disk is not mounted, mount it. If it was \
+ replaced, run 'reckon member remove' and use --join. Otherwise stop that cluster, or use --ignore-other-cluster",
+            args.data_dir.display()
+        );
+    }
+    Ok(())
+}
+
 /// For `--init`. Creates the authority unless `pki/` has one.
 pub fn bootstrap(args: &Args) -> Result<Membership> {
     let (directory, shown) = (&args.data_dir, args.data_dir.display());

@@ -30,6 +30,7 @@ pub async fn config(args: Args) -> Result<Config> {
     let membership = if args.init {
         // Before anything is written to the data directory.
         address_ranges(&args, None)?;
+        identity::check_virtual_ip_is_free(&args).await?;
         Some(identity::bootstrap(&args)?)
     } else if args.initial_cluster.is_empty() {
         Some(identity::join(&args, given.as_ref()).await?)
@@ -130,6 +131,9 @@ pub async fn config(args: Args) -> Result<Config> {
         security,
         recovery: None,
         mirror: None,
+        archive_store: None,
+        ignore_other_cluster: args.ignore_other_cluster,
+        no_controllers: args.no_controllers,
     };
     config.recovery = Some(settings::complete(settings, &config));
     if let Some(theirs) = admitting_flags.filter(|theirs| *theirs != config.flags()) {
@@ -187,9 +191,9 @@ fn name_and_address(args: &Args, membership: Option<&Membership>) -> Result<(Str
     let advertise = advertise.unwrap_or_else(|| membership.address.clone());
     if membership.has_authority_key && advertise != membership.address {
         bail!(
-            "--advertise is {advertise}, but the cluster knows this server at {}: to move it, remove the member and join again with an \
-             empty directory",
-            membership.address
+            "--advertise is {advertise}, but the cluster knows this server at {}: to move it, run 'reckon server --set-address {}={advertise}' with its --data-dir",
+            membership.address,
+            membership.name
         );
     }
     Ok((membership.name.clone(), advertise))

@@ -24,6 +24,10 @@ pub struct VirtualIpArgs {
 struct Choice(Option<IpAddr>);
 
 impl VirtualIpArgs {
+    pub fn given(&self) -> Option<IpAddr> {
+        self.virtual_ip?.0
+    }
+
     /// From the flag, else from the server that accepted the join. `ranges`: the pod and Service ranges.
     pub fn resolve(
         &self,

@@ -3,7 +3,7 @@
 use super::Plan;
 use apiserver::secrets::records;
 use apiserver::service_accounts::keys as token_keys;
-use eventstore::Key;
+use eventstore::{Key, View};
 use replica::keys;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,7 +33,7 @@ fn source(key: &Key, servers: Servers) -> Source {
         // A join token may have been deleted after the last event that is known.
         "~tokens" => Source::Nowhere,
         // These describe the old servers and their flags.
-        keys::MEMBERS | "~reconcilers" | "~settings" | "~fork" => match servers {
+        keys::MEMBERS | "~reconcilers" | "~settings" | "~archive" | "~fork" => match servers {
             Servers::New => Source::Nowhere,
             Servers::Surviving => Source::End,
         },
@@ -42,10 +42,15 @@ fn source(key: &Key, servers: Servers) -> Source {
     }
 }
 
-pub(super) fn select(plan: &mut Plan, servers: Servers) {
+pub(crate) fn never_goes_back(key: &Key) -> bool {
+    source(key, Servers::New) == Source::End
+}
+
+/// `end` has the newest records.
+pub(super) fn select(plan: &mut Plan, end: &View, servers: Servers) {
     plan.objects
         .retain(|key, _| source(key, servers) == Source::Moment);
-    let end = plan.end;
+
     for last in end
         .objects()
         .filter(|last| source(&last.key, servers) == Source::End)

@@ -4,7 +4,7 @@
 
 mod attachments;
 mod finished_work;
-mod hidden;
+pub(super) mod hidden;
 mod locks;
 mod secrets;
 pub(super) mod timers;
@@ -16,6 +16,7 @@ use super::{RestoreOptions, failed};
 use crate::archive::ArchiveError;
 use crate::restore::credentials;
 use crate::restore::desired::contains;
+use crate::secret_keys::SecretKeys;
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 use eventstore_disk::Store;
 use serde::Serialize;
@@ -50,6 +51,9 @@ pub struct Notes {
     /// The resources whose history was pruned before it was backed up. None of their objects comes back.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub missing_resources: Vec<String>,
+    /// The later revisions that could not be read. A revocation or a replaced key among them is undone.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unreadable: Vec<String>,
 }
 
 #[derive(Clone, Debug, Serialize)]
@@ -74,30 +78,45 @@ struct Plan<'a> {
     notes: Notes,
 }
 
-/// `store` has the loaded backup, and `then` its objects as of revision `at`.
+/// `store` has the loaded backup, and `then` its objects as of revision `at`. `latest` also has the records from beyond its end.
 pub(super) fn from_backup(
     store: &Store,
     at: u64,
     then: PastObjects,
+    latest: &View,
     asked: &RestoreOptions,
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
     let end = store.view();
     let mut plan = Plan::new(then, &end);
-    hidden::select(&mut plan, hidden::Servers::New);
-    finished_work::keep(&mut plan, store, at)?;
-    locks::keep(&mut plan, store, at)?;
-    attachments::keep(&mut plan)?;
-    secrets::make_readable(&mut plan, &asked.secrets)?;
+    hidden::select(&mut plan, latest, hidden::Servers::New);
+    plan.keep_what_cannot_go_back(store, at, latest, &asked.secrets)?;
     if !asked.keep_workloads {
         workloads::remove(&mut plan)?;
     }
     plan.finish()
 }
 
+/// The same for an earlier moment of a surviving server's history.
+pub(super) fn from_own_past(
+    store: &Store,
+    at: u64,
+    keys: &SecretKeys,
+) -> Result<(Vec<Step>, Notes), ArchiveError> {
+    let end = store.view();
+    let mut plan = Plan::new(super::past::as_of(store, at)?, &end);
+    // Resources with a shorter retention stay as they are.
+    end.objects()
+        .filter(|it| end.retention.horizon_of(&it.key.resource) > at)
+        .for_each(|it| plan.put(it));
+    hidden::select(&mut plan, &end, hidden::Servers::Surviving);
+    plan.keep_what_cannot_go_back(store, at, &end, keys)?;
+    plan.finish()
+}
+
 /// The same for a surviving server's state. The moment is its end, so no stamp changes, and proposals can carry the changes.
 pub(crate) fn from_disk(end: &View) -> Result<(Vec<Change>, Notes), ArchiveError> {
     let mut plan = Plan::new(super::past::of_view(end), end);
-    hidden::select(&mut plan, hidden::Servers::Surviving);
+    hidden::select(&mut plan, end, hidden::Servers::Surviving);
     let (steps, notes) = plan.finish()?;
     let changes = steps.iter().map(|step| {
         let (Step::Put(object) | Step::Remove(object)) = step;
@@ -122,6 +141,19 @@ impl<'a> Plan<'a> {
             end,
             notes,
         }
+    }
+
+    fn keep_what_cannot_go_back(
+        &mut self,
+        store: &Store,
+        at: u64,
+        latest: &View,
+        keys: &SecretKeys,
+    ) -> Result<(), ArchiveError> {
+        finished_work::keep(self, store, at)?;
+        locks::keep(self, store, at)?;
+        attachments::keep(self)?;
+        secrets::make_readable(self, latest, keys)
     }
 
     fn finish(mut self) -> Result<(Vec<Step>, Notes), ArchiveError> {

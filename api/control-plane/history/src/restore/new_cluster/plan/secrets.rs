@@ -5,10 +5,14 @@ use crate::archive::ArchiveError;
 use crate::restore::new_cluster::failed;
 use crate::secret_keys::{SecretKeys, names};
 use apiserver::secrets::{SEALED, SECRETS};
+use eventstore::View;
 
 /// Takes the last version of each Secret whose past one cannot be decrypted, or else drops it.
-pub(super) fn make_readable(plan: &mut Plan, keys: &SecretKeys) -> Result<(), ArchiveError> {
-    let end = plan.end;
+pub(super) fn make_readable(
+    plan: &mut Plan,
+    end: &View,
+    keys: &SecretKeys,
+) -> Result<(), ArchiveError> {
     let (secrets, mut newer, mut missing) = (keys.secrets(end), Vec::new(), Vec::new());
     for key in keys
         .unreadable(&secrets, plan.list(SECRETS).iter())

@@ -3,12 +3,13 @@
 use super::goes_on;
 use crate::harness::{Server, cluster, lead, server};
 use eventstore_disk::backup::Merge;
-use history::archive::archiver::{ArchiveStatus, SharedStatus, run_every, status};
+use history::archive::archiver::run_every;
 use history::archive::chain::read_segment;
 use history::archive::opener::Opener;
-use history::archive::{Archive, ArchiveError, Chains, Contents, integrity};
+use history::archive::{
+    Archive, ArchiveError, ArchiveStatus, Chains, Contents, SharedStatus, status,
+};
 use object_store::memory::InMemory;
-use object_store::path::Path;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{ObjectStoreExt, PutPayload};
 use replica::Replica;
@@ -42,10 +43,7 @@ fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinH
 
 /// As `run`, but that it looks all the time whether something is missing.
 async fn keep_whole(replica: Replica, seen: SharedStatus, opener: Opener) {
-    let severed = AtomicBool::new(false);
-    let looked = integrity::run_every(OFTEN, OFTEN, &replica, opener.clone(), &severed);
-    let written = run_every(OFTEN, &replica, "memory:", &seen, opener, &severed, None);
-    tokio::join!(written, looked);
+    run_every(OFTEN, &replica, "memory:", &seen, opener, None).await;
 }
 
 fn leader(servers: &[Server]) -> Option<usize> {
@@ -73,11 +71,7 @@ async fn the_lag_is_told_while_nothing_comes_to_an_end() {
     let server = server().await;
     let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
     let store = Arc::new(store);
-    let archive = Archive {
-        url: "memory:".to_owned(),
-        store: store.clone(),
-        prefix: Path::default(),
-    };
+    let archive = Archive::in_store("memory:", store.clone());
     let seen = SharedStatus::default();
     let run = |opener| {
         let (replica, seen) = (server.replica().clone(), seen.clone());
@@ -207,7 +201,7 @@ async fn archived(server: &Server, revision: u64) -> ArchiveStatus {
 
 /// As where this cluster's disks were put back to an earlier state.
 #[tokio::test(flavor = "multi_thread")]
-async fn an_archive_that_is_ahead_of_history_is_told() {
+async fn an_archive_that_is_ahead_of_history_is_kept_beside_a_branch() {
     let server = server().await;
     let (archive, cluster) = (Archive::in_memory(), server.replica().view().cluster);
     let first = keeping(&server, &archive, &Arc::default());
@@ -222,18 +216,22 @@ async fn an_archive_that_is_ahead_of_history_is_told() {
     assert!(archive.put_new(&last.name, file.into()).await.unwrap());
 
     let keeping = keeping(&server, &archive, &Arc::default());
-    let fails = |stands: &ArchiveStatus| stands.failures > 1;
-    let stands = until(&server, server.archiving(), fails).await;
-    assert_eq!(stands.revision, None, "{stands:?}");
-    let (_, status) = server.get("/reckon/v1/status").await;
-    let said = status["warnings"][0].as_str().unwrap_or_default();
-    let expected =
-        "the last archived revision is unknown: the archive reaches revision 1099511627776,";
-    assert!(said.starts_with(expected), "{status}");
-    // The way out that it names.
-    let contents = archive.contents(cluster).await.unwrap();
-    let files = contents.segments.into_values();
-    archive.remove(files).await.unwrap();
+    let before = archive.contents(cluster).await.unwrap();
+    until(&server, server.archiving(), |it| {
+        it.branch.as_deref() == Some("1") && it.proof().is_ok()
+    })
+    .await;
+    assert_eq!(archive.contents(cluster).await.unwrap(), before);
+    let refusal = history::archive::select_cluster(&archive, None)
+        .await
+        .unwrap_err()
+        .to_string();
+    assert!(
+        refusal.contains("#branch=main")
+            && refusal.contains("revision 1099511627776")
+            && refusal.contains("#branch=1"),
+        "{refusal}"
+    );
     write(&server, "a").await;
     archived(&server, server.replica().view().revision).await;
     keeping.abort();

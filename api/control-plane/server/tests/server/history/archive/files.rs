@@ -231,6 +231,10 @@ struct Stopped {
 
 #[async_trait]
 impl Source for Stopped {
+    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+        self.of.end().await
+    }
+
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         self.of.cluster().await
     }

@@ -172,10 +172,7 @@ pub fn stopping(of: &Arc<InMemory>, changes: usize) -> (Archive, Arc<AtomicUsize
         cold: None,
         fails: Arc::default(),
     };
-    let archive = Archive {
-        store: Arc::new(store),
-        ..Archive::in_memory()
-    };
+    let archive = Archive::in_store("memory:///", Arc::new(store));
     (archive, listed)
 }
 
@@ -188,10 +185,7 @@ pub fn with_unstored_writes(unstored: Arc<Unstored>) -> Archive {
         cold: None,
         fails: Arc::default(),
     };
-    Archive {
-        store: Arc::new(store),
-        ..Archive::in_memory()
-    }
+    Archive::in_store("memory:///", Arc::new(store))
 }
 
 /// The same files, one of which a bucket's rule has moved to where nobody can read it at once.
@@ -204,10 +198,7 @@ pub fn with_cold(of: &Arc<InMemory>, file: Path) -> Archive {
         cold: Some(file),
         fails: Arc::default(),
     };
-    Archive {
-        store: Arc::new(store),
-        ..Archive::in_memory()
-    }
+    Archive::in_store("memory:///", Arc::new(store))
 }
 
 /// The same files, and how many reads of them are to fail.
@@ -221,10 +212,7 @@ pub fn failing(of: &Arc<InMemory>) -> (Archive, Arc<AtomicUsize>) {
         cold: None,
         fails: fails.clone(),
     };
-    let archive = Archive {
-        store: Arc::new(store),
-        ..Archive::in_memory()
-    };
+    let archive = Archive::in_store("memory:///", Arc::new(store));
     (archive, fails)
 }
 

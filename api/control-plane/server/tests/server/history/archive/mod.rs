@@ -5,10 +5,11 @@ mod chains;
 mod expire;
 mod files;
 mod fork;
-mod integrity;
+
 mod merge;
 mod new_base;
 mod new_cluster;
+mod proof;
 mod recovery;
 mod recovery_key;
 mod repair;
@@ -89,6 +90,10 @@ fn failed(error: ReadError) -> ArchiveError {
 
 #[async_trait]
 impl Source for Moving {
+    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+        Ok(self.server.replica().view().into())
+    }
+
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         Ok(self.server.replica().view().cluster)
     }
@@ -134,7 +139,15 @@ async fn a_base_is_of_one_moment_though_the_horizon_is_to_move() {
     let folder = tempfile::tempdir().unwrap();
     let archive = begun(&folder);
     let moving = Moving::of(server, 5);
-    let written = write(&archive, &moving, None, |_| {}).await.unwrap();
+    let first = write(&archive, &moving, None, |_| {}).await.unwrap();
+    assert_eq!(
+        moving.moves.load(Ordering::Relaxed),
+        1,
+        "a pass ends although writes go on"
+    );
+    let written = write(&archive, &moving, Some(&first), |_| {})
+        .await
+        .unwrap();
     let store = moving.server.replica().store().clone();
     assert_eq!(moving.pages.load(Ordering::Relaxed), 3);
     assert_eq!(moving.moves.load(Ordering::Relaxed), 0);
@@ -169,6 +182,8 @@ async fn restored(
         keep_workloads: false,
         full_history: false,
         secrets: Default::default(),
+        accepts_unreadable: true,
+        ..RestoreOptions::default()
     };
     let made = restore(archive, folder, &asked, |_, _| {}).await;
     let made = made.map_err(|error| error.to_string())?;

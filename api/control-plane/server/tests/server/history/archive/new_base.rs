@@ -61,6 +61,7 @@ async fn a_restore_reads_no_event_file_before_the_newest_base() {
         keep_workloads: false,
         full_history: true,
         secrets: Default::default(),
+        ..RestoreOptions::default()
     };
     let place = |name: &str| scene.folder.path().join(name);
     let full = restore(&scene.archive, &place("full"), &options, |_, _| {}).await;

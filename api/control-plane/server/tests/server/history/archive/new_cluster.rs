@@ -65,6 +65,7 @@ async fn a_server_begins_alone_on_what_is_whole() {
         keep_workloads: false,
         full_history: false,
         secrets: Default::default(),
+        ..RestoreOptions::default()
     };
     let marker = RefCell::new(Vec::new());
     let told = |_, _| *marker.borrow_mut() = fs::read(place("whole/restored")).unwrap();
@@ -275,6 +276,7 @@ async fn kept_nodes_that_had_agents_get_open_sessions() {
             keep_workloads,
             full_history: false,
             secrets: Default::default(),
+            ..RestoreOptions::default()
         };
         let place = folder.path().join(keep_workloads.to_string());
         restore(&archive, &place, &options, |_, _| {})

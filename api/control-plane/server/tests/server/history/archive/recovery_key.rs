@@ -160,6 +160,10 @@ impl Scene {
 
 #[async_trait]
 impl Source for Scene {
+    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+        Ok(self.servers[0].replica().view().into())
+    }
+
     async fn cluster(&self) -> Result<Uuid, ArchiveError> {
         Ok(self.id())
     }

@@ -163,10 +163,7 @@ async fn a_damaged_file_in_the_way() {
 async fn an_old_file_that_cannot_be_read() {
     let mut scene = Scene::begin().await;
     let store = Arc::new(InMemory::new());
-    scene.archive = Archive {
-        store: store.clone(),
-        ..Archive::in_memory()
-    };
+    scene.archive = Archive::in_store("memory:///", store.clone());
     for number in 0..4 {
         scene.write(&number.to_string()).await;
         scene.archive().await;

@@ -83,9 +83,14 @@ fn recovery(survey: &Survey) -> Row {
             format!("the archive is {lag_s} s behind, so a recovery would lose the latest writes"),
             "read the leader's log, and check the connection to the archive",
         ),
-        (Some(time), _) if recovery.recoverable => {
-            Check::Recovery.ok(format!("the cluster is recoverable up to {time}"))
-        }
+        (Some(time), _) if recovery.recoverable => match &recovery.proof {
+            Some(proof) => {
+                Check::Recovery.ok(format!("the cluster is recoverable up to {time}: {proof}"))
+            }
+            None => Check::Recovery.skipped(
+                "servers before 0.4 do not read the archive back; run 'reckon backup verify'",
+            ),
+        },
         (_, reason) => split(
             Check::Recovery,
             &format!(

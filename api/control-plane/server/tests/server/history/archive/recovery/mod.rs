@@ -154,6 +154,7 @@ impl History {
             keep_workloads,
             full_history: false,
             secrets: self.keys.clone(),
+            ..RestoreOptions::default()
         };
         let restored = restore(&archive, folder.path(), &options, |_, _| {})
             .await

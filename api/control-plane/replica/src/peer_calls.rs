@@ -3,17 +3,18 @@
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::join_all;
-use replica::Replica;
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
+
+use crate::Replica;
 
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Weak, because Raft's node keeps the handler, and the owner keeps the node.
 struct Calls<T>(Weak<T>, fn(&T, &[u8]) -> Bytes);
 
-pub(crate) fn serve_peers<T: Send + Sync + 'static>(
+pub fn serve_peers<T: Send + Sync + 'static>(
     replica: &Replica,
     method: &str,
     owner: &Arc<T>,
@@ -44,7 +45,7 @@ impl<T: Send + Sync + 'static> Handler for Calls<T> {
 }
 
 /// The answers of the other members that give one, with their names.
-pub(crate) async fn ask_peers(
+pub async fn ask_peers(
     replica: &Replica,
     method: &'static str,
     body: Bytes,

@@ -1,46 +1,35 @@
-//! Gives each request to S3 a time limit that grows with its body, so that a large file gets through a slow link.
+//! Gives each request to an object store, and each response, a time limit that grows with its body, so that a large file gets through a slow link.
 //!
 //! A multipart upload would not do that: its parts have at least 5 MiB, and object_store cannot complete one conditionally.
 
 use async_trait::async_trait;
 use object_store::ClientOptions;
-use object_store::aws::AmazonS3Builder;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
 use std::time::Duration;
+use tokio::time::timeout;
 
 /// object_store's limit for every request.
 const BASE_S: usize = 30;
 const MIN_BYTES_PER_S: usize = 16 << 10;
-
-/// A limit that the user has set stays as it is.
-pub(super) fn by_size(s3: AmazonS3Builder) -> AmazonS3Builder {
-    match std::env::var_os("AWS_TIMEOUT") {
-        Some(_) => s3,
-        None => s3.with_http_connector(Connector),
-    }
-}
+/// A listing has no declared length.
+const UNKNOWN_LENGTH: usize = 1 << 20;
 
 #[derive(Debug)]
-struct Connector;
+pub(super) struct Connector;
 
 impl HttpConnector for Connector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let inner = ReqwestConnector::default();
-        Ok(HttpClient::new(Service {
-            usual: inner.connect(options)?,
-            uploads: inner.connect(&options.clone().with_timeout(limit(64 << 20)))?,
-        }))
+        let inner =
+            ReqwestConnector::default().connect(&options.clone().with_timeout_disabled())?;
+        Ok(HttpClient::new(Service(inner)))
     }
 }
 
 #[derive(Debug)]
-struct Service {
-    usual: HttpClient,
-    uploads: HttpClient,
-}
+struct Service(HttpClient);
 
 fn limit(bytes: usize) -> Duration {
     Duration::from_secs((BASE_S + bytes / MIN_BYTES_PER_S) as u64)
@@ -50,11 +39,19 @@ fn limit(bytes: usize) -> Duration {
 impl HttpService for Service {
     async fn call(&self, request: HttpRequest) -> Result<HttpResponse, HttpError> {
         let bytes = request.body().content_length();
-        if bytes < MIN_BYTES_PER_S {
-            return self.usual.execute(request).await;
-        }
-        let answer = tokio::time::timeout(limit(bytes), self.uploads.execute(request)).await;
-        answer.map_err(|elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed))?
+        let late = |elapsed| HttpError::new(HttpErrorKind::Timeout, elapsed);
+        let (head, body) = timeout(limit(bytes), self.0.execute(request))
+            .await
+            .map_err(late)??
+            .into_parts();
+        let length = head
+            .headers
+            .get("content-length")
+            .and_then(|it| it.to_str().ok()?.parse().ok());
+        let body = timeout(limit(length.unwrap_or(UNKNOWN_LENGTH)), body.bytes())
+            .await
+            .map_err(late)??;
+        Ok(HttpResponse::from_parts(head, body.into()))
     }
 }
 

@@ -1,0 +1,81 @@
+//! The credentials of `AWS_PROFILE`. The AWS CLI resolves them, because a profile may name keys, a role, a process or an SSO session.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use async_trait::async_trait;
+use object_store::CredentialProvider;
+use object_store::aws::AwsCredential;
+use serde::Deserialize;
+use tokio::process::Command;
+use tokio::sync::Mutex;
+use tokio::time::{Instant, timeout};
+
+/// The CLI renews credentials at least ten minutes before they expire.
+const REUSE: Duration = Duration::from_secs(300);
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A server opens its archive again for each pass.
+static CACHED: Mutex<Option<(Instant, Arc<AwsCredential>)>> = Mutex::const_new(None);
+
+/// The path of the CLI.
+#[derive(Debug)]
+pub(super) struct Profile(PathBuf);
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Exported {
+    access_key_id: String,
+    secret_access_key: String,
+    session_token: Option<String>,
+}
+
+impl Profile {
+    pub fn find() -> Option<Self> {
+        std::env::split_paths(&std::env::var_os("PATH")?)
+            .map(|folder| folder.join("aws"))
+            .find(|it| it.is_file())
+            .map(Self)
+    }
+
+    async fn export(&self) -> Result<Exported, Box<dyn std::error::Error + Send + Sync>> {
+        let mut command = Command::new(&self.0);
+        command
+            .args(["configure", "export-credentials", "--format", "process"])
+            .kill_on_drop(true);
+        let output = timeout(TIMEOUT, command.output()).await??;
+        match output.status.success() {
+            true => Ok(serde_json::from_slice(&output.stdout)?),
+            false => Err(String::from_utf8_lossy(&output.stderr).trim().into()),
+        }
+    }
+}
+
+#[async_trait]
+impl CredentialProvider for Profile {
+    type Credential = AwsCredential;
+
+    async fn get_credential(&self) -> object_store::Result<Arc<AwsCredential>> {
+        let mut cached = CACHED.lock().await;
+        if let Some((_, credential)) = cached.as_ref().filter(|(at, _)| at.elapsed() < REUSE) {
+            return Ok(credential.clone());
+        }
+        let exported = self
+            .export()
+            .await
+            .map_err(|source| object_store::Error::Generic {
+                store: "AWS_PROFILE",
+                source,
+            })?;
+        let credential = AwsCredential {
+            key_id: exported.access_key_id,
+            secret_key: exported.secret_access_key,
+            token: exported.session_token,
+        };
+        Ok(cached
+            .insert((Instant::now(), Arc::new(credential)))
+            .1
+            .clone())
+    }
+}

@@ -1,0 +1,144 @@
+//! The health of a server's controllers, and the transfer of leadership to a server whose controllers are healthier.
+
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::Bytes;
+use eventstore::Key;
+use seams::{NetworkError, Peer, RefusalCode};
+use serde::{Deserialize, Serialize};
+
+use crate::Replica;
+use crate::peer_calls::serve_peers;
+
+/// Returns an optional [`Fault`] as JSON.
+const METHOD: &str = "controllers";
+const RPC_TIMEOUT: Duration = Duration::from_secs(2);
+const HANDOVER_INTERVAL: Duration = Duration::from_secs(3);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fault {
+    pub kind: FaultKind,
+    /// The object that was being decided or folded, if that is known.
+    pub object: Option<Key>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum FaultKind {
+    /// A thread hangs, and the controllers go on in another.
+    Hung,
+    /// Too many threads hang.
+    Exhausted,
+    Panicked,
+    /// `--no-controllers`
+    Disabled,
+}
+
+impl Fault {
+    pub fn stops_controllers(&self) -> bool {
+        self.kind != FaultKind::Hung
+    }
+
+    /// With the remedy.
+    pub fn describe(&self, server: &str) -> String {
+        let on = self
+            .object
+            .as_ref()
+            .map_or(String::new(), |key| format!(" on {key}"));
+        match self.kind {
+            FaultKind::Hung => format!(
+                "a controller of {server} hangs{on}, and the others go on. Restart {server} to free the thread"
+            ),
+            FaultKind::Exhausted => format!(
+                "the controllers of {server} have stopped, because they hung repeatedly. Restart {server}"
+            ),
+            FaultKind::Panicked => format!(
+                "the controllers of {server} have stopped after a panic{on}. Edit or delete the object that its log names; they restart by themselves"
+            ),
+            FaultKind::Disabled => format!(
+                "the controllers of {server} are turned off. Restart it without --no-controllers"
+            ),
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Health(Mutex<Option<Fault>>);
+
+impl Health {
+    pub fn fault(&self) -> Option<Fault> {
+        self.0
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+            .clone()
+    }
+
+    pub fn set(&self, fault: Option<Fault>) {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = fault;
+    }
+}
+
+/// The leader's name and fault. None also if no leader answers.
+pub async fn leader_fault(replica: &Replica) -> Option<(String, Fault)> {
+    let (_, leader) = replica.node().term_and_leader()?;
+    let fault = match leader.id == replica.node().id() {
+        true => replica.controllers().fault(),
+        false => ask(replica, &leader).await?,
+    };
+    Some((leader.name, fault?))
+}
+
+/// None: no answer.
+async fn ask(replica: &Replica, peer: &Peer) -> Option<Option<Fault>> {
+    match replica
+        .node()
+        .call(peer, METHOD, Bytes::new(), RPC_TIMEOUT)
+        .await
+    {
+        Ok(json) => serde_json::from_slice(&json).ok(),
+        // An earlier release exits when its controllers fail.
+        Err(NetworkError::Refused {
+            code: RefusalCode::UnknownMethod,
+            ..
+        }) => Some(None),
+        Err(_) => None,
+    }
+}
+
+/// Never returns.
+pub async fn run(replica: Replica) {
+    let health: &Arc<Health> = replica.controllers();
+    serve_peers(&replica, METHOD, health, |health, _| {
+        serde_json::to_vec(&health.fault())
+            .unwrap_or_default()
+            .into()
+    });
+    let severity = |fault: Option<Fault>| fault.map(|it| it.stops_controllers());
+    loop {
+        tokio::time::sleep(HANDOVER_INTERVAL).await;
+        let (own, status) = (severity(health.fault()), replica.node().status());
+        if own.is_none() || !status.leads() {
+            continue;
+        }
+        for member in &status.members {
+            let peer = &member.peer;
+            if member.voter
+                && peer.id != status.id
+                && ask(&replica, peer)
+                    .await
+                    .is_some_and(|theirs| severity(theirs) < own)
+                && replica
+                    .node()
+                    .transfer_leadership(Some(peer.id))
+                    .await
+                    .is_ok()
+            {
+                tracing::warn!(
+                    to = peer.name,
+                    "transferred leadership to a server with healthier controllers"
+                );
+                break;
+            }
+        }
+    }
+}

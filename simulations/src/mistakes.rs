@@ -1,0 +1,297 @@
+//! Operators' mistakes: a disk that is rolled back, cloned machines, a slow or damaged archive, and old servers that return after a recovery.
+
+mod proved;
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::TryStreamExt;
+use history::archive::Archive;
+use object_store::memory::InMemory;
+use object_store::throttle::{ThrottleConfig, ThrottledStore};
+use object_store::{ObjectStore, ObjectStoreExt};
+use raft::Offline;
+use tokio::time::{Instant, sleep};
+
+use crate::FaultCounts;
+use crate::cluster::SimCluster;
+use crate::fakes::{SimDisks, SimRng};
+use crate::faults::Faults;
+use crate::invariants::Violation;
+
+const URL: &str = "memory:///";
+/// The chance of a mistake in each step, in parts per million.
+const MISTAKE_PPM: u64 = 20_000;
+const RECOVER_EVERY_STEPS: u64 = 100;
+/// The rotation reads every file of a run within this many minutes.
+const REPAIR_MINUTES: u64 = 30;
+const SECOND: Duration = Duration::from_secs(1);
+
+pub struct Mistakes {
+    rng: SimRng,
+    files: Arc<InMemory>,
+    store: Arc<ThrottledStore<Arc<dyn ObjectStore>>>,
+    /// No recovery has succeeded since a file was damaged.
+    is_damaged: bool,
+    /// A server's index, and an old image of its disk.
+    image: Option<(usize, SimDisks)>,
+    clone: Option<(SimCluster, Instant)>,
+    pub counts: FaultCounts,
+}
+
+impl Mistakes {
+    /// Gives the cluster, which has not started, its archive.
+    pub fn new(rng: SimRng, cluster: &mut SimCluster) -> Self {
+        let files = Arc::new(InMemory::new());
+        let store = Arc::new(ThrottledStore::new(
+            files.clone() as Arc<dyn ObjectStore>,
+            ThrottleConfig::default(),
+        ));
+        cluster.archive = Some(Archive::in_store(URL, store.clone()));
+        Self {
+            rng,
+            files,
+            store,
+            is_damaged: false,
+            image: None,
+            clone: None,
+            counts: FaultCounts::default(),
+        }
+    }
+
+    pub async fn step(
+        &mut self,
+        step: u64,
+        cluster: &mut SimCluster,
+        faults: &mut Faults,
+    ) -> Result<(), Violation> {
+        if self
+            .clone
+            .as_ref()
+            .is_some_and(|(_, until)| *until <= Instant::now())
+        {
+            self.stop_clone();
+        }
+        if step % RECOVER_EVERY_STEPS == RECOVER_EVERY_STEPS - 1 {
+            self.recover(cluster, "spare").await?;
+        }
+        if !self.rng.happens(MISTAKE_PPM) {
+            return Ok(());
+        }
+        match self.rng.below(8) {
+            0 => self.start_clone(cluster).await,
+            1 => self
+                .damage_archive()
+                .await
+                .map_err(|error| proved::violation(error.to_string()))?,
+            2 | 3 => self.set_latency(self.rng.one_of(&[0, 0, 150, 1_500])),
+            _ => self.roll_back(cluster, faults).await?,
+        }
+        Ok(())
+    }
+
+    pub fn heal(&mut self) {
+        self.stop_clone();
+        self.set_latency(0);
+    }
+
+    fn set_latency(&mut self, ms: u64) {
+        tracing::info!(ms, "setting the archive's latency");
+        self.counts.archives_slowed += u64::from(ms > 0);
+        let wait = Duration::from_millis(ms);
+        self.store.config_mut(|it| {
+            (
+                it.wait_put_per_call,
+                it.wait_get_per_call,
+                it.wait_list_per_call,
+            ) = (wait, wait, wait)
+        });
+    }
+
+    async fn damage_archive(&mut self) -> object_store::Result<()> {
+        let files: Vec<_> = self.files.list(None).try_collect().await?;
+        let Some(file) = self.rng.pick(&files).map(|it| &it.location) else {
+            return Ok(());
+        };
+        tracing::info!(%file, "damaging the archive");
+        self.is_damaged = true;
+        self.counts.archives_damaged += 1;
+        if self.rng.below(2) == 0 {
+            return self.files.delete(file).await;
+        }
+        let mut bytes = self.files.get(file).await?.bytes().await?.to_vec();
+        let at = self.rng.below(bytes.len() as u64) as usize;
+        bytes[at] ^= 1;
+        self.files.put(file, bytes.into()).await.map(drop)
+    }
+
+    async fn start_clone(&mut self, cluster: &SimCluster) {
+        // Below that level, nothing keeps a copy out of the archive.
+        if self.clone.is_some() || !is_upgraded(cluster) {
+            return;
+        }
+        tracing::info!("cloning all machines");
+        let mut clone = cluster.clone_machines(self.rng.below(u64::MAX));
+        for index in 0..clone.servers.len() {
+            clone.start_with_retries(index).await;
+        }
+        self.counts.clones += 1;
+        self.clone = Some((
+            clone,
+            Instant::now() + SECOND * self.rng.between(10, 60) as u32,
+        ));
+    }
+
+    fn stop_clone(&mut self) {
+        if let Some((mut clone, _)) = self.clone.take() {
+            (0..clone.servers.len()).for_each(|index| clone.crash(index));
+        }
+    }
+
+    /// Takes an image of a disk, or goes back to it. No protocol survives a rollback that no peer sees, so the other faults pause.
+    async fn roll_back(
+        &mut self,
+        cluster: &mut SimCluster,
+        faults: &mut Faults,
+    ) -> Result<(), Violation> {
+        let Some((index, image)) = self.image.take() else {
+            let (alive, image) = (
+                Vec::from_iter(cluster.alive().map(|(index, ..)| index)),
+                SimDisks::new(self.rng.clone()),
+            );
+            self.image = self
+                .rng
+                .pick(&alive)
+                .map(|index| (*index, image))
+                .inspect(|(index, image)| image.copy_from(&cluster.servers[*index].disks));
+            return Ok(());
+        };
+        if cluster.members().count() < 3 || faults.has_lasting() || !is_upgraded(cluster) {
+            return Ok(());
+        }
+        faults.heal_all_but_lasting(cluster).await;
+        let status = |cluster: &SimCluster| {
+            Some(
+                cluster.servers[index]
+                    .parts
+                    .as_ref()?
+                    .replica
+                    .node()
+                    .status(),
+            )
+        };
+        let Some(before) = status(cluster)
+            .filter(|it| it.members.iter().filter(|member| member.voter).count() >= 3)
+        else {
+            return Ok(());
+        };
+        sleep(3 * SECOND).await;
+        let name = cluster.servers[index].name.clone();
+        tracing::info!(server = name, "rolling a disk back");
+        cluster.crash(index);
+        cluster.servers[index].disks.copy_from(&image);
+        cluster.start_with_retries(index).await;
+        self.counts.disks_rolled_back += 1;
+        sleep(8 * SECOND).await;
+        let has_lost_entries =
+            Offline::open_read_only(image.directory()).is_ok_and(|log| log.last() < before.applied);
+        let is_noticed = cluster.servers[index]
+            .parts
+            .as_ref()
+            .is_some_and(|it| it.replica.node().rollback().is_some());
+        match has_lost_entries && !is_noticed {
+            true => Err(Violation::new(
+                "a rollback is noticed",
+                format!("{name} had applied {:?}", before.applied),
+            )),
+            false => Ok(()),
+        }
+    }
+
+    /// The proved revision, and a stopped server that is recovered to it.
+    async fn recover(
+        &mut self,
+        cluster: &SimCluster,
+        name: &str,
+    ) -> Result<Option<(u64, SimCluster)>, Violation> {
+        let spare = cluster.spare_machine(self.rng.below(u64::MAX), name);
+        let archive = Archive::in_store(URL, Arc::new(self.files.fork()));
+        match proved::recover(cluster, &archive, &spare.servers[0], &self.rng).await {
+            None => Ok(None),
+            Some(Err(violation)) if self.is_damaged => {
+                tracing::info!(%violation, "the archive is still damaged");
+                Ok(None)
+            }
+            Some(recovered) => {
+                self.is_damaged = false;
+                self.counts.proofs_recovered += 1;
+                Ok(Some((recovered?, spare)))
+            }
+        }
+    }
+
+    /// The archive must heal. All servers then lose power, the cluster is recovered, and the old servers boot.
+    pub async fn end(&mut self, cluster: &mut SimCluster, revision: u64) -> Result<(), Violation> {
+        let name = if self.rng.below(2) == 0 {
+            "spare".to_owned()
+        } else {
+            cluster.names().swap_remove(0)
+        };
+        for _ in 0..REPAIR_MINUTES {
+            if let Some((_, successor)) = self
+                .recover(cluster, &name)
+                .await?
+                .filter(|(proved, _)| *proved >= revision)
+            {
+                return self.return_old_servers(cluster, successor).await;
+            }
+            sleep(60 * SECOND).await;
+        }
+        let statuses = cluster
+            .alive()
+            .filter_map(|(.., it)| history::archive::status(&it.replica, &it.archiving));
+        let reasons = Vec::from_iter(statuses.map(|it| (it.proof(), it.error)));
+        Err(proved::violation(format!(
+            "revision {revision} is not recoverable {REPAIR_MINUTES} minutes after the faults: {reasons:?}"
+        )))
+    }
+
+    async fn return_old_servers(
+        &mut self,
+        cluster: &mut SimCluster,
+        mut successor: SimCluster,
+    ) -> Result<(), Violation> {
+        let mut old = Vec::from_iter(cluster.members().map(|(index, _)| index));
+        old.iter().for_each(|index| cluster.crash(*index));
+        old.retain(|index| cluster.servers[*index].name != successor.servers[0].name);
+        successor.start_with_retries(0).await;
+        sleep(30 * SECOND).await;
+        cluster.is_local = false;
+        // The second time, the successor is down.
+        for _ in 0..2 {
+            for index in &old {
+                cluster.crash(*index);
+                cluster.start_with_retries(*index).await;
+            }
+            sleep(15 * SECOND).await;
+            if let Some(index) = cluster.leader() {
+                return Err(Violation::new(
+                    "old servers stay out",
+                    format!(
+                        "{} leads after its cluster was recovered",
+                        cluster.servers[index].name
+                    ),
+                ));
+            }
+            successor.crash(0);
+        }
+        self.counts.old_servers += old.len() as u64;
+        Ok(())
+    }
+}
+
+fn is_upgraded(cluster: &SimCluster) -> bool {
+    cluster
+        .alive()
+        .any(|(.., parts)| parts.replica.view().level >= eventstore::VERSION_OWNERSHIP)
+}
