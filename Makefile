@@ -90,7 +90,7 @@ help:
 	@echo "make bench-mirror      measure a mirror of 10,000 pods at 100 changes a second"
 	@echo "make bench-console     measure the console, why and plan with 10,000 pods and 1,000,000 events"
 	@echo "make bench-node        measure how fast pods start and what the agent costs, beside the kubelet"
-	@echo "make bench-recovery    measure the recovery of 100,000 objects, and an undo"
+	@echo "make bench-recovery    measure the recovery of 100,000 objects, an undo, and the age and cost of the recovery point"
 	@echo "make bench-failover    measure how long the virtual IP is away after a leader fails"
 	@echo "make bench-isolation   measure how much one team's costliest input slows another"
 	@echo "make bench-growth      measure what a year of routine writes costs on disk and in the archive (ARGS='--hours 6': shorter)"
@@ -113,7 +113,7 @@ check-tiers:
 	@$(WITH_ROCKSDB) .ci/tiers
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy
+	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob
 	@$(WITH_ROCKSDB) cargo check --locked --package reckon
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks

@@ -30,6 +30,7 @@ mod disk_full;
 mod disk_stalled;
 mod doctor;
 mod dual_stack;
+mod durability;
 mod ecosystem;
 mod eviction;
 mod faults;

@@ -1,0 +1,13 @@
+//! Operators' mistakes and common faults, on real servers that each have a machine.
+
+mod addresses;
+mod archive;
+mod bucket;
+mod controllers;
+mod lab;
+mod object_stores;
+mod oracle;
+mod read_memory;
+mod rollback;
+mod second_cluster;
+mod size_bound;
