@@ -82,12 +82,15 @@ fn the_last_disk_goes_on_and_grows_back_to_three() {
     assert_eq!(made["before"], seen);
     check_missing(&made, &names);
     let after = inspect();
-    // Two entries more, of a term of their own, say who the members are, and which revisions are passed over.
+    // Three more entries, in a new term, record the members, the skipped revisions and the predecessor.
     let next = |field: &str, more: u64| seen[field].as_u64().map(|before| before + more);
     assert_eq!(after["term"].as_u64(), next("term", 1));
     assert_eq!(after["lastTerm"], after["term"]);
-    assert_eq!(after["lastIndex"].as_u64(), next("lastIndex", 2));
-    assert_eq!(after["whole"]["revision"], made["goesOnAbove"]);
+    assert_eq!(after["lastIndex"].as_u64(), next("lastIndex", 3));
+    assert_eq!(
+        after["whole"]["revision"],
+        made["goesOnAbove"].as_u64().unwrap() + 1
+    );
     assert_eq!(after["members"].as_array().unwrap().len(), 1);
 
     let _alone = Process::start_first(&cluster, number, &last);

@@ -106,7 +106,7 @@ fn a_stale_read_is_caught() {
 #[test]
 #[ignore = "system"]
 fn a_rejection_from_stale_state_is_caught() {
-    check_after(150, InjectedBug::HastyRefusal, 17, "linearizable");
+    check_after(150, InjectedBug::HastyRefusal, 21, "linearizable");
 }
 
 #[test]

@@ -59,7 +59,9 @@ fn the_bundle_has_no_secret_value_key_or_token() {
     write(&site, "planted.log", &log);
 
     let flags = "--server-data-dir server-1 --log server-1.log --log planted.log --bundle";
-    let line = format!("{flags} support.tar.gz {}", admin_of(1));
+    Report::of(&site, &format!("{flags} default.tar.gz {}", admin_of(1)));
+    assert!(!unpack(&site, "default.tar.gz")[1].contains("the probe printed"));
+    let line = format!("{flags} support.tar.gz --event-messages {}", admin_of(1));
     assert!(Report::of(&site, &line).has("finding recovery:"));
     let mode = fs::metadata(site.path("support.tar.gz"))
         .unwrap()

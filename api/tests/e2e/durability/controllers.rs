@@ -9,7 +9,7 @@ fn with_injection(servers: u8) -> Lab {
 }
 
 fn append_undecodable_entry(lab: &Lab) {
-    let directory = raft_storage::FileDirectory::open(&lab.hosts.path("s1/data")).unwrap();
+    let directory = raft_storage::FileDirectory::open(lab.hosts.path("s1/data")).unwrap();
     let database = replica::current_database(&directory).unwrap();
     let (state, membership) =
         eventstore_disk::Store::read_state(&directory, &database, &Default::default()).unwrap();

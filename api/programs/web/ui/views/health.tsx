@@ -33,8 +33,7 @@ function useBands(range: Range) {
   const search = { namespace: useParams().ns, from: since, to: isLive ? "" : until };
   return useInfiniteQuery({
     queryKey: ["health", search],
-    queryFn: ({ signal, pageParam }) =>
-      json<HealthPage>(withQuery("/reckon/v1/health", { ...search, ...pageParam }), { signal }),
+    queryFn: ({ signal, pageParam }) => json<HealthPage>(withQuery("/reckon/v1/health", { ...search, ...pageParam }), { signal }),
     initialPageParam: { skip: 0, continue: "" },
     getNextPageParam: (page) => (page.next ? { skip: page.next, continue: page.continue ?? "" } : undefined),
     enabled: range.isKnown,

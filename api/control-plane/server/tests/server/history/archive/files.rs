@@ -169,25 +169,20 @@ async fn what_is_behind_a_missing_or_damaged_file() {
         scene
             .refuses(Some("99999999"), &["Restorable ranges: revisions 1 to"])
             .await;
-        // Only what is read tells that of a file whose head is right.
-        if scene.chains().await.all[0].last() < head.first {
-            scene
-                .refuses(None, &["Choose an earlier revision or time with --at"])
-                .await;
-            scene
-                .refuses(Some(&behind), &["does not have revision"])
-                .await;
-            let (made, store) = scene.restored(Some(&before)).await.unwrap();
-            assert_eq!(made.at.to_string(), before);
-            assert_eq!(made.before_revision, head.first - 1);
-            assert_eq!(made.archive_revision, scene.written[0]);
-            assert!(made.revision > scene.written[0]);
-            store.verify(1..=u64::MAX, |_| {}).unwrap();
-        } else {
-            scene
-                .refuses(Some(&before), &[&*file.name.to_string(), "checksum"])
-                .await;
-        }
+
+        scene
+            .refuses(None, &["Choose an earlier revision or time with --at"])
+            .await;
+        scene
+            .refuses(Some(&behind), &["does not have revision"])
+            .await;
+        let (made, store) = scene.restored(Some(&before)).await.unwrap();
+        assert_eq!(made.at.to_string(), before);
+        assert_eq!(made.before_revision, head.first - 1);
+        assert_eq!(made.archive_revision, scene.written[0]);
+        assert!(made.revision > scene.written[0]);
+        store.verify(1..=u64::MAX, |_| {}).unwrap();
+        assert_eq!(made.notes.unreadable.len(), 1);
         let behind = found.iter().any(|wrong| wrong.contains(lost));
         assert!(behind || said != missing, "{found:?}");
         fs::write(&path, &good).unwrap();
