@@ -126,9 +126,10 @@ impl Checked {
         }
     }
 
-    /// When the file was last read whole.
+    /// When the file was last read whole, and was sound.
     pub fn read_at(&self, file: &StoredFile) -> Option<Instant> {
-        self.get(file).read_whole
+        let known = self.get(file);
+        known.read_whole.filter(|_| !known.is_damaged)
     }
 
     /// Forgets the files that are gone, which bounds the memory by the archive's listing.
