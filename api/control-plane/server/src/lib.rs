@@ -31,4 +31,4 @@ pub use server::{STACK_BYTES, run};
 /// Of every process that a server runs in, simulated ones too.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-pub use virtual_ip::occupant::is_answered;
+pub use virtual_ip::occupant::is_in_use;

@@ -16,8 +16,11 @@ fn an_empty_disk_neither_founds_a_cluster_at_the_virtual_ip_nor_takes_it() {
     let mut lab = Lab::new(3, &format!("{ARCHIVE} --virtual-ip {VIRTUAL_IP}")).form(3);
     lab.write(1, "app", 5);
     lab.kill(1);
-    lab.eventually("kubectl --request-timeout=3s get configmaps", "app-4");
     lab.sh("rm -r s1/data");
+    // During the failover, and after it.
+    lab.start(1);
+    lab.wait_for_exit(1, "already answers at the virtual IP");
+    lab.eventually("kubectl --request-timeout=3s get configmaps", "app-4");
     lab.start(1);
     lab.wait_for_exit(1, "already answers at the virtual IP");
 

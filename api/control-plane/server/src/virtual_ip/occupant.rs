@@ -17,9 +17,24 @@ const INTERVAL: Duration = Duration::from_secs(2);
 const TIMEOUT: Duration = Duration::from_millis(500);
 /// How long an answer counts.
 const LIFETIME: Duration = Duration::from_secs(10);
+/// How long the kernel may keep a killed holder's address: its lifetime, and the rounding of the kernel's timer.
+const STALE_ADDRESS: Duration = Duration::from_secs(4);
+/// Enough for an election and its repetition.
+const ELECTION_TIMEOUTS: u32 = 4;
 
-/// Whether any server accepts a connection there.
-pub async fn is_answered(address: SocketAddr) -> bool {
+/// Whether a server accepts a connection there within the time that a failover takes. This host may have held the address a moment ago.
+pub async fn is_in_use(address: SocketAddr, election_timeout: Duration) -> bool {
+    let deadline = Instant::now() + STALE_ADDRESS + election_timeout * ELECTION_TIMEOUTS;
+    while !is_answered(address).await {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(TIMEOUT).await;
+    }
+    true
+}
+
+async fn is_answered(address: SocketAddr) -> bool {
     matches!(
         timeout(TIMEOUT, TcpStream::connect(address)).await,
         Ok(Ok(_))

@@ -1,6 +1,7 @@
 //! A server's name, address and id when it is started with `--init` or `--join`: remembered, newly founded, or granted by the cluster.
 
 use std::net::{SocketAddr, TcpListener};
+use std::time::Duration;
 use std::time::SystemTime;
 
 use anyhow::{Context, Result, bail};
@@ -24,7 +25,11 @@ const RESTORE_MARKER: &str = "restored";
 pub async fn check_virtual_ip_is_free(args: &Args) -> Result<()> {
     let is_new = !args.data_dir.join(RAFT_IDENTITY).exists() && !args.ignore_other_cluster;
     if let Some(ip) = args.virtual_ip.given().filter(|_| is_new)
-        && server::is_answered((ip, args.port()).into()).await
+        && server::is_in_use(
+            (ip, args.port()).into(),
+            Duration::from_millis(args.tunables.election_timeout),
+        )
+        .await
     {
         bail!(
             "a cluster already answers at the virtual IP {ip}, and --init would start another in {}. If that disk is not mounted, mount it. If it was \
