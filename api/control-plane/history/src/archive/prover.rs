@@ -205,7 +205,7 @@ impl<'a> Prover<'a> {
             };
             if (head.cluster, head.first, head.before)
                 != (self.cluster, proof.revision + 1, self.digest)
-                || !self.is_own(head.last, head.digest).await?
+                || self.is_own(head.last, head.digest).await? != Some(true)
             {
                 return Ok(false);
             }
@@ -219,7 +219,8 @@ impl<'a> Prover<'a> {
         Ok(true)
     }
 
-    async fn is_own(&self, revision: u64, digest: Digest) -> Result<bool, ArchiveError> {
+    /// None: this server has pruned the revision.
+    async fn is_own(&self, revision: u64, digest: Digest) -> Result<Option<bool>, ArchiveError> {
         let failed = |error: &dyn std::fmt::Display| {
             ArchiveError::Source(format!(
                 "failed to compare the archive with this server's history: {error}"
@@ -230,9 +231,8 @@ impl<'a> Prover<'a> {
             .await
             .map_err(|it| failed(&it))?;
         match self.replica.store().recorded_at(revision) {
-            Ok(event) => Ok(event.is_some_and(|it| it.digest == digest)),
-            // The digests are chained, so the next comparison covers this revision.
-            Err(ReadError::Compacted { .. }) => Ok(true),
+            Ok(event) => Ok(Some(event.is_some_and(|it| it.digest == digest))),
+            Err(ReadError::Compacted { .. }) => Ok(None),
             Err(error) => Err(failed(&error)),
         }
     }
@@ -277,7 +277,10 @@ impl<'a> Prover<'a> {
                 ))
             }));
         };
-        if !self.is_own(chain.last(), chain.digest()).await? {
+        let Some(is_own) = self.is_own(chain.last(), chain.digest()).await? else {
+            return Ok(Finding::default());
+        };
+        if !is_own {
             return broken(because(format!(
                 "it has another history at revision {}",
                 chain.last()

@@ -72,8 +72,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         client: &client,
         progress: &progress,
     };
-    let archive = branch_to_continue(&archive, &source).await?;
-    let url = archive.url();
+    let (archive, is_read_back) = branch_to_continue(&archive, &source).await?;
     let start = OnceLock::new();
     let told = |written: &Written| {
         let start = *start.get_or_init(|| written.revision);
@@ -112,6 +111,21 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             None
         }
     };
+    warn(&written);
+    if let Err(error) = merged {
+        output::eprint_line(&format!(
+            "warning: the backup succeeded, but its small files could not be merged: {error}"
+        ));
+    }
+    if let Some((ca, passphrase)) = &ca {
+        let saved = authority::save(&archive, written.cluster, ca, passphrase).await;
+        saved.context("the history was backed up, but the CA was not")?;
+    }
+    print(&args, &archive.url(), &written, base, is_read_back)?;
+    Ok(ExitCode::SUCCESS)
+}
+
+fn warn(written: &Written) {
     if let Some(why) = &written.unchecked {
         output::eprint_line(&format!(
             "warning: part of the existing backup is unreadable; new events were written after its last file: {why}"
@@ -124,15 +138,15 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     {
         output::eprint_line(&format!("warning: {warning}"));
     }
-    if let Err(error) = merged {
-        output::eprint_line(&format!(
-            "warning: the backup succeeded, but its small files could not be merged: {error}"
-        ));
-    }
-    if let Some((ca, passphrase)) = &ca {
-        let saved = authority::save(&archive, written.cluster, ca, passphrase).await;
-        saved.context("the history was backed up, but the CA was not")?;
-    }
+}
+
+fn print(
+    args: &Args,
+    url: &str,
+    written: &Written,
+    base: Option<u64>,
+    is_read_back: bool,
+) -> Result<()> {
     let mut answer = json!({
         "url": url,
         "cluster": written.cluster,
@@ -143,6 +157,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     });
     if let Some(revision) = base {
         answer["base"] = json!(revision);
+    }
+    if !is_read_back {
+        answer["readBack"] = json!(false);
     }
     if args.include_ca {
         answer["includesCa"] = json!(true);
@@ -164,29 +181,38 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             }
             (None, false) => String::new(),
         };
+        let next = match is_read_back {
+            true => format!(
+                "To recover the cluster from it: reckon recover --from {url} --recovery-key-file FILE [--at REVISION|TIME]"
+            ),
+            false => format!(
+                "It is not known whether the cluster can be recovered from it. To find out: reckon backup verify --from {url}"
+            ),
+        };
         format!(
-            "Backed up to revision {} at {}: {what}.{base}{ca}\nTo recover the cluster from it: reckon recover --from {} --recovery-key-file FILE [--at \
-             REVISION|TIME]\n",
-            written.revision, url, url
+            "Backed up to revision {} at {url}: {what}.{base}{ca}\n{next}\n",
+            written.revision
         )
     })?;
-    Ok(ExitCode::SUCCESS)
+    Ok(())
 }
 
-/// Also reads back what a recovery would load, so that the write replaces any damaged file.
-async fn branch_to_continue(archive: &Archive, source: &ApiSource<'_>) -> Result<Archive> {
+/// Also reads back what a recovery would load, so that the write replaces any damaged file. False: that failed.
+async fn branch_to_continue(archive: &Archive, source: &ApiSource<'_>) -> Result<(Archive, bool)> {
     let archive = branches::for_writing(archive, source).await?.remembering();
     if let Some(branch) = archive.branch() {
         output::eprint_line(&format!("warning: {}", branches::warning(branch)));
     }
     match read_back::newest_chain(&archive, source.cluster().await?).await {
         // A refusal says that there is no backup yet.
-        Ok(_) | Err(ArchiveError::Refused(_)) => {}
-        Err(error) => output::eprint_line(&format!(
-            "warning: failed to read the existing backup back: {error}"
-        )),
+        Ok(_) | Err(ArchiveError::Refused(_)) => Ok((archive, true)),
+        Err(error) => {
+            output::eprint_line(&format!(
+                "warning: failed to read the existing backup back: {error}"
+            ));
+            Ok((archive, false))
+        }
     }
-    Ok(archive)
 }
 
 /// Writes a new base if one is due, and fills the holes before existing ones. Adds the files to `written`, and returns the new base's

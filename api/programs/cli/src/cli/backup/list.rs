@@ -87,56 +87,60 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     }
     let answer = json!({ "url": args.from, "items": items, "gaps": gaps, "wrong": wrong, "needless": needless });
     output::print(args.output, &answer, || {
-        let rows = items.iter().map(|item| {
-            let number = |field: &str| item[field].to_string();
-            let text = |field: &str| item[field].as_str().unwrap_or_default().to_owned();
-            if item["error"].is_string() {
-                return vec![text("cluster"), format!("unusable: {}", text("error"))];
-            }
-            vec![
-                item["branch"].as_str().map_or(text("cluster"), |branch| {
-                    format!("{}#branch={branch}", text("cluster"))
-                }),
-                format!("{} to {}", number("first"), number("last")),
-                item["begins"]
-                    .as_str()
-                    .unwrap_or("cluster creation")
-                    .to_owned(),
-                text("time"),
-                number("events"),
-                number("files"),
-                size(item["bytes"].as_u64().unwrap_or_default()),
-            ]
-        });
-        let rows: Vec<_> = rows.collect();
-        if rows.is_empty() {
-            return format!("No backups found at {}.\n", args.from);
-        }
-        let header = [
-            "CLUSTER",
-            "REVISIONS",
-            "FROM",
-            "TO",
-            "EVENTS",
-            "FILES",
-            "SIZE",
-        ];
-        let gaps = gaps.iter().map(|gap| {
-            let cluster = gap["cluster"].as_str().unwrap_or_default();
-            let (first, last) = (&gap["first"], &gap["last"]);
-            format!("Cluster {cluster}: revisions {first} to {last} are missing.\n")
-        });
-        let wrong = wrong.iter().chain(&needless);
-        let wrong = wrong.map(|wrong| output::escape(wrong) + "\n");
-        let below: String = items
-            .iter()
-            .flat_map(base_lines)
-            .chain(gaps)
-            .chain(wrong)
-            .collect();
-        table(&header, rows) + &below
+        text(&args.from, &items, &gaps, &[wrong, needless].concat())
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn text(url: &str, items: &[Value], gaps: &[Value], defects: &[String]) -> String {
+    let rows = items.iter().map(|item| {
+        let number = |field: &str| item[field].to_string();
+        let text = |field: &str| item[field].as_str().unwrap_or_default().to_owned();
+        if item["error"].is_string() {
+            return vec![text("cluster"), format!("unusable: {}", text("error"))];
+        }
+        vec![
+            item["branch"].as_str().map_or(text("cluster"), |branch| {
+                format!("{}#branch={branch}", text("cluster"))
+            }),
+            format!("{} to {}", number("first"), number("last")),
+            item["begins"]
+                .as_str()
+                .unwrap_or("cluster creation")
+                .to_owned(),
+            text("time"),
+            number("events"),
+            number("files"),
+            size(item["bytes"].as_u64().unwrap_or_default()),
+        ]
+    });
+    let rows: Vec<_> = rows.collect();
+    if rows.is_empty() {
+        return format!("No backups found at {url}.\n");
+    }
+    let header = [
+        "CLUSTER",
+        "REVISIONS",
+        "FROM",
+        "TO",
+        "EVENTS",
+        "FILES",
+        "SIZE",
+    ];
+    let gaps = gaps.iter().map(|gap| {
+        let cluster = gap["cluster"].as_str().unwrap_or_default();
+        let (first, last) = (&gap["first"], &gap["last"]);
+        format!("Cluster {cluster}: revisions {first} to {last} are missing.\n")
+    });
+
+    let wrong = defects.iter().map(|wrong| output::escape(wrong) + "\n");
+    let below: String = items
+        .iter()
+        .flat_map(base_lines)
+        .chain(gaps)
+        .chain(wrong)
+        .collect();
+    table(&header, rows) + &below
 }
 
 fn base_lines(item: &Value) -> impl Iterator<Item = String> {

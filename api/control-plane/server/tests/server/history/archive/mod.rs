@@ -182,10 +182,28 @@ async fn restored(
         keep_workloads: false,
         full_history: false,
         secrets: Default::default(),
-        accepts_unreadable: true,
+
         ..RestoreOptions::default()
     };
-    let made = restore(archive, folder, &asked, |_, _| {}).await;
+    let mut made = restore(archive, folder, &asked, |_, _| {}).await;
+    if made
+        .as_ref()
+        .is_err_and(|it| it.to_string().contains("--accept-unreadable"))
+    {
+        let cluster = archive.clusters().await.unwrap()[0];
+        let chains = history::archive::read_back::newest_chain(&archive.remembering(), cluster)
+            .await
+            .unwrap();
+        assert!(
+            !chains.wrong.is_empty() || !chains.gaps().is_empty() || chains.omits_earlier_files,
+            "a sound archive needs no flag"
+        );
+        let asked = RestoreOptions {
+            accepts_unreadable: true,
+            ..asked
+        };
+        made = restore(archive, folder, &asked, |_, _| {}).await;
+    }
     let made = made.map_err(|error| error.to_string())?;
     let directory: Arc<dyn Directory> = Arc::new(FileDirectory::open(folder).unwrap());
     let database = replica::current_database(&*directory).unwrap();
