@@ -1,13 +1,15 @@
 //! The metrics of the replica, the archive and the controller loop, read on each scrape.
 
+mod page;
+
 use crate::controller_loop::BrokenDecisions;
 use apiserver::catalogs::Catalogs;
 use eventstore::Time;
 use history::{Recoverability, archive};
+use page::Page;
 use prometheus_client::collector::Collector;
-use prometheus_client::encoding::{DescriptorEncoder, EncodeGaugeValue, MetricEncoder, NoLabelSet};
+use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};
 use prometheus_client::metrics::MetricType;
-use raft::HistogramSnapshot;
 use replica::Replica;
 use std::fmt;
 use std::sync::Arc;
@@ -552,52 +554,4 @@ fn decisions(page: &mut Page, broken: &BrokenDecisions, replica: &Replica) -> fm
         "On the leader: reconciler decisions that panicked and are skipped until their object changes",
         broken.count() as u64,
     )
-}
-
-/// The page as it is written.
-struct Page<'a>(DescriptorEncoder<'a>);
-
-impl Page<'_> {
-    /// The help is a sentence, as the library makes those of what is registered.
-    fn of<'s>(
-        &'s mut self,
-        name: &'s str,
-        help: &str,
-        kind: MetricType,
-    ) -> Result<MetricEncoder<'s>, fmt::Error> {
-        self.0
-            .encode_descriptor(name, &format!("{help}."), None, kind)
-    }
-
-    fn gauge(&mut self, name: &str, help: &str, value: impl EncodeGaugeValue) -> fmt::Result {
-        self.of(name, help, MetricType::Gauge)?.encode_gauge(&value)
-    }
-
-    fn gauges(&mut self, name: &str, help: &str, label: &str, of: &[(&str, u64)]) -> fmt::Result {
-        let mut family = self.of(name, help, MetricType::Gauge)?;
-        of.iter().try_for_each(|(which, value)| {
-            family
-                .encode_family(&[(label, *which)])?
-                .encode_gauge(value)
-        })
-    }
-
-    fn counter(&mut self, name: &str, help: &str, value: u64) -> fmt::Result {
-        self.of(name, help, MetricType::Counter)?
-            .encode_counter::<NoLabelSet, _, u64>(&value, None)
-    }
-
-    fn counters(&mut self, name: &str, help: &str, label: &str, of: &[(&str, u64)]) -> fmt::Result {
-        let mut family = self.of(name, help, MetricType::Counter)?;
-        of.iter().try_for_each(|(which, value)| {
-            family
-                .encode_family(&[(label, *which)])?
-                .encode_counter::<NoLabelSet, _, u64>(value, None)
-        })
-    }
-
-    fn histogram(&mut self, name: &str, help: &str, counted: HistogramSnapshot) -> fmt::Result {
-        self.of(name, help, MetricType::Histogram)?
-            .encode_histogram::<NoLabelSet>(counted.sum_s, counted.count, &counted.buckets, None)
-    }
 }
