@@ -124,10 +124,13 @@ fn a_disk_is_recovered_to_an_earlier_moment() {
             "reckon server --recover-from-disk --data-dir s1/data --at 999999999999",
             "in the future",
         );
-        lab.says(
-            &format!("reckon server --recover-from-disk --data-dir s1/data --at {moment}"),
-            &format!("as of revision {moment}"),
-        );
+        let mut recovery =
+            format!("reckon server --recover-from-disk --data-dir s1/data --at {moment}");
+        if signal == "TERM" {
+            lab.refused(&recovery, "add --accept-unreadable");
+            recovery += " --accept-unreadable";
+        }
+        lab.says(&recovery, &format!("as of revision {moment}"));
         lab.start(1);
         lab.wait_until_ready(1);
         assert_eq!(uids(), before);

@@ -65,6 +65,12 @@ pub(super) fn recover(
         Ok::<_, OfflineError>(())
     })?;
     let at = revision(&store, moment)?;
+    let dropped_entries = before.last_index.saturating_sub(last);
+    if dropped_entries > 0 && !asked.accepts_unreadable {
+        return Err(refused(format!(
+            "{dropped_entries} later entries must be dropped, because the first cannot be applied. Any revocation or shred among them would be undone. To go on, add --accept-unreadable"
+        )));
+    }
 
     let raft::Position { term, index } = opened.log.recovery_position(&opened.applied);
     let next = recovery_entries(
@@ -102,7 +108,7 @@ pub(super) fn recover(
     replica::lower_fence(&*directory)?;
     let earlier = Earlier {
         at,
-        dropped_entries: before.last_index.saturating_sub(last),
+        dropped_entries,
         notes,
     };
     Ok(Recovery {

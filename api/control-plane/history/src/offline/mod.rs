@@ -182,6 +182,8 @@ pub struct RecoveryOptions {
     pub gap: u64,
     /// Also from the disk of a server that is fenced.
     pub even_if_fenced: bool,
+    /// With `at`: also if entries must be dropped.
+    pub accepts_unreadable: bool,
     /// Who asks.
     pub user: String,
     pub secrets: SecretKeys,

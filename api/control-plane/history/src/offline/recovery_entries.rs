@@ -238,6 +238,7 @@ mod tests {
         let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
+            accepts_unreadable: false,
             at: None,
             user: "operator".to_owned(),
             secrets: SecretKeys::default(),
@@ -292,6 +293,7 @@ mod tests {
         let asked = RecoveryOptions {
             gap: 1_000,
             even_if_fenced: false,
+            accepts_unreadable: false,
             at: None,
             user: "operator".to_owned(),
             secrets: SecretKeys::default(),

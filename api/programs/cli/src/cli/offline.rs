@@ -120,8 +120,18 @@ fn recovered(made: &Recovery) -> String {
         earlier,
     } = made;
     let earlier = earlier.as_ref().map_or(String::new(), |it| {
-let dropped = match it.dropped_entries { 0 => String::new(), count => format!("\nWarning: {count} entries were dropped, because the first cannot be applied; repeat any revocation or shred among them.") };
-format!("\nIts objects are as of revision {}.{}{dropped}", it.at, super::recover::text::exceptions(&it.notes)) });
+        let dropped = match it.dropped_entries {
+            0 => String::new(),
+            count => {
+                format!("\nWarning: {count} entries were dropped; repeat any revocation or shred.")
+            }
+        };
+        format!(
+            "\nIts objects are as of revision {}.{}{dropped}",
+            it.at,
+            super::recover::text::exceptions(&it.notes)
+        )
+    });
     let name = before.name.as_deref().unwrap_or("this server");
     let uncertain = match before.uncommitted_entries {
         0 => "Its whole log is known to be committed.".to_string(),

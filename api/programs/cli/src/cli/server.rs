@@ -140,9 +140,12 @@ pub struct Args {
     /// print its revision. Writes that only the lost servers had are lost. The server must be stopped
     #[arg(long, conflicts_with_all = ["join", "initial_cluster"])]
     recover_from_disk: bool,
-    /// With --recover-from-disk: recover the objects as of this revision or RFC 3339 time, and drop any later entry that cannot be applied
+    /// With --recover-from-disk: recover the objects as of this revision or RFC 3339 time
     #[arg(long, value_name = "REVISION|TIME", requires = "recover_from_disk")]
     at: Option<String>,
+    /// With --at: drop a later entry that cannot be applied and all that follow it, although revocations among them are undone
+    #[arg(long, requires = "at")]
+    accept_unreadable: bool,
     /// Change the addresses of these members, and exit. Run it on each server that has moved, while that is stopped, and list all that have
     #[arg(long, value_name = "NAME=HOST:PORT,…", value_delimiter = ',', value_parser = member)]
     set_address: Vec<(String, String)>,
@@ -200,6 +203,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
                 .map(|at| history::archive::Moment::parse(Some(at)))
                 .transpose()?,
             even_if_fenced: args.even_if_fenced,
+            accepts_unreadable: args.accept_unreadable,
             user: operator(),
             secrets: super::block_on(secret_keys_on_disk(&args))?,
         };
