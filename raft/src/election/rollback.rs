@@ -41,8 +41,10 @@ struct State {
 }
 
 impl RollbackGuard {
+    /// `has_run`: the disk has been used before, even if its log is empty.
     pub(crate) fn new(
         id: NodeId,
+        has_run: bool,
         log: LogStore,
         applied: watch::Receiver<Option<Position>>,
     ) -> Self {
@@ -50,7 +52,7 @@ impl RollbackGuard {
             id,
             applied,
             state: Mutex::default(),
-            has_asked_peers: watch::Sender::new(!log.is_used()),
+            has_asked_peers: watch::Sender::new(!log.is_used() && !has_run),
             log,
         };
         guard.check(0);
@@ -142,6 +144,11 @@ impl RollbackGuard {
 
     pub(crate) fn diverged(&self) -> BTreeSet<NodeId> {
         self.lock().diverged.clone()
+    }
+
+    /// Whether it waits for evidence with a log that names no peer to ask.
+    pub(crate) fn must_be_told(&self) -> bool {
+        !*self.has_asked_peers.borrow() && self.end() == Position::default()
     }
 
     pub(crate) fn record_peers_asked(&self) {

@@ -71,8 +71,8 @@ impl Handler for RpcHandler {
                 self.vote(candidate, ballot, method == PRE_VOTE).await
             }
             WITNESS => {
-                let (caller, applied) = self.decode_with_sender(from, &body)?;
-                Ok(self.reply(self.witness.answer(caller, applied).await))
+                let (caller, evidence) = self.decode_with_sender(from, &body)?;
+                Ok(self.reply(self.witness.answer(caller, evidence).await))
             }
             TRANSFER => {
                 let transfer = self.decode(from, &body)?;

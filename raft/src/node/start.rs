@@ -243,7 +243,12 @@ fn transport(
 ) -> Result<Arc<TransportShared>, StartError> {
     Ok(Arc::new(TransportShared {
         network: Redirecting::new(seams.network.clone()),
-        rollback: RollbackGuard::new(config.id, log.clone(), machine.applied()),
+        rollback: RollbackGuard::new(
+            config.id,
+            config.holds_elections,
+            log.clone(),
+            machine.applied(),
+        ),
         is_drill: Default::default(),
         entropy: seams.entropy.clone(),
         known_peers: KnownPeers::new(identity, log.clone())?,

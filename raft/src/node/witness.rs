@@ -21,7 +21,7 @@ use crate::state_machine::Raft;
 use crate::transport::TransportShared;
 use crate::types::{NodeId, Position, Types};
 
-/// Takes the caller's last applied entry, and returns [`Evidence`].
+/// Exchanges [`Evidence`].
 pub(super) const WITNESS: &str = "raft.witness";
 const INTERVAL: Duration = Duration::from_secs(2);
 /// A silent peer delays a start by this long.
@@ -58,6 +58,10 @@ impl Witness {
         // The metrics have the members once Raft has answered.
         while self.raft.with_raft_state(|_| ()).await.is_ok() {
             join_all(self.peers().iter().map(|peer| self.ask(peer))).await;
+            // A disk from before the join names no peer, so it waits until the peers have asked.
+            if self.peers().is_empty() && self.transport.rollback.must_be_told() {
+                sleep(INTERVAL + 2 * DEADLINE).await;
+            }
             self.transport.rollback.record_peers_asked();
             sleep(INTERVAL).await;
         }
@@ -75,11 +79,12 @@ impl Witness {
         }
     }
 
-    pub(super) async fn answer(&self, caller: NodeId, theirs: Option<Position>) -> Evidence {
-        let differs = self.differs(theirs).await;
-        if differs {
-            self.transport.rollback.record_divergence(caller);
-        }
+    pub(super) async fn answer(&self, caller: NodeId, theirs: Evidence) -> Evidence {
+        let differs = self.learn(caller, theirs).await;
+        self.evidence(differs)
+    }
+
+    fn evidence(&self, differs: bool) -> Evidence {
         let term = self.log.vote().map_or(0, |vote| vote.leader_id().term);
         Evidence {
             term,
@@ -90,18 +95,24 @@ impl Witness {
     }
 
     async fn ask(&self, peer: &Peer) {
-        let guard = &self.transport.rollback;
-        let asked = self
+        if let Ok(evidence) = self
             .transport
-            .probe(peer, WITNESS, self.applied(), DEADLINE);
-        let Ok::<Evidence, _>(evidence) = asked.await else {
-            return;
-        };
-        if evidence.differs || self.differs(evidence.applied).await {
-            guard.record_divergence(peer.id);
+            .probe(peer, WITNESS, self.evidence(false), DEADLINE)
+            .await
+        {
+            self.learn(peer.id, evidence).await;
         }
-        if guard.diverged().contains(&peer.id) {
-            return;
+    }
+
+    /// True if the peer has committed other entries.
+    async fn learn(&self, peer: NodeId, evidence: Evidence) -> bool {
+        let guard = &self.transport.rollback;
+        let differs = evidence.differs || self.differs(evidence.applied).await;
+        if differs {
+            guard.record_divergence(peer);
+        }
+        if guard.diverged().contains(&peer) {
+            return differs;
         }
         let mut members = evidence.acknowledged;
         members.retain(|id, _| !self.log.is_removed(*id));
@@ -114,6 +125,7 @@ impl Witness {
             // A failed write stops the node.
             let _ = self.log.flush().await;
         }
+        false
     }
 
     /// False if this server has not applied that index, or has purged it.

@@ -15,6 +15,7 @@
 //! | – | a stopped server was kept alive by its own RPC handler | `simulations::cluster::stopped_server_is_freed` |
 
 use super::{Harness, done, refused, run_scenario};
+use crate::fakes::{SimDisks, SimRng};
 use crate::workload::prepare;
 use http::{Method, StatusCode};
 use serde_json::json;
@@ -137,5 +138,30 @@ fn seed_43_learner_added_by_a_lost_leader_is_added_again() {
                 is_voter.then_some(())
             })
             .await;
+    });
+}
+
+/// Seed 222: a disk that was rolled back to before its first entry named no peer to ask, so the rollback went unnoticed.
+#[test]
+fn seed_222_rollback_to_an_empty_log_is_noticed() {
+    run_scenario(async {
+        let mut harness = Harness::start(0, None).await;
+        let identity = invite_and_join(&harness, harness.leader().unwrap(), "server-4").await;
+        let (index, image) = (
+            harness.cluster.add_joined("server-4".to_owned(), identity),
+            SimDisks::new(SimRng::new(1, 1)),
+        );
+        harness.cluster.start(index).await.unwrap();
+        image.copy_from(&harness.cluster.servers[index].disks);
+        sleep(Duration::from_secs(15)).await;
+        harness.cluster.crash(index);
+        harness.cluster.servers[index].disks.copy_from(&image);
+        harness.cluster.start(index).await.unwrap();
+        let rollback = harness
+            .until("the rollback to be noticed", 8, async || {
+                harness.replica(index).node().rollback()
+            })
+            .await;
+        assert_eq!(rollback.found.index, 0);
     });
 }
