@@ -63,7 +63,10 @@ pub(super) async fn run(
             let (assignment, mut place) = update(shared, |it| {
                 (it.reports.assignment(), it.reports.own.place.clone())
             });
-            let Some(assignment) = assignment.filter(|it| it.archived.is_some()) else {
+            // A server that is joining does not know its cluster's id yet.
+            let Some(assignment) =
+                assignment.filter(|it| it.archived.is_some() && replica.view().level > 0)
+            else {
                 continue;
             };
             let about = |it: &Assignment| (it.identity, it.branch.clone());
