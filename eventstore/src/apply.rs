@@ -193,13 +193,11 @@ impl State {
 }
 
 fn cause(proposal: &Proposal, round: u64) -> Cause {
-    match proposal.cause {
-        Cause {
-            revision,
-            round: Cause::THIS_ROUND,
-        } => Cause { revision, round },
-        cause => cause,
+    let mut cause = proposal.cause.clone();
+    if cause.round == Cause::THIS_ROUND {
+        cause.round = round;
     }
+    cause
 }
 
 /// Reconcilers' outcomes are not retained: a duplicate could only arrive in another term, where the term check rejects it.

@@ -1,5 +1,6 @@
 //! A proposal: a request to append one event, with its actor, cause, intent, preconditions and changes.
 
+use crate::Cause;
 use crate::{Command, Key, Mirrored, RenewedBy, Salt, Text, VERSION_RETENTION};
 use serde::{Deserialize, Serialize};
 use std::fmt;
@@ -39,8 +40,14 @@ impl Proposal {
         } else {
             1
         };
+        let of_facts = if self.cause.facts.is_empty() {
+            1
+        } else {
+            crate::VERSION_FACTS
+        };
         self.command
             .level()
+            .max(of_facts)
             .max(self.intent.level())
             .max(of_actor)
             .max(of_expectations)
@@ -82,22 +89,6 @@ pub enum Actor {
     Server { name: Text },
     /// A writer of the cluster that this one mirrors.
     Mirrored(Box<Mirrored>),
-}
-
-/// The trigger of a proposal. A user's request has none (revision 0), except that each event of a restore after the first refers
-/// to the previous one.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Cause {
-    /// The revision that triggered the actor; 0 for none.
-    pub revision: u64,
-    /// The `round` event a reconciler decided in; 0 for none.
-    pub round: u64,
-}
-
-impl Cause {
-    /// A placeholder that apply replaces with the revision of the last `round` event. A round's proposals are appended together
-    /// with that event, before its revision is known.
-    pub const THIS_ROUND: u64 = u64::MAX;
 }
 
 /// The kind of action, with its arguments.

@@ -34,6 +34,8 @@ pub const VERSION_RETENTION: u32 = 7;
 /// From this level on, an archive has an identity, an owner and branches, servers store each other's acknowledgements and can change their
 /// addresses, and a proposal can expect a retention policy.
 pub const VERSION_OWNERSHIP: u32 = 8;
+/// Events have facts, objects return with their uids, and a pending deletion can be cancelled.
+pub const VERSION_FACTS: u32 = 8;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

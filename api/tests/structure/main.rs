@@ -26,3 +26,28 @@ fn workspace_packages() -> Vec<Value> {
     let mut metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
     serde_json::from_value(metadata["packages"].take()).unwrap()
 }
+
+#[test]
+fn hidden_resources_are_named_only_in_their_table() {
+    let sources = workspace_packages().into_iter().map(|it| {
+        it["manifest_path"]
+            .as_str()
+            .unwrap()
+            .replace("Cargo.toml", "src")
+    });
+    let found = Command::new("grep")
+        .args([
+            "-rl",
+            "--exclude=tests.rs",
+            "--exclude-dir=tests",
+            "\"~[a-z]",
+        ])
+        .args(sources)
+        .output()
+        .unwrap();
+    let found = String::from_utf8(found.stdout).unwrap();
+    assert!(
+        found.lines().count() == 1 && found.contains("eventstore/src/hidden.rs"),
+        "{found}"
+    );
+}

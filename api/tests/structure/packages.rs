@@ -38,8 +38,12 @@ const LAYERS: &[(&str, &str)] = &[
         "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks types",
     ),
     (
+        "restore-rules",
+        "admission encoding eventstore kinds protocol schema types",
+    ),
+    (
         "history",
-        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica schema seams shares types",
+        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica restore-rules schema seams shares types",
     ),
     (
         "security",

@@ -421,7 +421,7 @@ fn this_round_placeholder_becomes_the_round_revision() {
         )
     };
     let decided = |number, round| Proposal {
-        cause: Cause { revision: 1, round },
+        cause: Cause::new(1, round),
         ..with_actor(
             objects(number, vec![put(&map("a"), "1")]),
             Actor::Reconciler {
@@ -786,13 +786,10 @@ fn envelope_records_actor_cause_and_previous_revisions() {
     let (a, b) = (map("a"), map("b"));
     let mut log = Log::bootstrapped();
     log.propose(objects(2, vec![put(&a, "1")]));
-    let cause = Cause {
-        revision: 2,
-        round: 1,
-    };
+    let cause = Cause::new(2, 1);
     let intent = Intent::Scale { from: 1, to: 2 };
     let asked = Proposal {
-        cause,
+        cause: cause.clone(),
         intent: intent.clone(),
         ..objects(3, vec![put(&a, "2"), put(&b, "1"), remove(&a)])
     };
@@ -807,7 +804,7 @@ fn envelope_records_actor_cause_and_previous_revisions() {
         (
             envelope.position,
             &envelope.actor,
-            envelope.cause,
+            envelope.cause.clone(),
             &envelope.intent
         ),
         (Position { term: 1, index: 3 }, &user(), cause, &intent)

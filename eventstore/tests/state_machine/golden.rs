@@ -280,10 +280,7 @@ fn proposals() -> Vec<(&'static str, Proposal)> {
         )
     }));
     all.extend(expected().map(|(name, is)| (name, expecting(nothing(), &map("a"), is))));
-    let cause = Cause {
-        revision: 7,
-        round: 6,
-    };
+    let cause = Cause::new(7, 6);
     all.push((
         "caused",
         Proposal {

@@ -121,8 +121,6 @@ impl Replayed {
 
 /// A report is a Warning Event or a condition in a status.
 fn may_report_refusal(intent: &Intent) -> bool {
-    match intent {
-        Intent::Reconcile { what } => what.starts_with("report "),
-        intent => *intent == Intent::Status,
-    }
+    *intent == Intent::Status
+        || eventstore::sentences::decode(intent) == Some(eventstore::Operation::Report)
 }

@@ -42,16 +42,16 @@ pub use types::pod::{NodeTerm, PodPhase, PreferredTerm};
 pub use types::resources::Resources;
 pub use types::toleration::Toleration;
 
+use eventstore::NODE_BINDS;
 use eventstore::{Calendar, Event, EventKind, Key, Object, Session, Text, Time, View};
 use imbl::{OrdMap, OrdSet};
 use index::Indexes;
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::Arc;
-use types::write::NODE_BINDS;
 use uuid::Uuid;
 
 /// The hidden resource of the reconcilers' configuration.
-const CONFIG_RESOURCE: &str = "~reconcilers";
+const CONFIG_RESOURCE: &str = eventstore::Hidden::Reconcilers.name();
 
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct World {
@@ -74,6 +74,8 @@ pub struct World {
     images: ImageCounts,
     /// The revision of a node's `~binds` key: see `binds_key`.
     binds: OrdMap<Text, u64>,
+    /// The revision of `eventstore::restore_fence`.
+    pub restore_fence: Option<u64>,
     /// The reconcilers' stored configuration: see `config_key`.
     config: Option<Arc<Object>>,
     /// By the uid of their autoscaler.
@@ -137,6 +139,7 @@ impl World {
                 CONFIG_RESOURCE,
                 readings::READINGS,
                 set_aside::RESOURCE,
+                eventstore::Hidden::Restores.name(),
             ]
             .contains(&resource)
     }
@@ -483,6 +486,9 @@ impl World {
         self.set_death_record(key, object);
         if key.resource == CONFIG_RESOURCE {
             self.config = object.cloned();
+        }
+        if key.resource == eventstore::Hidden::Restores.name() {
+            self.restore_fence = object.map(|it| it.revision());
         }
         if &*key.resource != NODE_BINDS {
             return;

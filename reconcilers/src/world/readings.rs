@@ -5,7 +5,7 @@ use eventstore::{Folded, Key, Object};
 use std::sync::Arc;
 use uuid::Uuid;
 
-pub(super) const READINGS: &str = "~autoscaler-readings";
+pub(super) const READINGS: &str = eventstore::Hidden::AutoscalerReadings.name();
 
 impl World {
     pub fn reading_key(autoscaler: Uuid) -> Key {

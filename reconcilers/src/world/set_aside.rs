@@ -8,7 +8,7 @@ use std::sync::Arc;
 use types::deaths::Deaths;
 use uuid::Uuid;
 
-pub const RESOURCE: &str = "~set-aside";
+pub const RESOURCE: &str = eventstore::Hidden::SetAside.name();
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {

@@ -137,6 +137,19 @@ pub struct LogEvent {
     /// In a mirror: the `resourceVersion` of the change in the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_version: Option<String>,
+    /// The kubectl command that made the request.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub command: Option<ClientCommand>,
+}
+
+/// One run of a client, as the client reports it.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ClientCommand {
+    /// The same for all of its events. An undo accepts it as `id`.
+    pub id: String,
+    /// Such as `kubectl apply`.
+    pub name: String,
 }
 
 /// The events that led to an event.
@@ -175,6 +188,15 @@ pub struct Backup {
     pub cluster: Uuid,
 }
 
+impl From<&eventstore::BackupSource> for Backup {
+    fn from(source: &eventstore::BackupSource) -> Self {
+        Self {
+            url: source.url.clone(),
+            cluster: source.cluster,
+        }
+    }
+}
+
 open_enum! {
     /// What happened to an object. Only effects are `terminating`, and only differences `recreated`.
     ChangeType {
@@ -192,6 +214,9 @@ open_enum! {
 pub struct FieldChange {
     /// Such as `spec.containers[0].image`.
     pub path: String,
+    /// The path with list items named by their keys, such as `spec.containers[name=web].image`. Absent if it is the same.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keyed_path: Option<String>,
     /// The old value; null if there was none.
     #[serde(deserialize_with = "json::embedded")]
     pub from: Value,

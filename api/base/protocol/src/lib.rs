@@ -30,6 +30,7 @@ mod restore;
 mod retention;
 mod retention_policy;
 pub mod routes;
+mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -57,6 +58,7 @@ pub use replay::*;
 pub use restore::*;
 pub use retention::*;
 pub use retention_policy::*;
+pub use shell::shell_quote;
 pub use status::*;
 pub use upgrade::*;
 pub use verify::*;

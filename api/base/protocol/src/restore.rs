@@ -40,9 +40,21 @@ pub struct RestoreRequest {
     /// Restores only the objects whose labels match, now or at the moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<String>,
-    /// Also reverts locks, what their holders wrote, and autoscalers' counts.
+    /// Also reverts declared live state, and what programs wrote.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub include_live_state: bool,
+    /// The programs whose changes stay.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep_users: Vec<String>,
+    /// The programs whose changes are reverted.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revert_users: Vec<String>,
+    /// The claims, as `NAME` or `NAMESPACE/NAME`, that were made again and get their earlier volumes back.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub replace_claims: Vec<String>,
+    /// Also deletes newer objects whose deletion runs another program's finalizer.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub run_finalizers: bool,
     /// Deleted custom resources return without their last status.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub without_status: bool,
@@ -78,23 +90,41 @@ pub struct RestoreTarget {
     pub name: Option<String>,
 }
 
-/// The changes to undo. Exactly one of `revision`, `id`, `user` and `release` is required.
+/// The changes to undo. Exactly one of `revision`, `id`, `since` and `release` is required.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", deny_unknown_fields)]
 pub struct UndoSelection {
     /// The event that has this revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<u64>,
-    /// The events of the request or restore that has this Audit-Id.
+    /// With `revision`: further events.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revisions: Vec<u64>,
+    /// The events of the request or restore that has this Audit-Id, or of the kubectl command that has this id.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "Option<String>")]
     pub id: Option<Uuid>,
-    /// This user's changes after `since`.
+    /// With `since`: only this user's changes.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub user: Option<String>,
-    /// With `user`: a revision or an RFC 3339 time.
+    /// The changes from this revision or RFC 3339 time on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
+    /// With `since`: the last revision or time.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub until: Option<String>,
+    /// With `since`: only this kind or object.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub target: Option<RestoreTarget>,
+    /// With `since`: only changes with one of these verbs.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub verbs: Vec<String>,
+    /// With `since`: only objects with these labels before or after the change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub label_selector: Option<String>,
+    /// With `since`: only the changes that touch this field. Each is undone whole.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
     /// Helm's last operation on this release, in the request's namespace.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub release: Option<String>,
@@ -144,7 +174,7 @@ pub struct RestoreResult {
     pub plans: usize,
     /// The objects that differ from the past by design.
     pub warnings: Vec<RestoreNote>,
-    /// The live state that it left alone.
+    /// The live state and the programs' changes that it left alone.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub live_state: Vec<RestoreNote>,
     /// What the final comparison with the moment found, beyond the other lists.
@@ -156,6 +186,15 @@ pub struct RestoreResult {
     /// For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<RestoreNote>,
+    /// 0 if everything selected is back, or would be after a dry run; otherwise 1. Servers before 0.4 omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub exit_code: Option<u8>,
+    /// What only the caller can decide. Their objects are also in `left`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub questions: Vec<RestoreQuestion>,
+    /// Commands that bring back more of the rest, to be run in order. None destroys data.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cures: Vec<RestoreCommand>,
     /// Only the kinds that the caller may list were compared.
     #[serde(skip_serializing_if = "Not::not")]
     pub only_readable: bool,
@@ -168,6 +207,36 @@ pub struct RestoreResult {
     /// The changed objects. With `lines=true`, they are in the earlier lines instead.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub items: Option<Vec<RestoreItem>>,
+}
+
+/// Whether to revert a program's changes, or to replace a claim.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreQuestion {
+    /// For people.
+    pub text: String,
+    /// The program, to be added to `revertUsers` or `keepUsers`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub user: Option<String>,
+    /// The claim, to be added to `replaceClaims`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub claim: Option<String>,
+    /// The objects concerned.
+    pub objects: Vec<RestoreNote>,
+    /// The same request with the answer yes.
+    pub yes: RestoreCommand,
+    /// The same request with the answer no.
+    pub no: RestoreCommand,
+}
+
+/// A further restore or undo.
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RestoreCommand {
+    /// For a shell.
+    pub command: String,
+    /// The same as a `RestoreRequest`, without an upload's objects.
+    pub request: Value,
 }
 
 /// An object that a restore changed.

@@ -26,8 +26,11 @@ pub const KEPT_UNTIL_ANNOTATION: &str = "reckon.dev/kept-until";
 pub const KEPT_OFFSET_ANNOTATION: &str = "reckon.dev/kept-until-clock-offset";
 /// Set for a node's agent when it needs the space of a kept volume.
 pub const DISK_PRESSURE_ANNOTATION: &str = "reckon.dev/disk-pressure";
+/// Marks a volume that was deleted before its release, so that this deletion does not end its period.
+pub const DELETED_WHILE_BOUND_ANNOTATION: &str = "reckon.dev/deleted-while-bound";
 /// These describe one release of a volume, and must not outlive it.
-const RELEASE_ANNOTATIONS: [&str; 3] = [
+const RELEASE_ANNOTATIONS: [&str; 4] = [
+    DELETED_WHILE_BOUND_ANNOTATION,
     KEPT_UNTIL_ANNOTATION,
     KEPT_OFFSET_ANNOTATION,
     DISK_PRESSURE_ANNOTATION,

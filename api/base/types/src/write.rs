@@ -3,10 +3,6 @@
 use crate::deletion::DeleteOptions;
 use serde_json::Value;
 
-/// A hidden resource with one key per node. Whoever places a pod on a node without the scheduler rewrites that key, and the scheduler's
-/// binds expect it unchanged.
-pub const NODE_BINDS: &str = "~binds";
-
 /// Every variant that holds an object holds the whole object, as it should become.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Operation {
@@ -52,3 +48,6 @@ impl Operation {
         }
     }
 }
+
+/// Marks a Secret that was recorded without its values. It holds the source's version, so that every change shows in a diff.
+pub const STUB_ANNOTATION: &str = "reckon.dev/values-not-recorded";

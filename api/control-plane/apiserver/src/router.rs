@@ -153,10 +153,11 @@ impl Api {
     ) -> BoxFuture<'static, Response<Body>> {
         let mut audit_id = text(request.headers(), AUDIT_ID);
         let unauthenticated = actor(None, request.headers(), &caller);
-        let opened = self
+        let mut opened = self
             .state()
             .replica()
             .request_with_audit_id(&audit_id, unauthenticated);
+        opened.cause.facts = crate::request::facts::of(&request).into();
         if audit_id.is_empty() {
             audit_id = opened.audit_id.to_string();
         }

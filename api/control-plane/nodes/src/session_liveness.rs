@@ -227,10 +227,7 @@ impl Hub {
                     name: "sessions".into(),
                     term: status.term,
                 },
-                cause: Cause {
-                    revision: epoch,
-                    round: 0,
-                },
+                cause: Cause::new(epoch, 0),
                 intent: draft.intent,
                 first_sent: view.position.index,
                 salt: self.replica().ids().salt(),

@@ -147,7 +147,7 @@ pub async fn propose(replica: &Replica, horizons: Horizons) {
 /// A longer retention may be committed between the plan and its proposal.
 fn policy_unchanged(view: &View) -> Vec<Expectation> {
     let expectation = Expectation {
-        key: Key::new("~retention", "", "policy"),
+        key: Key::new(eventstore::Hidden::Retention.name(), "", "policy"),
         is: Expected::Policy(view.settings.policy.clone().map(Box::new)),
     };
     Vec::from_iter((view.level >= VERSION_OWNERSHIP).then_some(expectation))

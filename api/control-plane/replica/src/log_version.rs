@@ -6,6 +6,7 @@
 use crate::{Draft, Replica};
 use bytes::Bytes;
 use eventstore::{Actor, Cause, Command, Intent};
+use eventstore::{Operation, sentences};
 use futures::future::join_all;
 use seams::{NetworkError, Peer, RefusalCode};
 use std::sync::atomic::Ordering;
@@ -17,10 +18,6 @@ pub const METHOD_LOG_VERSION: &str = "level";
 /// With this request body, the reply has a fifth byte, which is 1 for `--manual-upgrade`. Releases before 0.3 send no body, ignore it, and
 /// accept only four bytes. One call returns both facts, so that they cannot come from two runs of a server that is being replaced.
 const WITH_MODE: &[u8] = &[1];
-
-/// The intent of a bootstrap at the first level because a member was unreachable. It tells such a cluster from one that an earlier release
-/// created, and is a text so that every release can decode it. Frozen.
-pub const PARTIAL_BOOTSTRAP: &str = "Bootstrap the cluster while a member is unreachable";
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
@@ -77,7 +74,7 @@ pub fn may_be_held(replica: &Replica) -> bool {
 }
 
 pub(crate) fn is_partial_bootstrap(intent: &Intent) -> bool {
-    matches!(intent, Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP)
+    sentences::decode(intent) == Some(Operation::PartialBootstrap)
 }
 
 /// The first event of a cluster that this server, as the leader, creates.
@@ -98,8 +95,7 @@ pub async fn bootstrap(replica: &Replica) -> Draft {
                 level = FIRST_LEVEL,
                 "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
             );
-            let what = PARTIAL_BOOTSTRAP.into();
-            (Intent::Reconcile { what }, FIRST_LEVEL)
+            (sentences::partial_bootstrap(), FIRST_LEVEL)
         }
     };
     Draft {

@@ -24,7 +24,7 @@ const RESEND_AFTER: Duration = Duration::from_secs(5);
 /// The longest wait for the proposals in flight to be applied.
 const BARRIER_TIMEOUT: Duration = Duration::from_secs(10);
 /// A resource that never has objects.
-const BARRIER_RESOURCE: &str = "~nothing";
+const BARRIER_RESOURCE: &str = eventstore::Hidden::Nothing.name();
 /// The `Retry-After` value when the leader's queue is full.
 const RETRY_AFTER_S: u32 = 1;
 
@@ -45,13 +45,16 @@ impl Replica {
         let mut proposal = Proposal {
             id: request.id(),
             actor: request.actor.clone(),
-            cause: request.cause,
+            cause: request.cause.clone(),
             intent: draft.intent,
             first_sent: request.first_sent,
             salt: self.ids().salt(),
             expectations: draft.expectations,
             command: draft.command,
         };
+        if !proposal.cause.facts.is_empty() && self.view().level < eventstore::VERSION_FACTS {
+            proposal.cause.facts = eventstore::StoredFacts::default();
+        }
         let mut changes = proposal.command.changes().iter();
         if changes.any(|change| change.key.resource == LEASES) {
             proposal.mark_if_renewal(&self.view());

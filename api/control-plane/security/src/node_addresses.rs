@@ -5,7 +5,7 @@ use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use std::net::IpAddr;
 
-const RESOURCE: &str = "~node-addresses";
+const RESOURCE: &str = eventstore::Hidden::NodeAddresses.name();
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]

@@ -142,6 +142,7 @@ mod tests {
             for (resource, expected) in [("secrets", &expected), ("configmaps", &value)] {
                 let list = |value: &Value| {
                     vec![FieldChange {
+                        keyed_path: None,
                         path: path.to_owned(),
                         from: value.clone(),
                         to: value.clone(),

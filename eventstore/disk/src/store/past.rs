@@ -39,6 +39,16 @@ impl Store {
         })
     }
 
+    /// The revision of a key's last change up to `revision`, which may be its removal.
+    pub fn last_change(&self, key: &Key, revision: u64) -> Result<Option<u64>, ReadError> {
+        self.read_at(Some(&key.resource), revision, |published| {
+            if let Some(object) = published.unchanged_since(key, revision) {
+                return Ok(Some(object.revision()));
+            }
+            Ok(blocking(|| published.history.version_at(key, revision))?.map(|(at, _)| at))
+        })
+    }
+
     /// Up to `limit` of a resource's objects at a revision, ordered by (namespace, name), within `range` and optionally one
     /// namespace. The cost depends on the number of objects that existed then.
     pub fn list_at(

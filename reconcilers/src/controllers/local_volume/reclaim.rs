@@ -2,7 +2,7 @@
 //! Delete, and removes the PersistentVolume once the agent has confirmed that. Every other way for the object to go leaves the data.
 //!
 //! The order waits for the class's period, in which a restore can bind the volume again. No new claim can, because `claimRef` keeps the
-//! old claim's uid. Disk pressure or the deletion of the PersistentVolume ends the period.
+//! old claim's uid. Disk pressure ends the period, and so does a deletion of the PersistentVolume during it.
 
 use super::{wait, warn};
 use crate::runtime::change::{Write, delete, unchanged, update};
@@ -14,6 +14,7 @@ use eventstore::{Intent, Key, Text, Time, VERSION_RECOVERY};
 use serde_json::{Value, json};
 use types::events::{EventSpec, Severity};
 use types::json::{ensure_list, text};
+use types::local_volume::DELETED_WHILE_BOUND_ANNOTATION;
 use types::local_volume::{
     self, DEFAULT_KEEP_MS, DISK_PRESSURE_ANNOTATION, FINALIZER, KEEP_ANNOTATION,
     KEPT_OFFSET_ANNOTATION, KEPT_UNTIL_ANNOTATION, LocalVolume, NAME_PREFIX, PROVISIONER, State,
@@ -151,7 +152,11 @@ fn kept_until(
     local: &LocalVolume,
     now: Time,
 ) -> Option<Time> {
-    if world.level < VERSION_RECOVERY || cached.object.is_terminating() {
+    let has = |name| cached.meta.annotation(name).is_some();
+    let is_given_up = cached.object.is_terminating()
+        && has(KEPT_UNTIL_ANNOTATION)
+        && !has(DELETED_WHILE_BOUND_ANNOTATION);
+    if world.level < VERSION_RECOVERY || is_given_up {
         return None;
     }
     let until = match (local.state, recorded_deadline(world, cached)) {
@@ -183,8 +188,13 @@ fn recorded_offset_ms(cached: &CachedObject) -> i64 {
 }
 
 fn keep(world: &World, cached: &CachedObject, mut volume: Value, until: Time) -> Decision {
+    let mut remedy = "delete the PersistentVolume".to_owned();
+    if cached.object.is_terminating() {
+        volume["metadata"]["annotations"][DELETED_WHILE_BOUND_ANNOTATION] = json!("true");
+        remedy = format!("remove its annotation {DELETED_WHILE_BOUND_ANNOTATION}");
+    }
     let why = format!(
-        "its data is kept until {until}, so that a restore can bind it again; delete the PersistentVolume to free the space now"
+        "its data is kept until {until}, so that a restore can bind it again; {remedy} to free the space now"
     );
     let mut decision = wait(why).requeue(until);
     let offset_ms = world.calendar.offset_ms();

@@ -464,10 +464,7 @@ impl Bed {
                 };
                 let (expectations, command) =
                     (admitted.expectations, Command::Objects(admitted.changes));
-                let cause = Cause {
-                    revision: 0,
-                    round: 0,
-                };
+                let cause = Cause::new(0, 0);
                 let proposal = Proposal {
                     id,
                     actor,
@@ -571,10 +568,7 @@ impl Bed {
         let admitted = self
             .admission
             .admit(self.state.view(), &actor, self.now, draft)?;
-        let cause = Cause {
-            revision: woken_by,
-            round: 0,
-        };
+        let cause = Cause::new(woken_by, 0);
         self.apply(
             actor,
             cause,

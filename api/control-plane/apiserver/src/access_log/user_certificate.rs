@@ -16,7 +16,7 @@ pub struct UserCertificate {
 }
 
 impl UserCertificate {
-    pub const RESOURCE: &str = "~user-certificates";
+    pub const RESOURCE: &str = eventstore::Hidden::UserCertificates.name();
 
     pub fn key(user: &str) -> Key {
         Key::new(

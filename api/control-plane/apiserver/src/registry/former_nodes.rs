@@ -21,7 +21,7 @@ struct FormerNodes {
 }
 
 fn key() -> Key {
-    Key::new("~former-nodes", "", "cluster")
+    Key::new(eventstore::Hidden::FormerNodes.name(), "", "cluster")
 }
 
 /// The Nodes that may still return at `now`.

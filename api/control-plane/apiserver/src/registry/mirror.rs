@@ -10,10 +10,9 @@ use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use types::error::StatusError;
 
-pub const OPEN_GAPS: &str = "~mirror-open-gaps";
-pub const CLOSED_GAPS: &str = "~mirror-gaps";
-/// Marks a Secret that was recorded without its values. It holds the source's version, so that every change shows in a diff.
-pub const STUB_ANNOTATION: &str = "reckon.dev/values-not-recorded";
+pub const OPEN_GAPS: &str = eventstore::Hidden::MirrorOpenGaps.name();
+pub const CLOSED_GAPS: &str = eventstore::Hidden::MirrorGaps.name();
+pub use types::write::STUB_ANNOTATION;
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase", default)]
@@ -26,7 +25,7 @@ pub struct Origin {
 
 impl Origin {
     pub fn key() -> Key {
-        Key::new("~mirror", "", "source")
+        Key::new(eventstore::Hidden::Mirror.name(), "", "source")
     }
 
     /// None unless the state is a mirror's.
@@ -106,7 +105,11 @@ pub fn status(view: &View) -> Option<MirrorStatus> {
 
 /// One event creates and removes this key. Its actor is the author of the event at `revision`.
 pub fn late_author_key(revision: u64) -> Key {
-    Key::new("~mirror-authors", "", revision.to_string())
+    Key::new(
+        eventstore::Hidden::MirrorAuthors.name(),
+        "",
+        revision.to_string(),
+    )
 }
 
 /// The actor of the event at `revision`, or the one whom a later audit record named.

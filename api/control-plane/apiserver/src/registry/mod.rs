@@ -4,7 +4,7 @@
 
 mod admit;
 mod answers;
-pub mod backup_source;
+
 pub(crate) mod budget;
 mod configured;
 mod dispatch;

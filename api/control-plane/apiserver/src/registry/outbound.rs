@@ -9,7 +9,7 @@ use replica::membership::stored;
 use serde_json::json;
 
 fn key() -> Key {
-    Key::new("~settings", "", "no-outbound-calls")
+    Key::new(eventstore::Hidden::Settings.name(), "", "no-outbound-calls")
 }
 
 pub fn is_disabled(view: &View) -> bool {

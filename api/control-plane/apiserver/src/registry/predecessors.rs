@@ -2,16 +2,14 @@
 //!
 //! Rights in a namespace do not reach those revisions. A namespace that a restore, an undo or a recovery brought back is the same one.
 
-use super::backup_source::BackupSource;
-use eventstore::{ChangeRecord, Envelope, Intent, Key};
+use eventstore::Operation;
+use eventstore::{ChangeRecord, Envelope, Key};
 use eventstore_disk::Store;
 use seams::Order;
 use std::ops::Range;
 use types::error::StatusError;
 use uuid::Uuid;
 
-/// An undo is stored as an `Intent::Reconcile` whose text begins with this, so it must not change.
-pub const UNDO: &str = "Undo ";
 /// About 80,000 changes of the Namespace object. What is older counts as a predecessor's.
 const MAX_SCAN_BYTES: usize = 16 << 20;
 
@@ -92,22 +90,18 @@ fn source((event, created): &Change, earlier: &[Change], cluster: Uuid) -> Optio
     let last = |is_meant: &dyn Fn(&Change) -> bool| {
         Some(earlier.iter().rfind(|change| is_meant(change))?.1.revision)
     };
-    last(&|(_, record)| record.uid == created.uid).or_else(|| match &event.intent {
-        Intent::Restore { at } => Some(*at),
-        Intent::Reconcile { what } if what.starts_with(UNDO) => {
-            let named = what.rsplit(' ').next()?;
-            match (named.parse(), named.parse::<Uuid>()) {
-                (Ok(revision), _) => Some(revision),
-                (_, Ok(request)) => last(&|(event, _)| event.id.uuid == request),
-                // A Helm release's last operation.
-                _ => last(&|_| true),
-            }
-        }
-        other => Some(
-            BackupSource::of(other)
-                .filter(|backup| backup.cluster == cluster)?
-                .revision,
-        ),
+    last(&|(_, record)| record.uid == created.uid).or_else(|| match event.operation()? {
+        Operation::Restore { at }
+        | Operation::Undo {
+            revision: Some(at), ..
+        } => Some(at),
+        Operation::Undo {
+            request: Some(id), ..
+        } => last(&|(event, _)| event.id.uuid == id),
+        // A Helm release's last operation.
+        Operation::Undo { .. } => last(&|_| true),
+        Operation::RestoreBackup(backup) => (backup.cluster == cluster).then_some(backup.revision),
+        Operation::PartialBootstrap | Operation::Report | Operation::Unknown => None,
     })
 }
 

@@ -2,6 +2,7 @@
 
 pub(crate) mod caller;
 pub(crate) mod context;
+pub(crate) mod facts;
 pub mod headers;
 pub mod limits;
 pub(crate) mod negotiate;

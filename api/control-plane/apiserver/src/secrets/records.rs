@@ -6,8 +6,8 @@ use protocol::{EncryptionState, EncryptionSummary};
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 
-const STATE: &str = "~secret-encryption";
-const SHREDS: &str = "~secret-shreds";
+const STATE: &str = eventstore::Hidden::SecretEncryption.name();
+const SHREDS: &str = eventstore::Hidden::SecretShreds.name();
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "state", rename_all = "camelCase")]

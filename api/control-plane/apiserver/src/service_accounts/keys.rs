@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::time::Instant;
 use types::error::StatusError;
 
-pub const RESOURCE: &str = "~token-keys";
+pub const RESOURCE: &str = eventstore::Hidden::TokenKeys.name();
 /// A rotation is refused once the cluster has this many keys.
 pub const KEYS_MAX: usize = 64;
 

@@ -31,7 +31,7 @@ pub(super) struct Identity {
 }
 
 fn key() -> Key {
-    Key::new("~archive", "", "cluster")
+    Key::new(eventstore::Hidden::Archive.name(), "", "cluster")
 }
 
 impl Identity {

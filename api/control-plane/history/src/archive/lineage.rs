@@ -42,7 +42,7 @@ pub struct Predecessor {
 }
 
 pub(super) fn key() -> Key {
-    Key::new("~lineage", "", "cluster")
+    Key::new(eventstore::Hidden::Lineage.name(), "", "cluster")
 }
 
 impl Lineage {

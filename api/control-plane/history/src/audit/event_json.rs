@@ -1,16 +1,16 @@
 //! An event as the API shows it: its actor, intent, cause and effect. What would tell of objects that the caller does not see is left out.
 
-use super::diff::diff;
 use super::viewer::Viewer;
-use apiserver::registry::backup_source::BackupSource;
-use apiserver::registry::predecessors::UNDO;
+use eventstore::{Operation, sentences};
+use restore_rules::diff::diff;
+
 use eventstore::{
     Actor, Certainty, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text,
 };
 use eventstore_disk::{Store, StoreError};
 use protocol::{ActorKind, Cause, Change, ChangeType, LogEvent, RestoreLink};
 use reconcilers::scheduler;
-use replica::log_version::PARTIAL_BOOTSTRAP;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
@@ -24,7 +24,7 @@ impl Restores {
         store: &Store,
         envelopes: impl Iterator<Item = &'a Envelope>,
     ) -> Result<Self, StoreError> {
-        let restores = envelopes.filter(|event| restored_revision(&event.intent).is_some());
+        let restores = envelopes.filter(|event| restored_revision(event.operation()).is_some());
         let (mut uuids, mut first) = (BTreeSet::new(), u64::MAX);
         for event in restores {
             uuids.insert(event.id.uuid);
@@ -52,15 +52,18 @@ impl Restores {
     /// The event's own part; of a restore that took several events, also which came before it and behind it.
     pub fn item(&self, viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         let mut item = of_envelope(viewer, envelope);
-        if let Some(at) = restored_revision(&envelope.intent) {
+        if let Some(at) = restored_revision(envelope.operation()) {
             let continues = Some(envelope.cause.revision).filter(|revision| *revision > 0);
             let continued_in = self.continued_in(envelope.id);
-            let source = BackupSource::of(&envelope.intent).filter(|_| viewer.sees_everything());
+            let source = match envelope.operation() {
+                Some(Operation::RestoreBackup(source)) if viewer.sees_everything() => Some(source),
+                _ => None,
+            };
             item.restore = Some(RestoreLink {
                 at,
                 continues,
                 continued_in,
-                source: source.as_ref().map(BackupSource::backup),
+                source: source.as_ref().map(Into::into),
             });
             if let Some(revision) = continues {
                 item.intent_text += &format!(", continues revision {revision}");
@@ -74,10 +77,11 @@ impl Restores {
 }
 
 /// None: it is not a restore.
-fn restored_revision(intent: &Intent) -> Option<u64> {
-    match intent {
-        Intent::Restore { at } => Some(*at),
-        other => BackupSource::of(other).map(|source| source.revision),
+fn restored_revision(operation: Option<Operation>) -> Option<u64> {
+    match operation? {
+        Operation::Restore { at } => Some(at),
+        Operation::RestoreBackup(source) => Some(source.revision),
+        _ => None,
     }
 }
 
@@ -110,6 +114,16 @@ pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         },
         happened: happened(&envelope.happened),
         restore: None,
+        command: envelope.command_id().map(|id| protocol::ClientCommand {
+            id: id.to_string(),
+            name: envelope
+                .cause
+                .facts
+                .read()
+                .command
+                .unwrap_or_default()
+                .to_string(),
+        }),
     };
     if !viewer.sees_everything() {
         let seen = Vec::from_iter(records.filter(|record| viewer.sees_change(record)));
@@ -193,7 +207,7 @@ pub(crate) fn shown_intent<'a>(
     mut written: impl Iterator<Item = &'a Key>,
 ) -> (&'static str, String) {
     let (name, text) = intent(shown);
-    let text = match (shown, restored_revision(shown)) {
+    let text = match (shown, restored_revision(sentences::decode(shown))) {
         _ if viewer.sees_everything() => text,
         (_, Some(at)) => intent(&Intent::Restore { at }).1,
         (Intent::Evict { .. }, _) if controller == scheduler::NAME => {
@@ -244,12 +258,15 @@ fn intent(intent: &Intent) -> (&'static str, String) {
         Intent::Taint { reason } => ("Taint", format!("Taint: {reason}")),
         Intent::Collect { owner } => ("Collect", format!("Garbage-collect dependents of {owner}")),
         Intent::Remove { reason } => ("Remove", format!("Remove: {reason}")),
-        Intent::Reconcile { what } if BackupSource::of(intent).is_some() => {
-            ("Restore", what.to_string())
+        Intent::Reconcile { what } => {
+            let name = match sentences::decode(intent) {
+                Some(Operation::RestoreBackup(_)) => "Restore",
+                Some(Operation::Undo { .. }) => "Undo",
+                Some(Operation::PartialBootstrap) => "Found",
+                _ => "Reconcile",
+            };
+            (name, what.to_string())
         }
-        Intent::Reconcile { what } if what.starts_with(UNDO) => ("Undo", what.to_string()),
-        Intent::Reconcile { what } if &**what == PARTIAL_BOOTSTRAP => ("Found", what.to_string()),
-        Intent::Reconcile { what } => ("Reconcile", what.to_string()),
         Intent::Session => ("Session", "Session".into()),
         Intent::Round => ("Round", "Open a round".into()),
         Intent::Bootstrap => ("Found", "Bootstrap the cluster".into()),

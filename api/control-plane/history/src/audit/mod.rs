@@ -5,8 +5,7 @@
 pub(crate) mod blame;
 pub(crate) mod changes;
 pub(crate) mod compare;
-pub(crate) mod described;
-pub(crate) mod diff;
+
 pub(crate) mod effects;
 pub(crate) mod event_json;
 pub(crate) mod history;

@@ -162,10 +162,7 @@ impl Writer<'_> {
         let proposal = Proposal {
             id: self.id,
             actor: operator_actor(self.user),
-            cause: Cause {
-                revision: self.cause,
-                round: 0,
-            },
+            cause: Cause::new(self.cause, 0),
             intent,
             first_sent: self.state.view().position.index,
             salt: Salt(random(self.entropy)),

@@ -45,7 +45,7 @@ impl BundleEntry {
 
 impl Record {
     pub fn key() -> Key {
-        Key::new("~recovery", "", "cluster")
+        Key::new(eventstore::Hidden::Recovery.name(), "", "cluster")
     }
 
     pub fn of(view: &View) -> Option<Self> {

@@ -1,7 +1,6 @@
 //! Renders a replayed round and its decisions as the lines of a replay.
 
 use super::{Reason, ReplayedRound, Verdict};
-use crate::audit::diff::{full_diff, without_noise};
 use crate::audit::event_json::{of_envelope, shown_intent};
 use crate::audit::viewer::Viewer;
 use eventstore::{Key, Time};
@@ -12,6 +11,7 @@ use protocol::{
     Comparison, Draft, Expectation, NotComparable, Round, Trigger, Write, WriteOperation,
 };
 use reconcilers::{Decision, World};
+use restore_rules::diff::{full_diff, without_noise};
 use serde_json::Value;
 use types::write::Operation;
 

@@ -1,13 +1,12 @@
 //! Reads from a backup the objects that a restore of one namespace or one object needs.
 
-use super::dependents::{Dependents, RECORDS, owner_uids};
-use super::desired::contains;
-use super::{definitions, needs};
 use crate::archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
-use apiserver::registry::read_at;
 use eventstore::{Key, Object, View};
 use kinds::kind::Nature;
 use raft_storage::FileDirectory;
+use restore_rules::dependents::{Dependents, RECORDS, owner_uids};
+use restore_rules::desired::contains;
+use restore_rules::{definitions, needs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -75,7 +74,7 @@ fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, Archiv
         Selection::Object(_) => {
             let found = Dependents::default().of(
                 &catalog,
-                &read_at::Moment::now(view.clone()),
+                &restore_rules::Moment::now(view.clone()),
                 root,
                 false,
             );

@@ -1,109 +1,106 @@
 //! Turns a request into the state that a restore works towards: a moment of history, uploaded objects, or the present without the
 //! changes that an undo selects.
 
-use super::definitions::RestoreCatalog;
 use super::request::check_exists;
 use super::rights::Rights;
-use super::scope::Scope;
-use super::step::Note;
-use super::undo::Undo;
 use super::upload;
-use apiserver::registry::backup_source::BackupSource;
+use super::{selection, stored_history};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{Intent, Key, View};
+use eventstore::{Key, View};
 use kinds::catalog::Catalog;
 use protocol::RestoreRequest;
+use restore_rules::Goal;
+use restore_rules::definitions::RestoreCatalog;
+use restore_rules::scope::Scope;
+use restore_rules::undo::Undo;
 use seams::blocking;
 use types::error::StatusError;
 
-pub(super) struct Goal {
-    /// The response's `at`.
-    pub at: u64,
-    /// The changes after this revision of the cluster count as later ones.
-    pub since: u64,
-    /// An undo replaces it for each plan.
-    pub past: Moment,
-    pub scope: Scope,
-    pub catalog: RestoreCatalog,
-    /// The backup that `past` was uploaded from.
-    pub source: Option<BackupSource>,
-    pub undo: Option<Undo>,
-    /// Uploaded objects that no plan can see.
-    pub unserved: Vec<Note>,
-}
-
-impl Goal {
-    /// `is_upload`: the past objects come with the request, not from this cluster's history.
-    pub async fn new(
-        call: &RequestContext,
-        rights: &Rights,
-        request: &mut RestoreRequest,
-        is_upload: bool,
-        view: &View,
-    ) -> Result<Self, StatusError> {
-        let store = call.replica().store();
-        let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))?
-        {
-            Some((uploaded, source)) => (Moment::now(uploaded), Some(source)),
-            None => (moment(call, request, view).await?, None),
-        };
-        let at = past.revision();
-        let undo = match &request.undo {
-            Some(selection) => Some(Undo::new(call, &rights.viewer, request, selection, at).await?),
-            None => None,
-        };
-        if let Some(undo) = &undo {
-            past = Moment::at(store, undo.since)?;
-        }
-        let mut catalog = RestoreCatalog::default();
-        let known = blocking(|| catalog.build(call.api.catalogs(), &past, view, None))?;
-        authorize(rights, request, &known).await?;
-        if let Some(namespace) = request
-            .namespace
-            .as_deref()
-            .filter(|_| !is_upload && undo.is_none())
-        {
-            rights
-                .viewer
-                .require_moment(&Key::namespace_object(namespace), at)?;
-        }
-        let scope = Scope::new(&known, request)?;
-        let unserved = match &past {
-            Moment::Now(uploaded) if is_upload => {
-                upload::check_scope(&scope, uploaded, &known)?;
-                upload::unserved(uploaded, &scope, &known)
+/// `is_upload`: the past objects come with the request, not from this cluster's history.
+pub(super) async fn of(
+    call: &RequestContext,
+    rights: &Rights,
+    request: &mut RestoreRequest,
+    is_upload: bool,
+    view: &View,
+) -> Result<Goal, StatusError> {
+    let store = call.replica().store();
+    let history = &stored_history::of(store);
+    let catalogs = call.api.catalogs();
+    let mut catalog = RestoreCatalog::new(catalogs.base(), catalogs.definitions());
+    let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))? {
+        Some((uploaded, source)) => (Moment::now(uploaded), Some(source)),
+        None => (moment(call, request, view).await?, None),
+    };
+    let at = past.revision();
+    let undo = match &request.undo {
+        Some(selection) => {
+            let selector = selection::selector(
+                call,
+                &rights.viewer,
+                selection,
+                request.namespace.as_deref(),
+            )?;
+            loop {
+                let undo =
+                    blocking(|| Undo::new(history, &mut catalog, rights, request, &selector, at));
+                if !rights.viewer.confirm().await {
+                    break Some(undo?);
+                }
             }
-            _ => Vec::new(),
-        };
-        // A restore that is being resumed may have deleted the object already.
-        if request.id.is_none() && undo.is_none() {
-            check_exists(&scope, &past, view)?;
         }
-        let is_foreign = source
-            .as_ref()
-            .is_some_and(|source| source.cluster != view.cluster);
-        let since = if is_foreign { 0 } else { past.revision() };
-        Ok(Self {
-            at,
-            since,
-            past,
-            scope,
-            catalog,
-            source,
-            undo,
-            unserved,
-        })
+        None => None,
+    };
+    if let Some(undo) = &undo {
+        past = Moment::at(store, undo.since)?;
     }
-
-    pub fn intent(&self) -> Intent {
-        match (&self.undo, &self.source) {
-            (Some(undo), _) => undo.intent.clone(),
-            (None, Some(source)) => source.intent(),
-            (None, None) => Intent::Restore { at: self.at },
+    let (read, past) = (
+        past.clone(),
+        match past {
+            Moment::Now(view) => restore_rules::Moment::now(view),
+            Moment::Past { revision, .. } => restore_rules::Moment::at(history, revision),
+        },
+    );
+    let known = blocking(|| catalog.build(&past, view, None))?;
+    authorize(rights, request, &known).await?;
+    if let Some(namespace) = request
+        .namespace
+        .as_deref()
+        .filter(|_| !is_upload && undo.is_none())
+    {
+        rights
+            .viewer
+            .require_moment(&Key::namespace_object(namespace), at)?;
+    }
+    let scope = Scope::new(&known, request)?;
+    let unserved = match &read {
+        Moment::Now(uploaded) if is_upload => {
+            upload::check_scope(&scope, uploaded, &known)?;
+            upload::unserved(uploaded, &scope, &known)
         }
+        _ => Vec::new(),
+    };
+    // A restore that is being resumed may have deleted the object already.
+    if request.id.is_none() && undo.is_none() {
+        check_exists(&scope, &past, view)?;
     }
+    let is_foreign = source
+        .as_ref()
+        .is_some_and(|source| source.cluster != view.cluster);
+    let since = if is_foreign { 0 } else { past.revision() };
+    Ok(Goal {
+        is_mirror: call.registry().is_mirror(),
+        at,
+        since,
+        past,
+        scope,
+        catalog,
+        source,
+        undo,
+        unserved,
+    })
 }
 
 async fn moment(

@@ -3,21 +3,23 @@
 //! A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
-use super::batch::{detach, next_event};
-use super::goal::Goal;
-use super::plan::{Inputs, plan};
-use super::report::Report;
+use super::{goal, stored_history};
+use eventstore::Facts;
+use restore_rules::batch::{detach, next_event};
+use restore_rules::step::MAX_WAIT_S;
+use restore_rules::{Run, copy_state};
+
 use super::rights::Rights;
-use super::sink::{Sink, copy_state};
-use super::step::{Action, Note, Plan, Restored, Step};
-use super::terminating::{MAX_WAIT_S, Wait};
-use super::volumes::{CLAIMS, VOLUMES};
-use super::writers::Writers;
-use super::{manifests, quota, reallocate, request, resume};
+use super::sink::Sink;
+use super::terminating::Wait;
+use restore_rules::report::Report;
+use restore_rules::step::{Action, Note, Plan, Step};
+use restore_rules::volumes::{CLAIMS, VOLUMES};
+
+use super::{manifests, quota, request, resume};
 use crate::audit::viewer::Viewer;
 use admission::write::Origin;
 use apiserver::filters::mirror::{self, Point};
-use apiserver::registry::backup_source::BackupSource;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
@@ -26,7 +28,7 @@ use eventstore::{Rejection, View};
 use eventstore_disk::ReadBudget;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
-use protocol::{RestoreLine, RestoreProgress, RestoreRequest, RestoreResult, to_line};
+use protocol::{RestoreLine, RestoreProgress, RestoreResult, to_line};
 use replica::{Draft, ProposeError};
 use seams::blocking;
 use serde_json::Value;
@@ -38,7 +40,7 @@ use tracing::Instrument;
 use types::error::StatusError;
 use uuid::Uuid;
 
-pub use super::batch::MAX_CHANGES;
+pub use restore_rules::batch::MAX_CHANGES;
 
 /// Events of one restore, and plans in a row that others' changes made useless.
 const MAX_EVENTS: usize = 1_000;
@@ -47,6 +49,8 @@ const MAX_CONFLICTS: usize = 50;
 const MAX_QUEUED_LINES: usize = 4;
 /// An empty line says that it goes on, where there is nothing else to say for so long.
 const KEEPALIVE: Duration = Duration::from_secs(5);
+/// How long it watches for an operator's further deletions after it has cancelled one.
+const WATCH: Duration = Duration::from_secs(10);
 
 /// `is_upload`: the past objects come with the request, not from this cluster's history.
 pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, StatusError> {
@@ -57,7 +61,8 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let rights = Rights::new(call, Viewer::of(call).await?);
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
-    let goal = Goal::new(call, &rights, &mut body, is_upload, &now(call).await?).await?;
+    let view = now(call).await?;
+    let goal = goal::of(call, &rights, &mut body, is_upload, &view).await?;
     let mut mirrored = None;
     if call.registry().is_mirror() {
         let then = Point::parse(&body.at)
@@ -67,6 +72,13 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         (body.dry_run, mirrored) = (true, Some(now(call).await?));
     }
     let resumed = body.id.filter(|_| !body.dry_run);
+    let mut request = call.request();
+    request.cause.facts = Facts {
+        operation: Some(goal.operation()),
+        ..Facts::default()
+    }
+    .into();
+    let call = &call.with(request);
     let own = call.with(call.request());
     let mut restore = Restore {
         sink: match &mirrored {
@@ -79,14 +91,14 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         mirrored,
         call: own,
         rights,
-        goal,
-        restored: Restored::new(),
+
         wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
-        request: body,
-        warnings: Vec::new(),
-        without_data: Vec::new(),
-        live_state: Vec::new(),
-        conflicts: Vec::new(),
+        run: Run::new(
+            stored_history::of(call.replica().store()),
+            &view,
+            body,
+            goal,
+        )?,
         revisions: Vec::new(),
         is_resumed: false,
         events: 0,
@@ -95,18 +107,18 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
         lines: None,
     };
     if let Some(id) = resumed {
-        let intent = restore.goal.intent();
+        let intent = restore.run.goal.intent();
         let viewer = &restore.rights.viewer;
         let begun = resume::begin(
             call,
             viewer,
             id,
-            (restore.goal.at, &intent),
+            (restore.run.goal.at, &intent),
             &mut restore.report,
         )
         .await?;
         restore.sink = Sink::Log(begun.1);
-        restore.restored = begun.0.restored;
+        restore.run.restored = begun.0.restored;
         restore.revisions = begun.0.revisions;
         restore.is_resumed = true;
     }
@@ -122,17 +134,13 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
 struct Restore {
     call: RequestContext,
     rights: Rights,
-    request: RestoreRequest,
-    goal: Goal,
+    run: Run,
     sink: Sink,
     /// In a mirror: the state that the dry run began with.
     mirrored: Option<View>,
-    restored: Restored,
+
     wait: Wait,
-    warnings: Vec<Note>,
-    without_data: Vec<Note>,
-    live_state: Vec<Note>,
-    conflicts: Vec<Note>,
+
     revisions: Vec<u64>,
     /// It broke off before. Who was asked then may have been at one more event when it was asked for again.
     is_resumed: bool,
@@ -171,58 +179,40 @@ impl Restore {
 
     async fn run(&mut self) -> Result<RestoreResult, StatusError> {
         let last = self.plan_and_apply().await;
-        let last = last.map_err(|error| with_progress(error, self.id(), &self.revisions))?;
-        let timed_out = last
+        let mut last = last.map_err(|error| with_progress(error, self.id(), &self.revisions))?;
+        last.terminating = last
             .terminating
             .into_iter()
-            .map(|note| self.wait.timed_out(note));
-        let mut left = Vec::from_iter(timed_out.chain(last.skipped).chain(last.waiting));
-        self.without_data
-            .retain(|note| left.iter().all(|other| other.key != note.key));
-        left.append(&mut self.without_data);
-        left.append(&mut self.goal.unserved);
-        self.warnings.extend(last.warnings);
+            .map(|note| self.wait.timed_out(note))
+            .collect();
         let manifests = match (&self.mirrored, &self.sink) {
             (Some(before), Sink::DryRun(after, _)) => Some(blocking(|| {
                 manifests::of(
                     &self.call,
                     &self.rights.viewer,
                     [before, after.view()],
-                    &self.restored,
-                    &mut self.warnings,
+                    &self.run.restored,
+                    &mut last.warnings,
                 )
             })?),
             _ => None,
         };
-        let notes = |notes: &[Note]| Vec::from_iter(self.rights.shown(notes).map(Note::describe));
         Ok(RestoreResult {
             id: self.id(),
-            at: self.goal.at,
-            dry_run: self.request.dry_run,
             revisions: self.revisions.clone(),
-            left: notes(&left),
             plans: self.plans,
-            warnings: notes(&self.warnings),
-            live_state: notes(&self.live_state),
-            differences: notes(&last.differences),
-            undone: self
-                .goal
-                .undo
-                .iter()
-                .flat_map(|undo| undo.events.clone())
-                .collect(),
-            conflicts: notes(&self.conflicts),
-            only_readable: !self.rights.viewer.sees_everything() && self.request.include.is_empty(),
-            source: self.goal.source.as_ref().map(BackupSource::backup),
+            only_readable: !self.rights.viewer.sees_everything()
+                && self.run.request.include.is_empty(),
+
             manifests: manifests.map(Box::new),
-            items: None,
+            ..self.run.result(last, &self.rights)
         })
     }
 
     /// Returns the first plan that has nothing to do and nothing to wait for.
     async fn plan_and_apply(&mut self) -> Result<Plan, StatusError> {
         self.send_progress(0).await;
-        let mut conflicts = 0;
+        let (mut conflicts, mut has_watched) = (0, false);
         while self.events < MAX_EVENTS {
             let view = match &self.sink {
                 Sink::Log(_) => now(&self.call).await?,
@@ -231,14 +221,27 @@ impl Restore {
             self.catch_up()?;
             let mut plan = self.allowed_plan(&view).await?;
             self.plans += 1;
-            add_new(&mut self.warnings, &mut plan.notices);
-            add_new(&mut self.without_data, &mut plan.without_data);
-            add_new(&mut self.conflicts, &mut plan.conflicts);
-            add_new(&mut self.live_state, &mut plan.live_state);
+            self.run.accept(&mut plan);
+            if self.run.request.wait_seconds.is_none() {
+                self.wait.allow_grace(plan.grace_s);
+            }
             if plan.steps.is_empty() {
                 if !plan.terminating.is_empty() && !self.wait.is_over() {
                     self.wait_for(plan.terminating, &view).await?;
                     continue;
+                }
+                if self.run.must_watch() {
+                    if !std::mem::replace(&mut has_watched, true) {
+                        tokio::time::sleep(
+                            self.run
+                                .request
+                                .wait_seconds
+                                .map_or(WATCH, |limit| WATCH.min(Duration::from_secs(limit))),
+                        )
+                        .await;
+                        continue;
+                    }
+                    blocking(|| self.run.recheck(&mut plan))?;
                 }
                 return Ok(plan);
             }
@@ -262,15 +265,17 @@ impl Restore {
 
     /// Waits until it is worth planning again. A dry run goes on as if the objects were gone.
     async fn wait_for(&mut self, objects: Vec<Note>, view: &View) -> Result<(), StatusError> {
-        if self.request.dry_run {
-            let gone = self.sink.assume_gone(self.goal.at, &objects);
+        if self.run.request.dry_run {
+            let gone = self.sink.assume_gone(self.run.goal.at, &objects);
             gone.map_err(propose_error)?;
             self.events += 1;
             // The restore's own deletions are among its items already.
             let others = objects
                 .into_iter()
-                .filter(|note| !self.restored.contains_key(&note.key));
-            self.warnings
+                .filter(|note| !self.run.restored.contains_key(&note.key));
+            self.run
+                .notes
+                .warnings
                 .extend(others.map(|note| self.wait.assumed_gone(note)));
             return Ok(());
         }
@@ -307,65 +312,31 @@ impl Restore {
 
     fn plan(&mut self, view: &View) -> Result<Plan, StatusError> {
         let registry = self.call.registry();
-        let (goal, writers) = (&mut self.goal, Writers::new(self.call.replica().store()));
-        let mut catalog =
-            goal.catalog
-                .build(registry.catalogs(), &goal.past, view, Some(&goal.scope))?;
-        let (mut conflicts, mut merged) = (Vec::new(), BTreeSet::new());
-        if let Some(undo) = &mut goal.undo {
-            let inverse = undo.invert(&catalog, &writers, view, &self.restored, &mut goal.scope)?;
-            add_new(&mut self.warnings, &mut undo.outside);
-            (goal.past, conflicts, merged) = (inverse.past, inverse.conflicts, inverse.merged);
-            if !conflicts.is_empty() && !undo.skip_conflicts {
-                return Ok(Plan {
-                    conflicts,
-                    ..Plan::default()
-                });
-            }
-        } else {
-            goal.scope.expand(&catalog, &goal.past, view)?;
-        }
-        // The scope may now cover more definitions.
-        if !goal.scope.is_whole {
-            catalog =
-                goal.catalog
-                    .build(registry.catalogs(), &goal.past, view, Some(&goal.scope))?;
-        }
         let mut env = registry.environment(Origin::Restore, &self.call.request().actor);
         env.requester = Some(self.call.requester.clone());
-        let plan = plan(&Inputs {
-            env: &env,
-            rights: &self.rights,
-            catalog: &catalog,
-            view,
-            past: &goal.past,
-            since: goal.since,
-            is_upload: goal.source.is_some(),
-            merged: &merged,
-            writers: &writers,
-            scope: &goal.scope,
-            restored: &self.restored,
-            request: &self.request,
-        })?;
-        Ok(Plan { conflicts, ..plan })
+        self.run.plan(&env, &self.rights, view)
     }
 
     /// The proposal of one event. `view` is its plan's.
     fn draft(&self, event: &[Step], view: &View) -> Result<Draft, StatusError> {
         let mut expectations =
             Vec::from_iter(event.iter().flat_map(|step| step.expectations.clone()));
-        let mut changes = reallocate::changes(event);
+        let mut changes = self.run.changes(event)?;
         if !self.rights.viewer.is_administrator() {
             let charges = blocking(|| quota::charges(&self.call, view, event, &changes))?;
             expectations.extend(charges.expectations);
             changes.extend(charges.changes);
         }
-        Ok(Draft::objects(self.goal.intent(), expectations, changes))
+        Ok(Draft::objects(
+            self.run.goal.intent(),
+            expectations,
+            changes,
+        ))
     }
 
     /// Takes over what was done under its id by whoever was asked before. True: there was something.
     fn catch_up(&mut self) -> Result<bool, StatusError> {
-        let intent = self.goal.intent();
+        let intent = self.run.goal.intent();
         let Sink::Log(request) = &mut self.sink else {
             return Ok(false);
         };
@@ -378,7 +349,7 @@ impl Restore {
             store,
             &self.rights.viewer,
             id,
-            (self.goal.at, &intent),
+            (self.run.goal.at, &intent),
             &self.revisions,
             &mut self.report,
         )?;
@@ -386,7 +357,7 @@ impl Restore {
             return Ok(false);
         };
         request.cause.revision = request.cause.revision.max(*last);
-        self.restored.extend(done.restored);
+        self.run.restored.extend(done.restored);
         self.revisions.extend(done.revisions);
         self.revisions.sort_unstable();
         Ok(true)
@@ -403,7 +374,7 @@ impl Restore {
         self.send_progress(steps.len() + waiting).await;
         while !steps.is_empty() && self.events < MAX_EVENTS {
             self.check_client_connected()?;
-            let mut event = next_event(&mut steps, &self.restored);
+            let mut event = next_event(&mut steps, &self.run.restored);
             detach(&mut event, &created)?;
             is_whole &= steps.is_empty();
             let draft = self.draft(&event, view)?;
@@ -413,9 +384,7 @@ impl Restore {
                     self.revisions.extend(revision);
                     self.report.extend(&event);
                     created.extend(event.iter().filter_map(Step::chosen_uid));
-                    event.retain(|step| !step.is_silent);
-                    self.restored
-                        .extend(event.into_iter().map(|step| (step.key, step.action)));
+                    self.run.record(event);
                     self.send_progress(steps.len() + waiting).await;
                 }
                 // It is planned again whole, so that it stays one event.
@@ -431,10 +400,11 @@ impl Restore {
                     // Only a step that no other relies on can be left to the next plan.
                     let is_independent = |step: &Step| {
                         step.action != Action::Create
+                            && step.chosen_uid().is_none()
                             && !step.swaps_claims
                             && !matches!(&*step.key.resource, CLAIMS | VOLUMES)
                     };
-                    if self.goal.undo.is_some()
+                    if self.run.goal.undo.is_some()
                         || !event
                             .iter()
                             .any(|step| step.key == key && is_independent(step))
@@ -482,10 +452,10 @@ impl Restore {
             Some(_) => self.take_items(),
             None => Vec::new(),
         };
-        let done = self.restored.len();
+        let done = self.run.restored.len();
         RestoreProgress {
             id: self.id(),
-            at: self.goal.at,
+            at: self.run.goal.at,
             done,
             of: done + to_do,
             revisions: self.revisions.clone(),
@@ -517,13 +487,6 @@ impl Restore {
             Sink::Log(request) | Sink::DryRun(_, request) => request.audit_id,
         }
     }
-}
-
-/// Moves into `known` the notes that an earlier plan has not given.
-fn add_new(known: &mut Vec<Note>, notes: &mut Vec<Note>) {
-    let given: BTreeSet<_> = known.iter().map(|it| (&it.key, &it.why)).collect();
-    notes.retain(|it| !given.contains(&(&it.key, &it.why)));
-    known.append(notes);
 }
 
 /// What went wrong, and what was done before.

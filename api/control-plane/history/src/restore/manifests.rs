@@ -4,14 +4,14 @@
 //! as it is, and as it should be. Both have only the parts that change or that kubectl already manages, so that the user's next apply
 //! removes nothing that others own, such as an autoscaler's count.
 
-use super::desired::desired_state;
-use super::step::{Note, Restored};
-use super::volumes::{CLAIMS, VOLUMES};
 use crate::audit::viewer::Viewer;
 use admission::write::claims::is_claim;
 use apiserver::request::RequestContext;
 use eventstore::{Key, Object, View};
 use protocol::Manifests;
+use restore_rules::desired::desired_state;
+use restore_rules::step::{Note, Restored};
+use restore_rules::volumes::{CLAIMS, VOLUMES};
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ pub(super) fn of(
         if forget_uids(&mut target, &invented) {
             warn(
                 &new.key,
-                "it lacks its owner, whose new uid is not known yet; built-in controllers adopt it again",
+                "it lacks its owner, whose new uid is not known yet; it gets one only if that owner's controller adopts orphans",
             );
         }
         manifests.apply.extend(documents(

@@ -1,14 +1,14 @@
 //! Holds a team's restore to its quotas. It is checked net of its own deletions, and each event stores the usage that results, so
 //! that concurrent writers cannot use the same room.
 
-use super::desired::with_body;
 use super::sink::after;
-use super::step::{Action, Plan, Step};
 use admission::plugins::{policy_version_key, recounted_quota};
 use admission::write::{Origin, Overlay, Prepared, Transaction, Write};
 use apiserver::request::RequestContext;
 use apiserver::response::propose_error;
 use eventstore::{Change, Mutation, View};
+use restore_rules::desired::with_body;
+use restore_rules::step::{Action, Plan, Step};
 use std::collections::BTreeSet;
 use types::error::StatusError;
 use types::quota::QUOTAS;

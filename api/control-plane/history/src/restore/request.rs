@@ -1,10 +1,10 @@
 //! The body of a request for a live restore, and its checks.
 
-use super::scope::Scope;
-use super::terminating::MAX_WAIT_S;
-use apiserver::registry::read_at::Moment;
 use eventstore::View;
 use protocol::{RestoreRequest, RestoreTarget};
+use restore_rules::Moment;
+use restore_rules::scope::Scope;
+use restore_rules::step::MAX_WAIT_S;
 use types::error::StatusError;
 
 /// `resource` and `name` become an entry of `include`.

@@ -1,13 +1,13 @@
 //! Resumes an interrupted restore on any server, by reading from the log what was already done under its id.
 
-use super::report::Report;
-use super::step::{Action, Restored};
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{past_error, propose_error};
 use eventstore::{Cause, Event, Intent, Key, Object, Outcome};
 use eventstore_disk::Store;
 use replica::Request;
+use restore_rules::report::Report;
+use restore_rules::step::{Action, Restored};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
@@ -133,7 +133,7 @@ fn show(
         (false, _) => Action::Create,
     };
     if viewer.sees(key) {
-        report.push(key, action, &action.diff(&old, &new), &[]);
+        report.push(key, action, &action.diff(None, &old, &new), &[]);
     }
     action
 }

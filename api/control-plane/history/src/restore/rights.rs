@@ -3,7 +3,6 @@
 //! The user needs the right to each write. The exact object to be stored must also pass webhooks, limit ranges and quotas, in a dry run.
 
 use super::quota;
-use super::step::{Note, Plan};
 use crate::audit::viewer::{Viewer, access_to};
 use admission::write::{Origin, Overlay, Refusal, Stage, Transaction, Write};
 use apiserver::filters::authorization::{authorize, forbidden};
@@ -11,16 +10,18 @@ use apiserver::filters::own_routes::{HISTORY, RESTORES, own};
 use apiserver::registry::{Answers, Webhooks};
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
+use eventstore::Object;
 use eventstore::{Key, View};
+use restore_rules::Caller;
+use restore_rules::step::Plan;
 use seams::blocking;
+use serde_json::Value;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use tokio::time::Instant;
 use types::access::Decision;
 use types::error::StatusError;
 use types::write::Operation;
-
-pub(super) const SECRET_NEEDS_RIGHT: &str =
-    "restoring a Secret needs the right to get history/secrets in the API group reckon.dev";
 
 pub(super) struct Rights {
     pub viewer: Viewer,
@@ -45,36 +46,13 @@ impl Rights {
         authorize(api, user, &own("get", HISTORY, namespace)).await
     }
 
-    pub fn check_write(&self, write: &Write) -> Result<(), Refusal> {
-        if self.viewer.is_administrator() {
-            return Ok(());
-        }
-        let verb = match write.operation {
-            Operation::Create(_) => "create",
-            Operation::Delete(_) => "delete",
-            _ => "update",
-        };
-        let access = access_to(verb, &write.key);
-        if !self.viewer.may(&access) {
-            let error = forbidden(
-                &self.call.user,
-                &access,
-                &Decision::NoOpinion(String::new()),
-            );
-            return Err(Stage::Admission.refuses(error));
-        }
-        match self.refused.get(&write.key) {
-            Some(error) => Err(Stage::Admission.refuses(error.clone())),
-            None => Ok(()),
-        }
-    }
-
     /// False if the restore must plan again, because a write was refused.
     pub async fn admit(&mut self, plan: &Plan, view: &View) -> Result<bool, StatusError> {
         if plan.checks.is_empty() {
             return Ok(true);
         }
         let checks = plan.checks.iter();
+        let view = plan.view.as_ref().unwrap_or(view);
         let (deletions, others) =
             checks.partition(|write| matches!(write.operation, Operation::Delete(_)));
         if !self.admit_all(deletions, view.clone()).await {
@@ -112,9 +90,57 @@ impl Rights {
         self.refused.extend(errors);
         is_admitted
     }
+}
 
-    /// The notes about objects that the user sees.
-    pub fn shown<'a>(&'a self, notes: &'a [Note]) -> impl Iterator<Item = &'a Note> {
-        notes.iter().filter(|note| self.viewer.sees(&note.key))
+impl Caller for Rights {
+    fn is_administrator(&self) -> bool {
+        self.viewer.is_administrator()
+    }
+
+    fn sees(&self, key: &Key) -> bool {
+        self.viewer.sees(key)
+    }
+
+    fn sees_at(&self, key: &Key, revision: u64) -> bool {
+        self.viewer.sees_at(key, revision)
+    }
+
+    fn masks(&self, key: &Key) -> bool {
+        self.viewer.masks(key)
+    }
+
+    fn may_restore_in(&self, namespace: &str) -> bool {
+        self.viewer.may(&own("create", RESTORES, namespace))
+    }
+
+    fn open(&self, object: &Arc<Object>) -> Option<Value> {
+        if self.masks(&object.key) {
+            return None;
+        }
+        Some(self.call.registry().secrets().open(object).ok()?.to_value())
+    }
+
+    fn check_write(&self, write: &Write) -> Result<(), Refusal> {
+        if self.viewer.is_administrator() {
+            return Ok(());
+        }
+        let verb = match write.operation {
+            Operation::Create(_) => "create",
+            Operation::Delete(_) => "delete",
+            _ => "update",
+        };
+        let access = access_to(verb, &write.key);
+        if !self.viewer.may(&access) {
+            let error = forbidden(
+                &self.call.user,
+                &access,
+                &Decision::NoOpinion(String::new()),
+            );
+            return Err(Stage::Admission.refuses(error));
+        }
+        match self.refused.get(&write.key) {
+            Some(error) => Err(Stage::Admission.refuses(error.clone())),
+            None => Ok(()),
+        }
     }
 }

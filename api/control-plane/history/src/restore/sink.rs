@@ -1,16 +1,17 @@
 //! Where a restore's events go: into the log, or for a dry run into a copy of the state.
 
-use super::batch::MAX_CHANGES;
-use super::dependents::owner_uids;
-use super::desired::with_body;
-use super::step::Note;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use eventstore::{
-    Change, Entry, Intent, Key, Mutation, Outcome, Outcomes, Position, Proposal, ProposalId, Salt,
-    State, View,
+    Change, Entry, Intent, Key, Mutation, Outcome, Position, Proposal, ProposalId, Salt, State,
+    View,
 };
 use replica::{Draft, ProposeError, Request};
+use restore_rules::batch::MAX_CHANGES;
+use restore_rules::copy_state;
+use restore_rules::dependents::owner_uids;
+use restore_rules::desired::with_body;
+use restore_rules::step::Note;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -124,10 +125,6 @@ pub(super) fn after(
     Ok(state)
 }
 
-pub(super) fn copy_state(view: View) -> State {
-    State::restore(view, [], [], [], Outcomes::default())
-}
-
 fn fold(state: &mut State, request: &Request, draft: Draft) -> Result<(), ProposeError> {
     let Position { term, index } = state.view().position;
     let index = index + 1;
@@ -137,7 +134,7 @@ fn fold(state: &mut State, request: &Request, draft: Draft) -> Result<(), Propos
             attempt: request.attempt,
         },
         actor: request.actor.clone(),
-        cause: request.cause,
+        cause: eventstore::Cause::default(),
         intent: draft.intent,
         first_sent: index,
         salt: Salt::default(),

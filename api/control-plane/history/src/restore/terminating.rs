@@ -1,13 +1,13 @@
 //! Waits for terminating objects, whose past versions can be created only after they are gone.
 
-use super::step::Note;
 use eventstore::{Key, View};
 use replica::Replica;
+use restore_rules::step::Note;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// The longest that one restore waits, for all terminating objects together.
-pub(super) const MAX_WAIT_S: u64 = 30;
+/// The longest grace period by which the wait is extended.
+const MAX_GRACE_S: u64 = 600;
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
 pub(super) struct Wait {
@@ -21,6 +21,13 @@ impl Wait {
         Self {
             limit_s,
             deadline: None,
+        }
+    }
+
+    /// Before the first wait: allows for pods that take this long to stop.
+    pub fn allow_grace(&mut self, grace_s: u64) {
+        if self.deadline.is_none() {
+            self.limit_s = restore_rules::step::MAX_WAIT_S + grace_s.min(MAX_GRACE_S);
         }
     }
 
@@ -44,8 +51,7 @@ impl Wait {
     /// The reason to report for an object that is still there.
     pub fn timed_out(&self, Note { key, why }: Note) -> Note {
         let limit_s = self.limit_s;
-        let why =
-            format!("{why}, and did not go within {limit_s} s; restore again after it is gone");
+        let why = format!("{why}, and did not go within {limit_s} s");
         Note { key, why }
     }
 

@@ -4,14 +4,14 @@
 
 pub use apiserver::request::limits::UPLOAD_BYTES_MAX as MAX_BYTES;
 
-use super::scope::Scope;
-use super::step::Note;
 use admission::write::{SEALED, SECRETS};
-use apiserver::registry::backup_source::BackupSource;
 use encoding::json;
+use eventstore::BackupSource;
 use eventstore::{Beginning, Body, Key, Object, Salt, Stamps, State, Time, View};
 use kinds::catalog::Catalog;
 use protocol::{RestoreRequest, UploadedObject};
+use restore_rules::scope::Scope;
+use restore_rules::step::Note;
 use schema::{SchemaSet, decode};
 use serde_json::Value;
 use types::error::StatusError;

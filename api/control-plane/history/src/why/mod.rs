@@ -139,7 +139,9 @@ fn chain(
             is_forbidden = true;
             break;
         }
-        let Envelope { cause, first, .. } = event.envelope;
+        let Envelope {
+            ref cause, first, ..
+        } = event.envelope;
         let cause = cause.revision;
         events.push((event, revision, wanted));
         // A cause lies before what it caused: anything else would be no chain.

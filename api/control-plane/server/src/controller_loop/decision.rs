@@ -100,10 +100,7 @@ pub(crate) fn decisions(drafts: Vec<Decided>) -> Vec<Decision> {
                 source: Source {
                     reconciler: decided.reconciler,
                     key: decided.key,
-                    cause: Cause {
-                        revision: decided.woken_by,
-                        round: Cause::THIS_ROUND,
-                    },
+                    cause: Cause::new(decided.woken_by, Cause::THIS_ROUND),
                     stops_at_refusal: decided.stops_at_refusal,
                     is_report: false,
                 },

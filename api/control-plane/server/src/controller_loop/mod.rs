@@ -8,6 +8,7 @@ pub(crate) mod admission;
 mod broken;
 mod deaths;
 pub(crate) mod decision;
+mod fence;
 mod metrics;
 mod propose;
 mod readings;

@@ -34,13 +34,13 @@ impl Proposer<'_> {
 
     /// Takes a decision's drafts.
     pub fn proposals(&self, admitted: &mut Admitted) -> Vec<Proposal> {
-        let (name, cause) = (admitted.source.reconciler, admitted.source.cause);
+        let (name, cause) = (admitted.source.reconciler, &admitted.source.cause);
         let drafts = admitted.drafts.drain(..);
         drafts
             .map(|draft| {
                 self.proposal(
                     name,
-                    cause,
+                    cause.clone(),
                     draft.intent,
                     draft.expectations,
                     Command::Objects(draft.changes),

@@ -139,6 +139,7 @@ impl Term {
                     &own_world,
                 );
                 metrics.count_queue(&mut queue, &reconcilers);
+                super::fence::add(&mut outcome.drafts, &own_world);
                 for decision in decisions(std::mem::take(&mut outcome.drafts)) {
                     begins(decision.source.reconciler, &decision.source.key);
                     batch.admit(decision, &reconcilers, &own_world, now);

@@ -8,7 +8,7 @@ use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
-pub const RESOURCE: &str = "~manifests";
+pub const RESOURCE: &str = eventstore::Hidden::Manifests.name();
 /// Versions of one file that are recognized on a new server.
 const MAX_VERSIONS: usize = 32;
 /// A file that is removed while its server is stopped leaves its record. Beyond this many, the oldest is dropped.

@@ -17,7 +17,7 @@ use types::error::StatusError;
 /// The user of `admin.kubeconfig`.
 const ADMINISTRATOR: &str = "admin";
 /// The public keys of service account tokens, with the signing server as their namespace.
-const TOKEN_KEYS: &str = "~token-keys";
+const TOKEN_KEYS: &str = eventstore::Hidden::TokenKeys.name();
 const TEXT_BYTES_MAX: usize = 512;
 
 pub(super) async fn list(call: &RequestContext, settings: &Settings) -> Result<Reply, StatusError> {

@@ -17,7 +17,7 @@ use serde_json::Value;
 use types::error::StatusError;
 
 /// Hidden from the API.
-const RESOURCE: &str = "~tokens";
+const RESOURCE: &str = eventstore::Hidden::Tokens.name();
 /// The default lifetime (kubeadm: the same), and the longest.
 const TTL_S: u64 = 86_400;
 const TTL_S_MAX: u64 = 30 * 86_400;

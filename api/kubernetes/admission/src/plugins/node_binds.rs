@@ -4,11 +4,11 @@
 //! then rejected and decided again, so that it cannot overcommit the node.
 
 use crate::{Attributes, Effects, Origin, Overlay, Plugin, Verb};
+use eventstore::NODE_BINDS;
 use eventstore::{Body, Change, Key, Mutation};
 use kinds::kind::Checked;
 use serde_json::{Map, Value};
 use types::json::text;
-use types::write::NODE_BINDS;
 
 pub(super) struct NodeBinds;
 

@@ -12,7 +12,7 @@ use types::quota::QUOTAS;
 pub(super) struct PolicyVersion;
 
 pub fn key(namespace: &str) -> Key {
-    Key::new("~policies", "", namespace)
+    Key::new(eventstore::Hidden::Policies.name(), "", namespace)
 }
 
 impl Plugin for PolicyVersion {

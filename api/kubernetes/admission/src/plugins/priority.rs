@@ -82,7 +82,7 @@ impl Plugin for Priority {
             ))),
             None => {
                 // Of two concurrent writers of a default, one is rejected and then sees the other's class.
-                let guard = Key::new("~defaults", "", "priorityclass");
+                let guard = Key::new(eventstore::Hidden::Defaults.name(), "", "priorityclass");
                 effects.expectations.push(cluster.unchanged(&guard));
                 effects.touch(guard);
                 Ok(())

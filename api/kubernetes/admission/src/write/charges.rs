@@ -9,7 +9,7 @@ use super::Environment;
 use crate::{Effects, Origin, Overlay};
 use eventstore::{Change, Expectation, Expected, Key, Mutation};
 
-const RECEIPTS: &str = "~quota-receipts";
+const RECEIPTS: &str = eventstore::Hidden::QuotaReceipts.name();
 
 /// The expectation that the quota is as the overlay has it.
 pub(super) fn expectation(cluster: &Overlay, quota: &Key) -> Expectation {

@@ -19,8 +19,8 @@ use types::deletion::DeleteOptions;
 use types::error::StatusError;
 use types::write::Operation;
 
-const ADDRESSES: &str = "~clusterips";
-const PORTS: &str = "~nodeports";
+const ADDRESSES: &str = eventstore::Hidden::ClusterIps.name();
+const PORTS: &str = eventstore::Hidden::NodePorts.name();
 pub const PORT_MIN: u16 = 30_000;
 pub const PORT_MAX: u16 = 32_767;
 /// The first port that a dry run shows. As in Kubernetes, it is one that is never allocated.

@@ -33,7 +33,7 @@ pub struct Dynamic {
 }
 
 pub fn version_key() -> Key {
-    Key::new("~admission", "", "version")
+    Key::new(eventstore::Hidden::Admission.name(), "", "version")
 }
 
 impl Dynamic {

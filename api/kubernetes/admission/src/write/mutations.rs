@@ -7,7 +7,7 @@ use eventstore::{Body, Change, Key};
 use serde_json::{Map, Value, json};
 use types::json::below;
 
-const RECORDS: &str = "~mutations";
+const RECORDS: &str = eventstore::Hidden::Mutations.name();
 /// Paths that are recorded of one mutation. The rest are counted.
 const MAX_PATHS: usize = 20;
 /// A longer path is cut.

@@ -117,11 +117,13 @@ impl Pending {
         let given = object.clone();
         let warnings = strategy::create(kind, object, context)?;
         take_from(&given["metadata"], &mut object["metadata"], "uid");
+        // A generation never goes back under one uid, and a status may name the one that it describes.
+        if given["metadata"]["generation"].is_number() {
+            take_from(&given["metadata"], &mut object["metadata"], "generation");
+        }
         if let Some(status) = kind.strategy.restore().carried_status(&given, &given) {
             object["status"] = status;
         } else if kind.definition.is_some() && !given["status"].is_null() {
-            // The status may name the generation that it describes.
-            take_from(&given["metadata"], &mut object["metadata"], "generation");
             let created = object.clone();
             take_from(&given, object, "status");
             let errors = kind.strategy.validate_status(&created, object);

@@ -49,7 +49,7 @@ pub struct Args {
     /// Keep printing changes as they happen
     #[arg(short, long, conflicts_with_all = ["until", "before"])]
     pub follow: bool,
-    /// List the routine changes of controllers and programs instead of counting them, and each change of a Helm operation
+    /// List the routine changes of controllers and programs instead of counting them, and each change of a kubectl command or a Helm operation
     #[arg(long)]
     unfold: bool,
 
@@ -112,7 +112,8 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         (None, Some(_)) => Scope::Namespace,
         (None, None) => Scope::Cluster,
     })
-    .wide(args.wide);
+    .wide(args.wide)
+    .by_command(!args.unfold);
     if args.follow {
         note_older(&args, &listing, limit);
         let mut folded = listing.folded;

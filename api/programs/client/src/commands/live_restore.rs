@@ -21,7 +21,7 @@ mod text;
 #[derive(clap::Args)]
 #[group(id = "live")]
 pub struct Flags {
-    /// Do not ask before deleting objects (the command asks only on a terminal)
+    /// Ask nothing: delete without confirmation, and leave what needs an answer (the command asks only on a terminal)
     #[arg(short, long)]
     yes: bool,
     /// Print the values of Secrets instead of masking them
@@ -33,12 +33,24 @@ pub struct Flags {
     /// Leave this kind or object as it is; may be repeated
     #[arg(long, value_name = "KIND[/NAME]", value_delimiter = ',')]
     exclude: Vec<String>,
-    /// Also revert locks, what only their holders changed, and autoscalers' counts. This can give a database two primaries
+    /// Also revert declared live state, such as locks, and all that programs changed. This can give a database two primaries
     #[arg(long)]
     include_live_state: bool,
     /// Bring deleted custom resources back without their last status
     #[arg(long)]
     without_status: bool,
+    /// Leave the changes of this program as they are; may be repeated
+    #[arg(long, value_name = "NAME")]
+    keep_user: Vec<String>,
+    /// Revert the changes of this program too; may be repeated
+    #[arg(long, value_name = "NAME")]
+    revert_user: Vec<String>,
+    /// Stop the pods of this claim, which was made again, and give it its earlier volume. Both volumes are retained; may be repeated
+    #[arg(long, value_name = "[NAMESPACE/]NAME")]
+    replace_claim: Vec<String>,
+    /// Also delete newer objects whose deletion runs another program's finalizer, which may delete things outside the cluster
+    #[arg(long)]
+    run_finalizers: bool,
 }
 
 /// `request` is the body for `POST /reckon/v1/restore`.
@@ -54,6 +66,10 @@ pub async fn run(
     request.delete_volume_data = flags.delete_volume_data;
     request.include_live_state = flags.include_live_state;
     request.without_status = flags.without_status;
+    request.keep_users.clone_from(&flags.keep_user);
+    request.revert_users.clone_from(&flags.revert_user);
+    request.replace_claims.clone_from(&flags.replace_claim);
+    request.run_finalizers = flags.run_finalizers;
     for word in &flags.exclude {
         request.exclude.push(
             targets::resolve(client, word, request.namespace.as_deref())
@@ -65,7 +81,7 @@ pub async fn run(
     let mut stop = std::pin::pin!(shutdown_signal()?);
     if must_ask {
         let (is_confirmed, code) = tokio::select! {
-            answer = confirm::deletions(client, &mut request) => (answer?, ExitCode::FAILURE),
+            answer = confirm::plan(client, &mut request) => (answer?, ExitCode::FAILURE),
             () = &mut stop => (false, ExitCode::from(INTERRUPTED)),
         };
         if !is_confirmed {

@@ -14,7 +14,7 @@ use crate::rest::Client;
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
-#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["delete_volume_data", "exclude", "include_live_state", "selector", "without_status"])))]
+#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "keep_user", "revert_user", "replace_claim", "run_finalizers"])))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
@@ -29,9 +29,10 @@ A restore discards everybody's later changes; 'reckon undo' inverts only some.
 
 Objects that changed since that moment are reverted, deleted objects return with what they owned, and newer objects are deleted. \
 An object whose immutable fields differ is replaced. On a terminal, deletions are listed and need your confirmation. \
-What the cluster itself wrote is left to it, and so are locks and autoscalers' counts. A terminating object is waited for, up to 30 s. \
-Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. If an object is skipped, or a claim \
-lacks its data, the exit code is 1.
+What the cluster itself wrote is left to it, and so is declared live state, such as locks. It asks before it reverts a program. \
+A pending deletion is cancelled. \
+Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. Unless everything is back or listed \
+as exempt, the exit code is 1.
 
 A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id. \
 Ctrl-C stops between two events and reports the progress; run the same command to resume.

@@ -10,11 +10,12 @@ use crate::connection::Connection;
 use crate::input;
 
 #[derive(clap::Args)]
-#[command(group(clap::ArgGroup::new("changes").args(["revision", "id", "user", "release"]).required(true)))]
+#[command(group(clap::ArgGroup::new("changes").args(["revision", "id", "since", "release"]).required(true).multiple(true)))]
 #[command(after_help = "\
 Examples:
   reckon undo 1042 --dry-run            one change, by the revision that 'reckon history' shows
   reckon undo --user ann --since 2h     all that one user changed
+  reckon undo deployments --since 10:00Z --until 10:05Z --field spec.replicas
   reckon undo --release shop -n shop    Helm's last install, upgrade, rollback or uninstall
 
 Like 'git revert', it inverts only the selected changes. A deleted object returns with everything that was deleted because of it. \
@@ -22,17 +23,38 @@ If a field has changed again, the conflict is shown, nothing is written, and the
 
 The rules of 'reckon restore' apply: objects are checked first, live state is left alone, and no volume's data is deleted.")]
 pub struct Args {
-    /// The revision of the change
-    revision: Option<u64>,
-    /// Undo the request, restore or undo that has this Audit-Id
-    #[arg(long)]
+    /// The revisions of the changes; with --since, only the changes of this KIND or KIND/NAME
+    #[arg(conflicts_with_all = ["id", "release"])]
+    revision: Vec<String>,
+    /// Undo the request, restore or undo that has this Audit-Id, or the kubectl command that 'reckon history' shows with this id
+    #[arg(long, conflicts_with = "release")]
     id: Option<String>,
     /// Undo the changes of this user, also as an impersonator
     #[arg(long, value_name = "NAME", requires = "since")]
     user: Option<String>,
-    /// With --user: the first revision or time, such as 1042, 2h or 2026-11-21T08:00+01:00
-    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["revision", "id", "release"])]
+    /// Undo users' changes from this revision or time on, such as 1042, 2h or 2026-11-21T08:00+01:00
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["id", "release"])]
     since: Option<String>,
+    /// With --since: the last revision or time
+    #[arg(
+        long,
+        requires = "since",
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true
+    )]
+    until: Option<String>,
+    /// With --since: only changes with one of these verbs; update includes patch
+    #[arg(long, requires = "since", value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete"])]
+    verb: Vec<String>,
+    /// With --since: only objects with these labels before or after the change, such as app=web
+    #[arg(long, requires = "since", short = 'l')]
+    selector: Option<String>,
+    /// With --since: only the changes that touch this field, such as spec.replicas. Each is undone whole
+    #[arg(long, requires = "since", value_name = "PATH")]
+    field: Option<String>,
+    /// With a kind: in all namespaces, and not only in that of the context
+    #[arg(short = 'A', long, conflicts_with_all = ["namespace", "release"])]
+    all_namespaces: bool,
     /// Undo Helm's last operation on this release, including its cluster-scoped objects
     #[arg(long, value_name = "NAME")]
     release: Option<String>,
@@ -59,13 +81,37 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(since) => Some(input::time::for_writing(since, Some(&client)).await?),
         None => None,
     };
+    let until = match &args.until {
+        Some(until) => Some(input::time::for_writing(until, Some(&client)).await?),
+        None => None,
+    };
+    let (target, of_target) = match (&since, &live_restore::targets::words(&args.revision)?[..]) {
+        (None, _) | (_, []) => (None, None),
+        (_, [word]) if args.revision[0].parse::<u64>().is_err() => {
+            let (target, namespace) =
+                live_restore::targets::resolve(&client, word, args.namespace.as_deref()).await?;
+            (Some(target), namespace.filter(|_| !args.all_namespaces))
+        }
+        _ => anyhow::bail!("--since takes one KIND or KIND/NAME, and no revisions"),
+    };
+    let mut revisions = args.revision.iter().filter(|_| since.is_none()).map(|it| {
+        it.parse()
+            .with_context(|| format!("{it:?} is not a revision; a kind or an object needs --since"))
+    });
     let of_context = client.namespace.as_deref().unwrap_or("default");
     let request = RestoreRequest {
         namespace: args
             .namespace
+            .or(of_target)
             .or(args.release.is_some().then(|| of_context.to_owned())),
         undo: Some(UndoSelection {
-            revision: args.revision,
+            revision: revisions.next().transpose()?,
+            revisions: revisions.collect::<Result<_>>()?,
+            until,
+            target,
+            verbs: args.verb,
+            label_selector: args.selector,
+            field: args.field,
             id,
             user: args.user,
             since,

@@ -283,6 +283,10 @@ export interface Bind {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * The scheduler's summary, if the caller may list nodes.
    */
   reason?: string | null;
@@ -504,6 +508,10 @@ export interface Change {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * The revision of this change within its event.
    */
   changeRevision: number;
@@ -642,6 +650,20 @@ export interface Checkpoint {
    * The server's certificate, then any intermediates, as DER in base64.
    */
   certificates: string[];
+}
+
+/**
+ * One run of a client, as the client reports it.
+ */
+export interface ClientCommand {
+  /**
+   * The same for all of its events. An undo accepts it as `id`.
+   */
+  id: string;
+  /**
+   * Such as `kubectl apply`.
+   */
+  name: string;
 }
 
 /**
@@ -968,6 +990,10 @@ export interface Effect {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * Its first changes.
    */
   changes: ChangedObject[];
@@ -1126,6 +1152,10 @@ export interface FieldChange {
    * Such as `spec.containers[0].image`.
    */
   path: string;
+  /**
+   * The path with list items named by their keys, such as `spec.containers[name=web].image`. Absent if it is the same.
+   */
+  keyedPath?: string | null;
   /**
    * The old value; null if there was none.
    */
@@ -1556,6 +1586,10 @@ export interface Link {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * The changed object.
    */
   key?: Key | null;
@@ -1625,6 +1659,10 @@ export interface LogEvent {
    * In a mirror: the `resourceVersion` of the change in the source.
    */
   sourceVersion?: string | null;
+  /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
 }
 
 /**
@@ -2339,6 +2377,10 @@ export interface RecordedEvent {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * The digest of history up to and including it, in hexadecimal.
    */
   digest: string;
@@ -2625,6 +2667,20 @@ export interface Resource {
 }
 
 /**
+ * A further restore or undo.
+ */
+export interface RestoreCommand {
+  /**
+   * For a shell.
+   */
+  command: string;
+  /**
+   * The same as a `RestoreRequest`, without an upload's objects.
+   */
+  request: unknown;
+}
+
+/**
  * An object that a restore changed.
  */
 export interface RestoreItem {
@@ -2734,6 +2790,36 @@ export interface RestoreProgress {
 }
 
 /**
+ * Whether to revert a program's changes, or to replace a claim.
+ */
+export interface RestoreQuestion {
+  /**
+   * For people.
+   */
+  text: string;
+  /**
+   * The program, to be added to `revertUsers` or `keepUsers`.
+   */
+  user?: string | null;
+  /**
+   * The claim, to be added to `replaceClaims`.
+   */
+  claim?: string | null;
+  /**
+   * The objects concerned.
+   */
+  objects: RestoreNote[];
+  /**
+   * The same request with the answer yes.
+   */
+  yes: RestoreCommand;
+  /**
+   * The same request with the answer no.
+   */
+  no: RestoreCommand;
+}
+
+/**
  * What to restore. Without a namespace or a name, it is the whole cluster.
  */
 export interface RestoreRequest {
@@ -2774,9 +2860,25 @@ export interface RestoreRequest {
    */
   labelSelector?: string | null;
   /**
-   * Also reverts locks, what their holders wrote, and autoscalers' counts.
+   * Also reverts declared live state, and what programs wrote.
    */
   includeLiveState?: boolean;
+  /**
+   * The programs whose changes stay.
+   */
+  keepUsers?: string[];
+  /**
+   * The programs whose changes are reverted.
+   */
+  revertUsers?: string[];
+  /**
+   * The claims, as `NAME` or `NAMESPACE/NAME`, that were made again and get their earlier volumes back.
+   */
+  replaceClaims?: string[];
+  /**
+   * Also deletes newer objects whose deletion runs another program's finalizer.
+   */
+  runFinalizers?: boolean;
   /**
    * Deleted custom resources return without their last status.
    */
@@ -2840,7 +2942,7 @@ export interface RestoreResult {
    */
   warnings: RestoreNote[];
   /**
-   * The live state that it left alone.
+   * The live state and the programs' changes that it left alone.
    */
   liveState?: RestoreNote[];
   /**
@@ -2855,6 +2957,18 @@ export interface RestoreResult {
    * For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
    */
   conflicts?: RestoreNote[];
+  /**
+   * 0 if everything selected is back, or would be after a dry run; otherwise 1. Servers before 0.4 omit it.
+   */
+  exitCode?: number | null;
+  /**
+   * What only the caller can decide. Their objects are also in `left`.
+   */
+  questions?: RestoreQuestion[];
+  /**
+   * Commands that bring back more of the rest, to be run in order. None destroys data.
+   */
+  cures?: RestoreCommand[];
   /**
    * Only the kinds that the caller may list were compared.
    */
@@ -3532,6 +3646,10 @@ export interface Trigger {
    */
   sourceVersion?: string | null;
   /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
    * The revision of the change.
    */
   changeRevision: number;
@@ -3546,7 +3664,7 @@ export interface Trigger {
 }
 
 /**
- * The changes to undo. Exactly one of `revision`, `id`, `user` and `release` is required.
+ * The changes to undo. Exactly one of `revision`, `id`, `since` and `release` is required.
  */
 export interface UndoSelection {
   /**
@@ -3554,17 +3672,41 @@ export interface UndoSelection {
    */
   revision?: number | null;
   /**
-   * The events of the request or restore that has this Audit-Id.
+   * With `revision`: further events.
+   */
+  revisions?: number[];
+  /**
+   * The events of the request or restore that has this Audit-Id, or of the kubectl command that has this id.
    */
   id?: string | null;
   /**
-   * This user's changes after `since`.
+   * With `since`: only this user's changes.
    */
   user?: string | null;
   /**
-   * With `user`: a revision or an RFC 3339 time.
+   * The changes from this revision or RFC 3339 time on.
    */
   since?: string | null;
+  /**
+   * With `since`: the last revision or time.
+   */
+  until?: string | null;
+  /**
+   * With `since`: only this kind or object.
+   */
+  target?: RestoreTarget | null;
+  /**
+   * With `since`: only changes with one of these verbs.
+   */
+  verbs?: string[];
+  /**
+   * With `since`: only objects with these labels before or after the change.
+   */
+  labelSelector?: string | null;
+  /**
+   * With `since`: only the changes that touch this field. Each is undone whole.
+   */
+  field?: string | null;
   /**
    * Helm's last operation on this release, in the request's namespace.
    */

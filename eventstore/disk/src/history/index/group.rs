@@ -41,7 +41,7 @@ pub enum Verb {
 
 impl Group {
     /// The hidden resource of access records, which searches can list.
-    pub const ACCESS: &str = "~access";
+    pub const ACCESS: &str = eventstore::Hidden::Access.name();
 
     /// `record` is None for an event that changed no API object.
     pub fn of(event: &Envelope, record: Option<&ChangeRecord>) -> Self {

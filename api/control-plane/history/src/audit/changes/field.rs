@@ -2,15 +2,14 @@
 //!
 //! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
 
-use crate::audit::diff::diff_at;
 use protocol::FieldChange;
+use restore_rules::diff::Place;
 use serde_json::Value;
 use types::error::StatusError;
-use types::json::below;
 
 const MAX_STEPS: usize = 100;
 
-pub(super) struct FieldPath(Vec<Step>);
+pub(crate) struct FieldPath(Vec<Step>);
 
 #[derive(PartialEq)]
 enum Step {
@@ -35,9 +34,14 @@ impl FieldPath {
     }
 
     /// The differences at and below this field. An absent version is null.
-    pub fn diff(&self, before: &Value, after: &Value) -> Vec<FieldChange> {
+    pub fn diff(
+        &self,
+        kind: Option<&kinds::kind::Kind>,
+        before: &Value,
+        after: &Value,
+    ) -> Vec<FieldChange> {
         let mut lines = Vec::new();
-        walk(&self.0, "", before, after, &mut lines);
+        walk(&self.0, &Place::root(kind), before, after, &mut lines);
         lines
     }
 }
@@ -94,9 +98,15 @@ fn bracket(text: &str) -> Option<(Step, &str)> {
     }
 }
 
-fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut Vec<FieldChange>) {
+fn walk(
+    steps: &[Step],
+    place: &Place,
+    before: &Value,
+    after: &Value,
+    lines: &mut Vec<FieldChange>,
+) {
     let Some((step, rest)) = steps.split_first() else {
-        lines.extend(diff_at(path, before, after));
+        place.diff(before, after, usize::MAX, lines);
         return;
     };
     if let Step::Keyed(pairs) = step {
@@ -104,27 +114,32 @@ fn walk(steps: &[Step], path: &str, before: &Value, after: &Value, lines: &mut V
             Vec::from_iter(pairs.iter().map(|(key, value)| format!("{key}={value}"))).join(",");
         return walk(
             rest,
-            &format!("{path}[{name}]"),
+            &place.item(&name, &name),
             keyed(before, pairs),
             keyed(after, pairs),
             lines,
         );
     }
-    let length = |value: &Value| value.as_array().map(Vec::len);
-    let Some(items) = length(before).max(length(after)) else {
-        if let Step::Key(key) = step {
-            walk(rest, &below(path, key), &before[key], &after[key], lines);
+    match (step, before.is_array() || after.is_array()) {
+        (Step::Key(key), false) => walk(rest, &place.child(key), &before[key], &after[key], lines),
+        (_, false) => {}
+        (Step::Index(index), true) => walk(
+            rest,
+            &place.item(&index.to_string(), &index.to_string()),
+            &before[index],
+            &after[index],
+            lines,
+        ),
+        (_, true) => {
+            let steps = if matches!(step, Step::Key(_)) {
+                steps
+            } else {
+                rest
+            };
+            place
+                .items(before, after)
+                .for_each(|(item, old, new)| walk(steps, &item, old, new, lines));
         }
-        return;
-    };
-    for index in 0..items {
-        let steps = match step {
-            Step::Key(_) => steps,
-            Step::Index(wanted) if *wanted != index => continue,
-            Step::Index(_) | Step::AnyIndex | Step::Keyed(_) => rest,
-        };
-        let path = format!("{path}[{index}]");
-        walk(steps, &path, &before[index], &after[index], lines);
     }
 }
 

@@ -9,7 +9,8 @@ use kinds::kind::{Kind, Nature};
 use serde_json::Value;
 use types::selector::LabelSelector;
 
-pub(super) struct Filter {
+#[derive(Default)]
+pub(crate) struct Filter {
     pub resource: Option<Text>,
     /// None for all namespaces; `""` for a cluster-scoped resource.
     pub namespace: Option<Text>,
@@ -103,7 +104,7 @@ impl Filter {
     }
 
     /// None if the change is listed.
-    pub fn fold(&self, origin: Origin, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
+    pub(super) fn fold(&self, origin: Origin, verb: Verb, kind: Option<&Kind>) -> Option<Fold> {
         if origin == Origin::Routine {
             return (self.summarize && !self.unfold).then_some(Fold::Other);
         }

@@ -18,8 +18,11 @@ mod scan;
 use crate::audit::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+pub(crate) use field::FieldPath;
+pub(crate) use filter::Filter;
 use range::Revisions;
 use request::Search;
+pub(crate) use request::parse_verb;
 use types::error::StatusError;
 
 pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {

@@ -136,7 +136,7 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
     })
 }
 
-fn parse_verb(text: &str) -> Result<Verb, StatusError> {
+pub(crate) fn parse_verb(text: &str) -> Result<Verb, StatusError> {
     let verb = Verb::ALL
         .into_iter()
         .find(|verb| verb.name().eq_ignore_ascii_case(text));

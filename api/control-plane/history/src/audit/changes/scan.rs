@@ -7,7 +7,6 @@ use super::indexed::Entered;
 use super::item::{self, Item};
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
-use crate::audit::diff::full_diff;
 use crate::audit::mutations;
 use crate::audit::viewer::Viewer;
 use apiserver::catalogs::Catalogs;
@@ -17,6 +16,7 @@ use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{Origin, ReadError, Store, Verb};
 use kinds::catalog::Catalog;
 use protocol::{Change, ChangePage, Folded};
+use restore_rules::diff;
 use seams::{Order, blocking};
 use serde_json::Value;
 use std::sync::Arc;
@@ -223,7 +223,7 @@ impl Scan<'_> {
             false => (Value::Null, Value::Null),
         };
         let field = filter.field.as_ref();
-        let field_diff = field.map(|field| field.diff(&before, &after));
+        let field_diff = field.map(|field| field.diff(kind, &before, &after));
         if !filter.matches_labels(&before, &after) || field_diff.as_ref().is_some_and(Vec::is_empty)
         {
             return Ok(());
@@ -231,7 +231,8 @@ impl Scan<'_> {
         match fold {
             Some(fold) => self.count(fold, 1),
             None => {
-                let diff = field_diff.or_else(|| is_update.then(|| full_diff(&before, &after)));
+                let diff =
+                    field_diff.or_else(|| is_update.then(|| diff::of_kind(kind, &before, &after)));
                 let deleted_by = match verb {
                     Verb::Delete => self.deleters.find(event, record, &mut self.cost)?,
                     _ => None,

@@ -12,15 +12,15 @@ use crate::archive::{
 };
 use crate::local_proposal::new_id;
 use crate::secret_keys::{self, SecretKeys};
-use admission::write::claims::{self, is_claim};
+use admission::write::claims::{self};
 use apiserver::registry::outbound;
-use apiserver::secrets::{SECRETS, records};
+use apiserver::secrets::SECRETS;
 use eventstore::{Body, Change, Key, Mutation, Object, View};
+use eventstore::{Hidden, InFork};
 use eventstore_disk::backup::{Base, Continue, Loader};
 use eventstore_disk::{Store, StoreConfig};
 use raft_storage::FileDirectory;
 use reconcilers::World;
-use replica::keys;
 use replica::membership::stored;
 use seams::{Directory, SystemClock, SystemEntropy};
 use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ fn joined(ranges: &[impl ToString]) -> Option<String> {
 }
 
 fn key() -> Key {
-    Key::new("~fork", "", "source")
+    Key::new(Hidden::Fork.name(), "", "source")
 }
 
 /// A fork has no real nodes, so simulated nodes may take the place of any Node.
@@ -219,9 +219,7 @@ fn detach(
 fn change(object: &Object) -> Option<Change> {
     let key = &object.key;
     if key.hidden() {
-        let is_state =
-            is_claim(key) || &*key.resource == keys::KEY_VALUES || World::reads(&key.resource);
-        let is_state = is_state || records::is_record(key);
+        let is_state = Hidden::of(key).is_some_and(|it| it.in_fork() == InFork::Keep);
         return (!is_state).then(|| stored::remove(key.clone()));
     }
     if !timers::RESOURCES.contains(&key.resource.as_str()) {

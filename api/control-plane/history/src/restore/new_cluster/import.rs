@@ -13,6 +13,7 @@ use apiserver::service_accounts::keys;
 use eventstore::{
     Body, Change, Command, Intent, MAX_SUPPORTED_VERSION, Mutation, Object, Stamps, Time,
 };
+use eventstore::{Hidden, InImport};
 use eventstore_disk::{Store, StoreConfig};
 use seams::{SystemClock, SystemEntropy};
 use serde_json::Value;
@@ -114,7 +115,10 @@ pub fn write(import: Import, data_dir: &Path) -> Result<u64, ArchiveError> {
 }
 
 fn append(writer: &mut Writer, changes: Vec<Change>) -> Result<(), ArchiveError> {
-    let mut changes = changes.into_iter().peekable();
+    let mut changes = changes
+        .into_iter()
+        .filter(|it| Hidden::of(&it.key).is_none_or(|it| it.in_import() == InImport::Build))
+        .peekable();
     while changes.peek().is_some() {
         let (mut batch, mut bytes) = (Vec::new(), 0);
         while let Some(change) = changes.next_if(|_| batch.len() < MAX_CHANGES && bytes < MAX_BYTES)

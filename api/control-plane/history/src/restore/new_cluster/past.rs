@@ -2,13 +2,10 @@
 
 use super::{failed, refused};
 use crate::archive::{ArchiveError, Chain, Moment};
-use eventstore::{Key, Object, View};
+use eventstore::View;
 use eventstore_disk::{ReadError, Store};
-use std::collections::BTreeMap;
-use std::sync::Arc;
 
-/// Every object as of one revision.
-pub(super) type PastObjects = BTreeMap<Key, Arc<Object>>;
+pub(super) use restore_rules::recovery::PastObjects;
 
 const PAGE_OBJECTS: usize = 10_000;
 

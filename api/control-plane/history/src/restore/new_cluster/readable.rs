@@ -46,7 +46,7 @@ pub(super) async fn load(
         archive,
         cluster,
         (&loaded.view, chains.highest),
-        plan::hidden::never_goes_back,
+        plan::never_goes_back,
     )
     .await?;
     if !later.unreadable.is_empty() && !asked.accepts_unreadable {

@@ -96,10 +96,7 @@ impl Writer<'_> {
             time,
             id: self.id,
             actor: operator_actor(self.user),
-            cause: Cause {
-                revision: self.before,
-                round: 0,
-            },
+            cause: Cause::new(self.before, 0),
             intent: Intent::Restore { at: self.at },
             happened: EventKind::Objects(records),
         };
@@ -147,10 +144,7 @@ impl Writer<'_> {
         let proposal = Proposal {
             id: self.id,
             actor: operator_actor(self.user),
-            cause: Cause {
-                revision: self.before,
-                round: 0,
-            },
+            cause: Cause::new(self.before, 0),
             intent,
             first_sent: view.position.index,
             salt,

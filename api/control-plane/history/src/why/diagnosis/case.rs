@@ -3,11 +3,12 @@
 use super::log::{Finding, Run};
 use super::onset::{self, Onset};
 use super::scene::{Checked, Decoded, Scene};
+use crate::audit::event_json;
 use crate::audit::last_change::{self, Edit, Found};
-use crate::audit::{diff, event_json};
 use crate::health::rules::{self, NODES};
 use eventstore::{Envelope, Key, Time};
 use protocol::{Certainty, ChangeType, Culprit, Diagnosis, Link};
+use restore_rules::diff;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::collections::BTreeSet;

@@ -20,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use types::error::StatusError;
 
 /// Hidden from the API.
-const CLAIMS: &str = "~node-names";
+const CLAIMS: &str = eventstore::Hidden::NodeNames.name();
 /// How long a name stays reserved for an agent that never registers.
 const RESERVED_MS: i64 = 10 * 60_000;
 

@@ -15,7 +15,7 @@ async fn append(server: &Server, round: u64, intent: Intent, command: Command) -
         name: "test".into(),
         term: replica.view().position.term,
     };
-    let mut request = replica.request(actor, Cause { revision: 0, round });
+    let mut request = replica.request(actor, Cause::new(0, round));
     let draft = Draft {
         intent,
         expectations: Vec::new(),

@@ -51,7 +51,7 @@ pub fn exceptions(notes: &Notes) -> String {
         line(missing, &notes.missing_secrets),
         line(pruned, &notes.missing_resources),
         list(kept, &notes.not_rolled_back, MAX_NAMED),
-        list(revived, &notes.credentials, usize::MAX),
+        list("Warning: these disks and snapshots changed after that moment, and their data is not rolled back", &notes.changed_disks, usize::MAX), line("Warning: only the built-in declarations of live state were used", &notes.ignored), list(revived, &notes.credentials, usize::MAX),
     ]
     .concat()
 }

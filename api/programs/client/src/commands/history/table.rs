@@ -39,6 +39,7 @@ pub struct Table {
     columns: Vec<usize>,
     has_header: bool,
     is_wide: bool,
+    by_command: bool,
 }
 
 impl Table {
@@ -59,6 +60,11 @@ impl Table {
         }
     }
 
+    /// Whether the requests of one kubectl command share a row.
+    pub fn by_command(self, by_command: bool) -> Self {
+        Self { by_command, ..self }
+    }
+
     fn new(scope: Scope, width: Option<usize>) -> Self {
         Self {
             scope,
@@ -66,6 +72,7 @@ impl Table {
             columns: Vec::new(),
             has_header: false,
             is_wide: false,
+            by_command: false,
         }
     }
 
@@ -123,14 +130,23 @@ impl Table {
         wrap(&text, self.width.unwrap_or(usize::MAX)).join("\n") + "\n"
     }
 
-    /// One change each, or all changes of a Helm operation.
+    /// One change each, or all changes of a kubectl command or a Helm operation.
     fn entries<'a>(&self, items: &'a [Received<Change>]) -> Vec<Vec<&'a Change>> {
         let (mut entries, mut last) = (
             Vec::<Vec<&Change>>::new(),
             std::collections::BTreeMap::new(),
         );
+        let mut commands = std::collections::BTreeMap::new();
         for item in items {
             let mut position = entries.len();
+            if let Some(command) = item
+                .event
+                .command
+                .as_ref()
+                .filter(|_| self.by_command && self.scope > Scope::Object && !self.is_wide)
+            {
+                position = *commands.entry(&command.id).or_insert(position);
+            }
             if let Some(operation) = item
                 .operation
                 .as_ref()
@@ -155,6 +171,23 @@ impl Table {
     fn cells(&self, entry: &[&Change]) -> [String; 7] {
         let mut row = cells(entry[0], self.is_wide);
         let [.., namespace, object, intent, change] = &mut row;
+        if let Some(command) = entry[0].event.command.as_ref().filter(|_| entry.len() > 1) {
+            let rows = Vec::from_iter(entry.iter().map(|item| cells(item, false)));
+            if rows.iter().any(|[_, _, _, own, ..]| own != namespace) {
+                "(several)".clone_into(namespace);
+            }
+            let parts = Vec::from_iter(
+                rows.iter()
+                    .map(|[.., object, _, change]| format!("{object} {change}")),
+            );
+            // That column is never shortened.
+            (*object, *intent, *change) = (
+                escape(&format!("--id {}", command.id)),
+                escape(&command.name),
+                parts.join("; "),
+            );
+            return row;
+        }
         let Some(operation) = &entry[0].operation else {
             return row;
         };

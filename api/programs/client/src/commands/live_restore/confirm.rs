@@ -1,4 +1,4 @@
-//! Lists the objects that a restore would delete, and asks the operator whether to go on.
+//! Asks the operator the questions of a restore's dry run, and whether to go on with its deletions.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write, stderr, stdin};
@@ -19,12 +19,10 @@ pub fn is_interactive() -> bool {
 }
 
 /// True if the restore deletes nothing, or the operator has agreed to each deletion. Pins `request` to the revision that was shown.
-pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<bool> {
+pub async fn plan(client: &Client, request: &mut RestoreRequest) -> Result<bool> {
     let mut agreed = BTreeSet::new();
     for question in 0.. {
-        let mut dry_run = request.clone();
-        dry_run.dry_run = true;
-        let plan = Restore::new(dry_run).run(client).await?;
+        let plan = answered(client, request).await?;
         if plan.manifests.is_some() {
             break;
         }
@@ -51,12 +49,47 @@ pub async fn deletions(client: &Client, request: &mut RestoreRequest) -> Result<
             "{action} deletes {which}:\n  {}",
             lines.join("\n  ")
         ));
-        if !ask().await? {
+        if !ask("Continue?").await? {
             return Ok(false);
         }
         agreed.extend(lines);
     }
     Ok(true)
+}
+
+/// The first dry run without a question. The answers are added to `request`.
+async fn answered(
+    client: &Client,
+    request: &mut RestoreRequest,
+) -> Result<protocol::Received<RestoreResult>> {
+    let mut asked = BTreeSet::new();
+    loop {
+        let plan = Restore::new(RestoreRequest {
+            dry_run: true,
+            ..request.clone()
+        })
+        .run(client)
+        .await?;
+        let open = Vec::from_iter(
+            plan.questions
+                .iter()
+                .filter(|it| asked.insert(it.text.clone())),
+        );
+        if open.is_empty() {
+            return Ok(plan);
+        }
+        for question in open {
+            question.objects.iter().for_each(|note| {
+                output::eprint_line(&output::escape(&format!("  {}: {}", note.key, note.why)))
+            });
+            if ask(&output::escape(&question.text)).await? {
+                request.revert_users.extend(question.user.clone());
+                request.replace_claims.extend(question.claim.clone());
+            } else {
+                request.keep_users.extend(question.user.clone());
+            }
+        }
+    }
 }
 
 /// One line for each object that the plan deletes.
@@ -76,8 +109,8 @@ fn deleted(plan: &RestoreResult) -> Vec<String> {
 }
 
 /// Reads on a thread of its own, so that Ctrl-C is noticed meanwhile.
-async fn ask() -> Result<bool> {
-    write!(stderr(), "Continue? [y/N] ").context("failed to write to the terminal")?;
+async fn ask(question: &str) -> Result<bool> {
+    write!(stderr(), "{question} [y/N] ").context("failed to write to the terminal")?;
     let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {
         let mut answer = String::new();

@@ -41,6 +41,7 @@ pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) 
                 .map(|note| format!("{label}: {}: {}", note.key, note.why)),
         );
     }
+    steps.extend(super::text::advice(result));
     for object in &manifests.apply {
         output::write(&format!("---\n{}", output::yaml(object)?))?;
     }

@@ -91,13 +91,21 @@ pub fn undo_command(request: &RestoreRequest, answer: &RestoreResult) -> String 
 }
 
 fn selection(undo: &UndoSelection) -> String {
-    let since = undo.since.as_deref().unwrap_or_default();
+    let part = |word: &str, text: &Option<String>| {
+        text.as_ref()
+            .map_or(String::new(), |it| format!(" {word} {it}"))
+    };
     let forms = [
         undo.revision.map(|revision| format!("revision {revision}")),
+        Some(undo.revisions.iter().map(|it| format!(", {it}")).collect()),
         undo.id.map(|id| format!("request {id}")),
-        undo.user
-            .as_ref()
-            .map(|user| format!("the changes of {user} since {since}")),
+        undo.since.as_ref().map(|since| {
+            format!(
+                "the changes{} since {since}{}",
+                part("of", &undo.user),
+                part("until", &undo.until)
+            )
+        }),
         undo.release
             .as_ref()
             .map(|release| format!("Helm's last operation on {release}")),

@@ -64,7 +64,7 @@ pub fn words(arguments: &[String]) -> Result<Vec<String>> {
 }
 
 /// Also returns the namespace that applies, if the kind has one.
-pub(super) async fn resolve(
+pub async fn resolve(
     client: &Client,
     word: &str,
     namespace: Option<&str>,

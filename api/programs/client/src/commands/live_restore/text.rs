@@ -42,7 +42,7 @@ pub fn render(request: &RestoreRequest, answer: &RestoreResult) -> String {
     if !answer.revisions.is_empty() {
         let done = match (
             request.undo.is_some(),
-            answer.left.is_empty() && answer.conflicts.is_empty(),
+            answer.left.is_empty() && answer.conflicts.is_empty() && answer.exit_code != Some(1),
         ) {
             (false, true) => format!("Restored to {moment}"),
             (false, false) => format!("Partly restored to {moment}"),
@@ -58,7 +58,26 @@ pub fn render(request: &RestoreRequest, answer: &RestoreResult) -> String {
     } else if answer.dry_run && is_stopped(request, answer) {
         lines.push("Nothing would be written. Add --skip-conflicts to undo the rest.".to_owned());
     }
+    lines.extend(advice(answer).iter().map(|line| escape(line)));
+    if let Some(code) = answer.exit_code.filter(|_| request.dry_run) {
+        lines.push(format!("Without --dry-run, the exit code would be {code}."));
+    }
     lines.join("\n") + "\n"
+}
+
+/// The open questions with the commands that answer them, and the cures.
+pub fn advice(answer: &RestoreResult) -> Vec<String> {
+    let questions = answer.questions.iter().flat_map(|it| {
+        [
+            it.text.clone(),
+            format!("  Yes: {}", it.yes.command),
+            format!("  No:  {}", it.no.command),
+        ]
+    });
+    let cures = Vec::from_iter(answer.cures.iter().map(|it| it.command.as_str())).join("; ");
+    questions
+        .chain((!cures.is_empty()).then(|| format!("To bring back the rest: {cures}")))
+        .collect()
 }
 
 /// The error for skipped objects, or for an undo's conflicts. A dry run only lists them.
@@ -71,9 +90,19 @@ pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<Strin
             } else {
                 "only a part"
             };
+            if !answer.cures.is_empty() {
+                return Some(format!(
+                    "error: the undo conflicts with later changes, so {written} was written"
+                ));
+            }
             return Some(format!(
                 "error: the undo conflicts with later changes, so {written} was written; use --skip-conflicts to undo the rest"
             ));
+        }
+        0 if answer.exit_code == Some(1) => {
+            return Some(
+                "error: not everything is as it was; see the warnings and differences".to_owned(),
+            );
         }
         0 => return None,
         1 => "1 object was".to_owned(),

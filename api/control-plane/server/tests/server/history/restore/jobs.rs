@@ -83,7 +83,10 @@ async fn restored_jobs_repeat_no_finished_work() {
     pods(&server, "newer", 0).await;
     for name in ["done", "late"] {
         let (_, job) = server.get(&format!("{JOBS}/{name}")).await;
-        assert_ne!(job["metadata"]["uid"], old["metadata"]["uid"]);
+        assert_eq!(
+            job["metadata"]["uid"] == old["metadata"]["uid"],
+            job["metadata"]["name"] == old["metadata"]["name"]
+        );
         assert_eq!(job["status"]["conditions"][1]["type"], "Complete", "{job}");
         pods(&server, name, 0).await;
     }

@@ -1,4 +1,4 @@
-//! A restore judges a change by its writer: it reverts those of people and deployment tools, and leaves those of a lock's holders.
+//! A restore reverts the changes of people and deployment tools, leaves locks, and asks about programs.
 
 use super::*;
 use crate::harness::MAPS;
@@ -41,14 +41,14 @@ async fn only_locks_and_the_changes_of_their_holders_are_left() {
     // An object, its later writers, and whether it is left.
     let rows: [(&str, &[&str], bool); 9] = [
         ("by-database", &[DATABASE], true),
-        ("by-elector", &[ELECTOR], true),
+        ("by-elector", &[ELECTOR], false),
         ("by-flux", &[FLUX], false),
         ("by-operator", &[OPERATOR], true),
         ("by-person", &["ann"], false),
-        ("by-person-too", &["ann", DATABASE], false),
+        ("by-person-too", &["ann", DATABASE], true),
         ("by-pipeline", &[PIPELINE], false),
         ("reapplied", &[], false),
-        ("renewed", &[], true),
+        ("renewed", &[], false),
     ];
     for (name, ..) in rows {
         put(&server, MAPS, map(name, "old")).await;
@@ -75,7 +75,14 @@ async fn only_locks_and_the_changes_of_their_holders_are_left() {
     }
 
     let done = restore(&server, request.clone()).await;
-    let listed = notes(&done["liveState"]);
+    let listed = [notes(&done["liveState"]), notes(&done["left"])].concat();
+    assert_eq!(
+        (
+            &done["exitCode"],
+            done["questions"].as_array().unwrap().len()
+        ),
+        (&json!(1), 2)
+    );
     for (name, _, is_left) in rows.into_iter().chain([("sync", &[][..], true)]) {
         let is_listed = listed
             .iter()
@@ -95,11 +102,8 @@ async fn only_locks_and_the_changes_of_their_holders_are_left() {
         .as_array()
         .unwrap()
         .iter()
-        .find(|item| item["key"]["name"] == "by-person-too");
-    assert_eq!(
-        shared.unwrap()["discards"],
-        json!(["ann", "system:serviceaccount:default:database"])
-    );
+        .find(|item| item["key"]["name"] == "by-person");
+    assert_eq!(shared.unwrap()["discards"], json!(["ann"]));
     let named = restore(
         &server,
         with(
@@ -173,6 +177,7 @@ async fn the_count_stays_while_its_autoscaler_does() {
 async fn a_node_loses_only_what_people_changed() {
     let server = server().await;
     let node = "/api/v1/nodes/n";
+    write_as(&server, OPERATOR, &format!("POST {MAPS}"), lock("a")).await;
     put(
         &server,
         "/api/v1/nodes",

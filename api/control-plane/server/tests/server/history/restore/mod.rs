@@ -52,6 +52,10 @@ async fn try_as(server: &Server, who: &str, request: &str, body: Value) -> (u16,
         .uri(path)
         .header("content-type", content_type)
         .header("user-agent", client);
+    let request = match client.starts_with("kubectl") {
+        true => request.header("kubectl-session", server.replica().ids().uuid().to_string()),
+        false => request,
+    };
     let request = request
         .body(http_body_util::Full::new(body.to_string().into()))
         .unwrap();
@@ -315,9 +319,9 @@ async fn a_namespace_is_put_back_and_that_is_undone() {
         (&restored[1].0, &restored[1].2, restored.len()),
         (&before[1].0, &before[1].2, 2)
     );
-    assert_ne!(
+    assert_eq!(
         restored[1].1, before[1].1,
-        "what had gone is another object"
+        "a deleted object returns as itself"
     );
     let (_, again) = server.get(&format!("{SHOP}/services/web")).await;
     let address = |service: &Value| service["spec"]["clusterIP"].as_str().unwrap().to_owned();

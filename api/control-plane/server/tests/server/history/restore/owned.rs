@@ -38,7 +38,7 @@ async fn controlled_objects_are_restored_if_no_built_in_controller_manages_them(
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn dependents_come_back_with_their_owner_and_its_new_uid() {
+async fn dependents_come_back_with_their_owner() {
     let server = server().await;
     furnished(&server, "default").await;
     let web = put(&server, DEPLOYMENTS, deployment("web", 0)).await;

@@ -253,8 +253,7 @@ async fn check_restores(seeds: Range<u64>) {
         let mut history = History::start(&server, seed).await;
         let (then, at) = (history.settled().await, newest(&server).await);
         history.write(&["ann", "bob"], 25).await;
-        let request =
-            json!({"at": at.to_string(), "namespace": history.namespace, "waitSeconds": 0});
+        let request = json!({"at": at.to_string(), "namespace": history.namespace, "waitSeconds": 0, "runFinalizers": true});
         for round in 0.. {
             let before = history.settled().await;
             let done = restore(&server, request.clone()).await;
@@ -310,7 +309,7 @@ async fn check_undos(seeds: Range<u64>) {
             .await;
         history.release().await;
         let before = history.settled().await;
-        let mut request = json!({"undo": {"user": "ann", "since": since}, "namespace": history.namespace, "waitSeconds": 0});
+        let mut request = json!({"undo": {"user": "ann", "since": since}, "namespace": history.namespace, "waitSeconds": 0, "runFinalizers": true});
         let mut done = restore(&server, request.clone()).await;
         let conflicts = named(&done, &["conflicts"]);
         if !conflicts.is_empty() {

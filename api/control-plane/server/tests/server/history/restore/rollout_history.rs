@@ -50,8 +50,8 @@ async fn deleted_deployment_gets_its_rollout_history_back() {
         delete(&server, WEB).await;
         let done = restore(&server, asked.clone()).await;
         assert_eq!(
-            (items(&done).len(), &done["left"]),
-            (3, &json!([])),
+            (&done["exitCode"], &done["left"]),
+            (&json!(0), &json!([])),
             "{done}"
         );
         check_history(&server, &history).await;

@@ -162,7 +162,8 @@ async fn credentials_that_return_and_remaining_differences_are_named() {
     )
     .await;
 
-    let done = restore(&server, request).await;
+    let done = restore(&server, with(&request, "runFinalizers", json!(true))).await;
+    assert_eq!(done["exitCode"], 1);
     assert!(
         done["warnings"]
             .to_string()

@@ -1,9 +1,9 @@
-//! A restore waits for a terminating namespace or object, and reports it if it does not go.
+//! A restore cancels a pending deletion, and fences the controllers. It waits for a terminating object that only has the same name.
 
 use super::*;
 use crate::harness::MAPS;
+use crate::harness::webhook::{Mock, VALIDATING, allow, on};
 use http_body_util::BodyExt;
-use tokio::time::Instant;
 
 fn held() -> Value {
     let mut held = map("held", "1");
@@ -49,56 +49,72 @@ async fn release_while_waiting(server: &Server, asked: &Value, key: &str, path: 
     last
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn namespace_that_stays_terminating_is_reported_with_its_contents() {
-    let (server, mut asked) = terminating_shop().await;
-    asked["waitSeconds"] = json!(1);
-    let started = Instant::now();
+#[tokio::test(start_paused = true)]
+async fn a_terminating_namespace_lives_on_and_is_watched() {
+    let (server, asked) = terminating_shop().await;
+    let (uid, started) = (
+        field(&server, SHOP, "/metadata/uid").await,
+        tokio::time::Instant::now(),
+    );
+    let shown = restore(&server, with(&asked, "dryRun", json!(true))).await;
     let done = restore(&server, asked).await;
-    assert!(started.elapsed() >= Duration::from_secs(1));
-    assert_eq!(done["items"], json!([]));
-    let expected = [
-        "configmaps/shop/held: the object is being deleted (finalizers: example.com/hold)",
-        "configmaps/shop/kube-root-ca.crt: its namespace is being deleted",
-        "configmaps/shop/plain: its namespace is being deleted",
-        "namespaces/shop: the object is being deleted, and did not go within 1 s; restore again after it is gone",
-        "serviceaccounts/shop/default: its namespace is being deleted",
-    ];
-    assert_eq!(notes(&done["left"]), expected);
+    assert!(started.elapsed() >= Duration::from_secs(10));
+    assert_eq!(
+        (items(&shown), items(&done).len(), &done["exitCode"]),
+        (items(&done), 5, &json!(0)),
+        "{done}"
+    );
+    let (_, shop) = server.get(SHOP).await;
+    assert_eq!(
+        (&shop["status"], &shop["metadata"]["uid"]),
+        (&json!({"phase": "Active"}), &uid)
+    );
+    put(&server, &format!("{SHOP}/configmaps"), map("new", "1")).await;
+    assert_eq!(maps(&server).await.len(), 3);
 }
 
-#[tokio::test(flavor = "multi_thread")]
-async fn namespace_that_goes_during_the_wait_is_restored() {
-    let (server, asked) = terminating_shop().await;
-    let mut dry_run = asked.clone();
-    dry_run["dryRun"] = json!(true);
-    let shown = restore(&server, dry_run).await;
-    assert_eq!(
-        (items(&shown).len(), &shown["left"]),
-        (5, &json!([])),
-        "{shown}"
-    );
-    let warning = "namespaces/shop: the object is being deleted; the restore would wait up to 30 s for it to go";
-    assert_eq!(notes(&shown["warnings"]), [warning]);
-
-    let held = format!("{SHOP}/configmaps/held");
-    let done = release_while_waiting(&server, &asked, "namespaces/shop", &held).await;
-    assert_eq!(done["left"], json!([]), "{done}");
-    let (_, shop) = server.get(SHOP).await;
-    assert_eq!(shop["status"]["phase"], "Active");
-    assert_eq!(shop["metadata"]["labels"]["team"], "red");
-    assert_eq!(maps(&server).await.len(), 2);
+/// A webhook holds the controller's deletion back until the restore is done.
+#[tokio::test(start_paused = true)]
+async fn an_earlier_decision_of_a_controller_deletes_nothing_afterwards() {
+    let (secrets, maps) = (format!("{SHOP}/secrets"), format!("{SHOP}/configmaps"));
+    for deleted in [SHOP, &format!("{maps}/owner")] {
+        let server = server().await;
+        put(&server, NAMESPACES, json!({"metadata": {"name": "shop"}})).await;
+        furnished(&server, "shop").await;
+        let owner = put(&server, &maps, map("owner", "1")).await;
+        let secret = put(
+            &server,
+            &secrets,
+            owned_by(&owner, true, json!({"metadata": {"name": "s"}})),
+        )
+        .await;
+        let hook = Mock::install(&server, VALIDATING, "slow", on("DELETE", "secrets"), allow).await;
+        hook.answer_up_to(0);
+        let at = newest(&server).await.to_string();
+        delete(&server, deleted).await;
+        hook.called(1).await;
+        restore(&server, json!({"at": at, "namespace": "shop"})).await;
+        hook.release();
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        assert_eq!(server.get(&format!("{secrets}/s")).await.1, secret);
+        // Later decisions are carried out.
+        delete(&server, deleted).await;
+        gone(&server, &format!("{secrets}/s")).await;
+    }
 }
 
 /// Its desired state equals the past, but it is about to disappear.
 #[tokio::test(flavor = "multi_thread")]
-async fn terminating_object_is_waited_for_while_the_rest_is_restored() {
+async fn terminating_namesake_is_waited_for_while_the_rest_is_restored() {
     let server = server().await;
     furnished(&server, "default").await;
     put(&server, MAPS, held()).await;
     put(&server, MAPS, map("plain", "1")).await;
     let at = newest(&server).await.to_string();
     let held = format!("{MAPS}/held");
+    delete(&server, &held).await;
+    patch(&server, &held, json!({"metadata": {"finalizers": null}})).await;
+    put(&server, MAPS, self::held()).await;
     delete(&server, &held).await;
     delete(&server, &format!("{MAPS}/plain")).await;
 

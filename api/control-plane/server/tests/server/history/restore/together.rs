@@ -70,7 +70,7 @@ async fn dependents_that_do_not_fit_into_one_event_come_before_their_owner() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_owner_waits_for_its_terminating_claim() {
+async fn an_owner_returns_in_the_event_that_cancels_its_claims_deletion() {
     let server = server().await;
     let owner = put(&server, MAPS, map("owner", "1")).await;
     let mut held = owned_by(&owner, true, claim("data"));
@@ -85,22 +85,10 @@ async fn an_owner_waits_for_its_terminating_claim() {
 
     let done = restore(&server, with(&request, "waitSeconds", json!(0))).await;
     assert_eq!(
-        (&done["items"], notes(&done["left"]).len()),
-        (&json!([]), 2),
-        "{done}"
-    );
-    patch(
-        &server,
-        &format!("{CLAIMS}/data"),
-        json!({"metadata": {"finalizers": null}}),
-    )
-    .await;
-    let done = restore(&server, request).await;
-    assert_eq!(
         items(&done),
         [
             "created configmaps/owner",
-            "created persistentvolumeclaims/data"
+            "updated persistentvolumeclaims/data"
         ]
     );
     assert_eq!(done["revisions"].as_array().unwrap().len(), 1);
@@ -179,7 +167,7 @@ async fn a_custom_resource_returns_with_its_last_status_before_the_deletion() {
     .await;
     patch(&server, &path, json!({"metadata": {"finalizers": null}})).await;
 
-    for (without_status, expected) in [(false, json!([1, 3, status])), (true, json!([1, 1, null]))]
+    for (without_status, expected) in [(false, json!([1, 4, status])), (true, json!([1, 5, null]))]
     {
         restore(
             &server,
@@ -227,16 +215,15 @@ async fn a_claim_on_another_volume_is_a_failure_until_it_has_its_own_again() {
     assert!(
         done["left"]
             .to_string()
-            .contains("it does not have its data, because it is bound to the volume empty"),
+            .contains("it was made again on the volume empty"),
         "{done}"
     );
-    delete(&server, &path).await;
-    let done = restore(&server, request).await;
+    let done = restore(&server, done["questions"][0]["yes"]["request"].clone()).await;
     assert_eq!(
         (&done["left"], &done["differences"]),
         (&json!([]), &Value::Null)
     );
-    let volume = format!("/at/{}/api/v1/persistentvolumes/full", done["revisions"][0]);
+    let volume = format!("/at/{}/api/v1/persistentvolumes/full", done["revisions"][1]);
     assert_eq!(
         field(&server, &volume, "/spec/claimRef/uid").await,
         field(&server, &path, "/metadata/uid").await

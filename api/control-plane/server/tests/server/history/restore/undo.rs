@@ -314,7 +314,7 @@ async fn a_selection_that_names_nothing_is_an_error() {
     let server = server().await;
     for (selection, code, cause) in [
         (json!({}), 400, "exactly one of"),
-        (json!({"user": "ann"}), 400, "user with since"),
+        (json!({"user": "ann"}), 400, "since with any filters"),
         (json!({"user": "ann", "since": "soon"}), 400, "RFC 3339"),
         (json!({"revision": 999_999}), 400, "there is no revision"),
         (json!({"revision": 1}), 404, "found no change"),

@@ -49,7 +49,7 @@ async fn hidden_records_come_from_the_moment_or_the_end() {
         ("~revocations x", AsAtTheEnd),
         ("~token-keys x", AsAtTheEnd),
         ("~secret-shreds x", AsAtTheEnd),
-        ("~recovery-anything x", AsAtTheEnd),
+        ("~recovery x", AsAtTheEnd),
         ("~user-certificates x", AsAtTheEnd),
         ("~node-names x", AsAtTheEnd),
         ("~tokens x", Absent),

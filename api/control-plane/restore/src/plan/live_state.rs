@@ -1,0 +1,201 @@
+//! Leaves declared live state alone: whole objects such as locks, single fields, and an autoscaler's count.
+
+use super::{Inputs, Planner};
+use crate::definitions::definition_key;
+use crate::moment::Moment;
+use crate::scope::list;
+use crate::step::Note;
+use crate::writers::{MAX_VERSIONS, Version, editors};
+use eventstore::LEASES;
+use eventstore::{Key, Object, Text};
+use kinds::kind::{Kind, Subresource};
+use serde_json::Value;
+use std::sync::Arc;
+use types::error::StatusError;
+use types::json::{items, text};
+
+pub(super) const AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
+pub(super) const NODE_LEASES: &str = "kube-node-lease";
+
+impl Planner<'_> {
+    /// The changes of a key since the moment, newest first.
+    pub(super) fn later_versions(&self, key: &Key) -> Result<Vec<Version>, StatusError> {
+        self.inputs
+            .writers
+            .changes(key, self.inputs.since, u64::MAX)
+            .take(MAX_VERSIONS)
+            .collect()
+    }
+
+    /// The program that made this edit, unless the request reverts it.
+    pub(super) fn kept_author(&self, version: &Version) -> Result<Option<Text>, StatusError> {
+        let request = self.inputs.request;
+        if request.include_live_state || self.inputs.is_named(&version.record.key) {
+            return Ok(None);
+        }
+        Ok(self
+            .inputs
+            .programs
+            .author(version)?
+            .filter(|user| !request.revert_users.iter().any(|it| **it == **user)))
+    }
+
+    /// Whether an existing object that differs from the past stays as it is. If so, it is listed.
+    pub(super) fn is_live_state(&mut self, past: Option<&Object>, current: &Object) -> bool {
+        let inputs = self.inputs;
+        let mut versions = past
+            .into_iter()
+            .chain([current])
+            .filter(|_| !inputs.request.include_live_state);
+        versions
+            .find_map(|it| inputs.table.reason(&it.key, &it.to_value()))
+            .inspect(|why| self.leave_live_state(&current.key, why))
+            .is_some()
+    }
+
+    pub(super) fn keep_live_fields(&mut self, key: &Key, last: &Value, new: &mut Value) {
+        if !self.inputs.request.include_live_state {
+            self.plan.live_state.extend(
+                self.inputs
+                    .table
+                    .keep_fields(key, last, new)
+                    .into_iter()
+                    .map(|why| Note::new(key, why)),
+            );
+        }
+    }
+
+    /// The version in which a deleted object returns. That of live state is its last. None: it stays away.
+    pub(super) fn returning_version(
+        &mut self,
+        past: &Arc<Object>,
+        was: &Value,
+    ) -> Result<Option<Arc<Object>>, StatusError> {
+        let (
+            Inputs {
+                writers,
+                table,
+                request,
+                ..
+            },
+            key,
+        ) = (self.inputs, &past.key);
+        let Some(why) = table
+            .reason(key, was)
+            .filter(|_| !request.include_live_state)
+        else {
+            return Ok(Some(past.clone()));
+        };
+        let last = writers.last(past, Version::is_alive)?;
+        if let Some(deletion) = writers
+            .deletion(&last)?
+            .filter(Version::is_by_service_account)
+            && writers
+                .up_to(&last, 0, 1)?
+                .iter()
+                .all(|it| it.user() == deletion.user())
+        {
+            self.leave_live_state(
+                key,
+                &format!("it was withdrawn by {}", editors([&deletion]).join(", ")),
+            );
+            return Ok(None);
+        }
+        if key.resource == LEASES {
+            self.leave_live_state(key, "it was a lock, which its next holder creates again");
+            return Ok(None);
+        }
+        self.plan.live_state.push(Note::new(
+            key,
+            format!("{why}, so it returns as its last holder left it"),
+        ));
+        Ok(Some(last))
+    }
+
+    /// Gives `new` the count that its autoscaler last chose. `current` is the live object, if there is one.
+    pub(super) fn keep_count(
+        &mut self,
+        kind: &Kind,
+        past: &Arc<Object>,
+        current: Option<&Value>,
+        new: &mut Value,
+    ) -> Result<(), StatusError> {
+        let path = self.count_path(kind, new);
+        let Some(count) = new
+            .pointer_mut(&path)
+            .filter(|_| !self.inputs.request.include_live_state)
+        else {
+            return Ok(());
+        };
+        let last = match current {
+            Some(current) => current.pointer(&path).cloned(),
+            None => self
+                .inputs
+                .writers
+                .last(past, Version::is_alive)?
+                .to_value()
+                .pointer(&path)
+                .cloned(),
+        };
+        // An autoscaler does not scale up from 0, so that count is somebody else's.
+        if let Some(last) = last.filter(|last| last != &*count && last != 0)
+            && let Some(autoscaler) = self.autoscaler_of(kind, &past.key)?
+        {
+            let why = format!(
+                "it keeps {last} replicas instead of {count}, because the autoscaler {autoscaler} sets them"
+            );
+            self.plan.live_state.push(Note::new(&past.key, why));
+            *count = last;
+        }
+        Ok(())
+    }
+
+    /// The JSON pointer of the field behind the `scale` subresource.
+    fn count_path(&self, kind: &Kind, object: &Value) -> String {
+        let definition = definition_key(kind).filter(|_| kind.has(Subresource::Scale));
+        let definition = definition
+            .and_then(|key| Some(self.overlay.get(&key)?.to_value()))
+            .unwrap_or_default();
+        let name = text(&object["apiVersion"]).rsplit('/').next();
+        let version = items(&definition["spec"]["versions"])
+            .iter()
+            .find(|version| version["name"].as_str() == name);
+        let path = version
+            .and_then(|version| version["subresources"]["scale"]["specReplicasPath"].as_str());
+        path.unwrap_or(".spec.replicas").replace('.', "/")
+    }
+
+    /// The autoscaler that the object will have after the restore.
+    fn autoscaler_of(&self, kind: &Kind, key: &Key) -> Result<Option<Text>, StatusError> {
+        let Inputs {
+            past, view, scope, ..
+        } = *self.inputs;
+        for (moment, is_covered) in [(past, true), (&Moment::now(view.clone()), false)] {
+            for declared in &self.inputs.table.autoscalers {
+                for autoscaler in list(moment, &declared.resource, Some(&key.namespace))? {
+                    let target = autoscaler
+                        .to_value()
+                        .pointer(&declared.target)
+                        .cloned()
+                        .unwrap_or_default();
+                    let stays =
+                        scope.covers(&autoscaler.key) == is_covered && !autoscaler.is_terminating();
+                    if stays && target["kind"] == *kind.kind && target["name"] == *key.name {
+                        return Ok(Some(autoscaler.key.name.clone()));
+                    }
+                }
+            }
+        }
+        Ok(None)
+    }
+
+    fn leave_live_state(&mut self, key: &Key, why: &str) {
+        match self.inputs.scope.names_object(key) {
+            true => self.skip(
+                key,
+                &format!("{why}; use --include-live-state to restore it anyway"),
+            ),
+            false => self.plan.live_state.push(Note::new(key, why)),
+        }
+    }
+}

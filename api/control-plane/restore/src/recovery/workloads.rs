@@ -1,0 +1,43 @@
+//! What a restore without `--keep-workloads` leaves out: Nodes with the objects that describe them, and the pods of controllers.
+//! Other running pods are scheduled again, because the pod garbage collector would delete them if their node did not return.
+
+use super::{NODES, PODS, Plan, contains, controller, is_running, owners};
+use kinds::catalog::Catalog;
+use serde_json::json;
+use std::collections::BTreeSet;
+use types::error::StatusError;
+use types::json::take_from;
+
+/// A returning agent must not find these dependents of its former Node. The garbage collector removes all other dependents.
+const OF_NODES: [&str; 3] = [
+    "storage.k8s.io/csinodes",
+    "coordination.k8s.io/leases",
+    "resource.k8s.io/resourceslices",
+];
+
+pub(super) fn remove(plan: &mut Plan) -> Result<(), StatusError> {
+    let catalog = Catalog::builtin();
+    let pods = catalog.by_resource(PODS).expect("pods are built in");
+    let mut removed = BTreeSet::from_iter(plan.list(NODES).iter().map(|node| node.uid()));
+    for pod in plan.list(PODS) {
+        let was = pod.to_value();
+        if controller(&was).is_some() {
+            removed.insert(pod.uid());
+        } else if is_running(&was) && !pod.is_terminating() {
+            plan.edit(&pod.key, |pod| {
+                pods.strategy.restore().prepare_recreate(pod);
+                pod["status"] = json!({"phase": "Pending"});
+                take_from(&was["status"], &mut pod["status"], "qosClass");
+            })?;
+        }
+    }
+    plan.objects.retain(|key, object| {
+        let is_nodes = OF_NODES.contains(&key.resource.as_str())
+            && contains(object, r#""kind":"Node""#)
+            && owners(&object.to_value())
+                .iter()
+                .any(|owner| removed.contains(owner));
+        !is_nodes && !removed.contains(&object.uid())
+    });
+    Ok(())
+}

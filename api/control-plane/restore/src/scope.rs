@@ -1,0 +1,260 @@
+//! Which objects a restore covers: the cluster, a namespace with its contents, or objects chosen by name, kind or label.
+//! If a chosen object has been deleted since, the objects that went with it are covered too.
+
+use crate::dependents::{Dependents, RECORDS};
+use crate::moment::Moment;
+use crate::set_claims::{self, STATEFUL_SETS};
+use crate::volumes::CLAIMS;
+use eventstore::{Key, Object, View};
+use kinds::catalog::Catalog;
+use kinds::kind::Kind;
+use protocol::{RestoreRequest, RestoreTarget};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::error::StatusError;
+use types::selector::LabelSelector;
+
+/// Entries of `include`, and of `exclude`.
+const MAX_TARGETS: usize = 1_000;
+
+pub type Objects = BTreeMap<Key, Arc<Object>>;
+
+#[derive(Clone, Default)]
+pub struct Scope {
+    pub namespace: Option<String>,
+    /// It covers the whole namespace, or the whole cluster.
+    pub is_whole: bool,
+    /// The resources whose objects are chosen, if they match the selector.
+    pub resources: BTreeSet<String>,
+    /// It is a failure if one of these is not restored.
+    pub named: BTreeSet<Key>,
+    /// The objects that an undo was asked about. It warns if it leaves one to its controller.
+    pub selected: BTreeSet<Key>,
+    /// All covered objects, unless the scope is whole.
+    pub keys: BTreeSet<Key>,
+    selector: Option<LabelSelector>,
+    exclude: Vec<RestoreTarget>,
+    /// The deleted objects whose dependents have been added.
+    expanded: BTreeSet<Key>,
+}
+
+impl Scope {
+    pub fn new(catalog: &Catalog, request: &RestoreRequest) -> Result<Self, StatusError> {
+        let invalid = |why: String| Err(StatusError::bad_request(why));
+        if request.include.len().max(request.exclude.len()) > MAX_TARGETS {
+            return invalid(format!(
+                "include and exclude may each have at most {MAX_TARGETS} entries"
+            ));
+        }
+        let selector = request
+            .label_selector
+            .as_deref()
+            .map(LabelSelector::parse)
+            .transpose();
+        let selector = selector.map_err(|error| {
+            StatusError::bad_request(format!("invalid label selector: {error}"))
+        })?;
+        if selector.as_ref().is_some_and(LabelSelector::is_empty) {
+            return invalid(
+                "the label selector is empty; omit it to restore all objects".to_owned(),
+            );
+        }
+        let mut scope = Self {
+            namespace: request.namespace.clone(),
+            is_whole: request.include.is_empty() && selector.is_none() && request.undo.is_none(),
+            selector,
+            ..Self::default()
+        };
+        let kind_of = |resource: &str| {
+            let unknown = || StatusError::bad_request(format!("unknown resource {resource:?}"));
+            catalog.by_resource(resource).ok_or_else(unknown)
+        };
+        for RestoreTarget { resource, name } in &request.exclude {
+            scope.exclude.push(RestoreTarget {
+                resource: kind_of(resource)?.resource(),
+                name: name.clone(),
+            });
+        }
+        for RestoreTarget { resource, name } in &request.include {
+            let kind = kind_of(resource)?;
+            if RECORDS.contains(&&*kind.resource()) {
+                return invalid(format!(
+                    "{resource} cannot be restored, because they record what happened"
+                ));
+            }
+            let namespace = if kind.namespaced {
+                request.namespace.as_deref()
+            } else {
+                Some("")
+            };
+            match (name, namespace) {
+                (None, _) => scope.resources.insert(kind.resource()),
+                (Some(_), _) if scope.selector.is_some() => {
+                    return invalid("a label selector cannot be combined with names".to_owned());
+                }
+                (Some(_), None) => {
+                    return invalid(format!("{resource} are namespaced; specify a namespace"));
+                }
+                (Some(name), Some(namespace)) => {
+                    scope
+                        .named
+                        .insert(Key::new(kind.resource(), namespace, name.as_str()))
+                }
+            };
+        }
+        scope.keys = scope.named.clone();
+        Ok(scope)
+    }
+
+    /// Chooses objects by kind and label, and adds what the garbage collector or a StatefulSet has deleted because of the chosen ones.
+    pub fn expand(
+        &mut self,
+        catalog: &Catalog,
+        past: &Moment,
+        view: &View,
+    ) -> Result<(), StatusError> {
+        for kind in catalog.stored() {
+            let is_chosen = match self.resources.is_empty() {
+                true => {
+                    self.selector.is_some()
+                        && !past.has_expired(&kind.resource())
+                        && (kind.namespaced || self.namespace.is_none())
+                }
+                false => self.resources.contains(&kind.resource()),
+            };
+            for moment in [past, &Moment::now(view.clone())]
+                .into_iter()
+                .filter(|_| is_chosen)
+            {
+                let mut objects = self.list(moment, kind)?;
+                if let Some(selector) = &self.selector {
+                    objects.retain(|object| {
+                        selector.matches(&object.to_value()["metadata"]["labels"])
+                    });
+                }
+                self.keys
+                    .extend(objects.iter().map(|object| object.key.clone()));
+            }
+        }
+        let is_gone = |was: &Object| {
+            view.get(&was.key)
+                .is_none_or(|live| live.uid() != was.uid() || live.is_terminating())
+        };
+        let mut dependents = Dependents::default();
+        let mut unvisited = Vec::from_iter(self.keys.difference(&self.expanded).cloned());
+        while let Some(key) = unvisited.pop() {
+            let Some(was) = past
+                .get(&key)?
+                .filter(|was| !was.is_terminating() && !self.excludes(&key))
+            else {
+                continue;
+            };
+            if key.resource == STATEFUL_SETS {
+                let claims = claims_of_set(past, &was)?.into_iter();
+                let lost = claims.filter(|claim| is_gone(claim));
+                self.keys.extend(lost.map(|claim| claim.key.clone()));
+            }
+            if is_gone(&was) && self.expanded.insert(key) {
+                let found = dependents.of(catalog, past, &was, false)?.into_iter();
+                unvisited.extend(
+                    found
+                        .map(|it| it.object.key.clone())
+                        .filter(|key| self.keys.insert(key.clone())),
+                );
+            }
+        }
+        Ok(())
+    }
+
+    pub fn covers(&self, key: &Key) -> bool {
+        let is_inside = |name: &String| {
+            *key.namespace == **name || *key == Key::namespace_object(name.as_str())
+        };
+        !self.excludes(key)
+            && (self.keys.contains(key)
+                || self.is_whole && self.namespace.as_ref().is_none_or(is_inside))
+    }
+
+    /// Excluding a Namespace excludes its contents too.
+    pub fn excludes(&self, key: &Key) -> bool {
+        self.exclude.iter().any(|RestoreTarget { resource, name }| {
+            (*key.resource == **resource && name.as_ref().is_none_or(|name| *key.name == **name))
+                || (resource == "namespaces" && name.as_deref() == Some(&key.namespace))
+        })
+    }
+
+    pub fn has_exclusions(&self) -> bool {
+        !self.exclude.is_empty()
+    }
+
+    pub fn names_object(&self, key: &Key) -> bool {
+        self.named.contains(key)
+    }
+
+    /// The objects that the request names, or else its namespace.
+    pub fn roots(&self) -> Vec<Key> {
+        match self.named.is_empty() {
+            true => Vec::from_iter(self.namespace.as_deref().map(Key::namespace_object)),
+            false => Vec::from_iter(self.named.iter().cloned()),
+        }
+    }
+
+    /// The objects of one kind that are in scope at a moment.
+    pub fn objects(&self, moment: &Moment, kind: &Kind) -> Result<Objects, StatusError> {
+        let resource = kind.resource();
+        let mut objects = Vec::new();
+        if self.is_whole && (kind.namespaced || self.namespace.is_none()) {
+            objects = self.list(moment, kind)?;
+        } else {
+            let namespace = self
+                .namespace
+                .as_deref()
+                .filter(|_| self.is_whole)
+                .map(Key::namespace_object);
+            let keys = self.keys.range(Key::new(resource.as_str(), "", "")..);
+            let is_of_kind = |key: &&Key| *key.resource == *resource;
+            for key in keys
+                .take_while(is_of_kind)
+                .chain(namespace.iter().filter(is_of_kind))
+            {
+                objects.extend(moment.get(key)?);
+            }
+        }
+        objects.retain(|object| !self.excludes(&object.key));
+        Ok(objects
+            .into_iter()
+            .map(|object| (object.key.clone(), object))
+            .collect())
+    }
+
+    fn list(&self, moment: &Moment, kind: &Kind) -> Result<Vec<Arc<Object>>, StatusError> {
+        list(
+            moment,
+            &kind.resource(),
+            self.namespace.as_deref().filter(|_| kind.namespaced),
+        )
+    }
+}
+
+pub fn list(
+    moment: &Moment,
+    resource: &str,
+    namespace: Option<&str>,
+) -> Result<Vec<Arc<Object>>, StatusError> {
+    if RECORDS.contains(&resource) {
+        return Ok(Vec::new());
+    }
+    moment.list(resource, namespace)
+}
+
+/// The claims of a StatefulSet's replicas.
+pub fn claims_of_set(moment: &Moment, set: &Object) -> Result<Vec<Arc<Object>>, StatusError> {
+    let (mut claims, spec) = (
+        list(moment, CLAIMS, Some(&set.key.namespace))?,
+        set.to_value()["spec"].take(),
+    );
+    claims.retain(|claim| {
+        !claim.is_terminating() && set_claims::includes(&set.key.name, &spec, &claim.key.name)
+    });
+    Ok(claims)
+}

@@ -1,0 +1,411 @@
+//! Computes each changed object without the selected changes, by inverting them newest first on top of its live version.
+
+use super::Undo;
+use super::cascade::with_owner;
+use crate::caller::Caller;
+use crate::dependents::{Dependents, Link, owner_uids};
+use crate::desired::{desired_state, with_body};
+use crate::live_state::LiveState;
+use crate::moment::Moment;
+use crate::revert::{Conflict, revert};
+use crate::scope::Scope;
+use crate::step::{Cure, Plan};
+use crate::step::{Note, Restored};
+use crate::volumes::{CLAIMS, volume_of};
+use crate::writers::{MAX_VERSIONS, Version, Writers, editors};
+use admission::write::SECRETS;
+use eventstore::{Folded, Key, Object, View};
+use kinds::catalog::Catalog;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::error::StatusError;
+use types::json::{ensure_map, take_from};
+
+/// The characters of a value that a conflict shows, and the fields that are shown for one change.
+const MAX_VALUE_CHARS: usize = 200;
+const MAX_FIELDS: usize = 100;
+
+/// None: the object does not exist.
+type Target = Option<Arc<Object>>;
+
+pub struct Inverse {
+    /// The live state with the inverted objects.
+    pub past: Moment,
+    /// Has no steps.
+    pub notes: Plan,
+    /// The objects that were never stored in their inverted form.
+    pub merged: BTreeSet<Key>,
+}
+
+impl Undo {
+    /// Also sets `scope` to the objects concerned. Each plan needs a new inverse, because others may have written meanwhile.
+    pub(crate) fn invert(
+        &mut self,
+        (catalog, caller, table): (&Catalog, &dyn Caller, &LiveState),
+        writers: &Writers,
+        view: &View,
+        restored: &Restored,
+        scope: &mut Scope,
+    ) -> Result<Inverse, StatusError> {
+        let is_done = |key: &Key| restored.contains_key(key) && self.targets.contains_key(key);
+        let has_returned = |was: &Object| {
+            self.changes.get(&was.key).into_iter().flatten().any(|it| {
+                it.revision > was.revision()
+                    && it.before.is_none()
+                    && it.after.as_ref().is_some_and(|new| new.uid() == was.uid())
+            })
+        };
+        let (mut changes, mut dependents) = (self.changes.clone(), self.followers.clone());
+        let mut orphans = BTreeMap::<_, Vec<_>>::new();
+        for cascade in &self.cascades {
+            let effects = cascade.effects(writers, view, is_done, has_returned)?;
+            for change in effects
+                .changes
+                .into_iter()
+                .filter(|it| cascade.returns || self.changes.contains_key(&it.key))
+            {
+                dependents.insert(change.key.clone());
+                changes.entry(change.key.clone()).or_default().push(change);
+            }
+            for (was, owner) in effects.orphans.into_iter().filter(|_| cascade.returns) {
+                dependents.insert(was.key.clone());
+                changes.entry(was.key.clone()).or_default();
+                orphans
+                    .entry(was.key.clone())
+                    .or_default()
+                    .push((was, owner));
+            }
+        }
+        let mut inverter = Inverter {
+            undo: self,
+            catalog,
+            writers,
+            caller,
+            table,
+            notes: Plan {
+                warnings: self.warnings.clone(),
+                ..Plan::default()
+            },
+            merged: BTreeSet::new(),
+        };
+        let mut targets = BTreeMap::new();
+        for (key, mut changes) in changes.into_iter().filter(|(key, _)| !scope.excludes(key)) {
+            let live = match restored.contains_key(&key) {
+                true if is_done(&key) => {
+                    targets.insert(key.clone(), self.targets[&key].clone());
+                    continue;
+                }
+                // It was written before the undo was resumed.
+                true => writers.object(&key, self.at)?,
+                false => view.get(&key).cloned(),
+            };
+            changes.sort_by_key(|change| change.revision);
+            let live = live.filter(|live| !live.is_terminating());
+            let mut target = changes.iter().try_rfold(live.clone(), |target, change| {
+                inverter.invert(change, target)
+            })?;
+            for (was, owner) in orphans.remove(&key).unwrap_or_default() {
+                if let Some(orphan) = target.as_mut().filter(|target| target.uid() == was.uid()) {
+                    *orphan = with_owner(orphan, &was, owner)?;
+                }
+            }
+            if target != live || dependents.contains(&key) {
+                targets.insert(key, target);
+            }
+        }
+        inverter.keep_parents_of_others(view, &mut targets)?;
+        let Inverter { notes, merged, .. } = inverter;
+        scope.keys = targets.keys().cloned().collect();
+        scope.selected = scope.keys.difference(&dependents).cloned().collect();
+        if self.changes.len() - self.followers.len() == 1 {
+            scope.named = scope.selected.clone();
+        }
+        self.targets = targets;
+        Ok(Inverse {
+            past: Moment::now(view.clone()).with(self.targets.clone()),
+            notes,
+            merged,
+        })
+    }
+}
+
+struct Inverter<'a> {
+    undo: &'a Undo,
+    catalog: &'a Catalog,
+    writers: &'a Writers<'a>,
+    caller: &'a dyn Caller,
+    table: &'a LiveState,
+    notes: Plan,
+    merged: BTreeSet<Key>,
+}
+
+impl Inverter<'_> {
+    /// `current` is the object with the newer selected changes inverted already.
+    fn invert(&mut self, change: &Folded, current: Target) -> Result<Target, StatusError> {
+        let (before, after) = (
+            change.before.as_ref(),
+            change
+                .after
+                .as_ref()
+                .filter(|after| !after.is_terminating()),
+        );
+        if after.is_none() && current.is_none() {
+            self.merged.remove(&change.key);
+            return Ok(before.cloned());
+        }
+        let Some([old, mut new, now]) = self.open(&change.key, [before, after, current.as_ref()])
+        else {
+            return Ok(self.invert_unread(change, current));
+        };
+        // Later writes of live state are no conflict, because the planner leaves it anyway.
+        if !self.undo.includes_live_state && current.is_some() {
+            if self.table.reason(&change.key, &now).is_some() {
+                return Ok(before.cloned());
+            }
+            if after.is_some() {
+                self.table.keep_fields(&change.key, &now, &mut new);
+            }
+        }
+        if before.is_some() && after.is_some() && desired_state(&old) == desired_state(&new) {
+            return Ok(current);
+        }
+        let Some(current) = current else {
+            // If its creation is undone too, it is rightly gone.
+            let mut creations = self
+                .undo
+                .changes
+                .get(&change.key)
+                .into_iter()
+                .flatten()
+                .filter(|it| it.before.is_none());
+            if let Some(after) = after.filter(|after| {
+                !creations.any(|it| {
+                    it.after
+                        .as_ref()
+                        .is_some_and(|new| new.uid() == after.uid())
+                })
+            }) {
+                let later = self.writers.after(after, MAX_VERSIONS)?;
+                self.conflict(&change.key, "it has been deleted since", &later);
+            }
+            return Ok(None);
+        };
+        let same_uid = after
+            .or(before)
+            .is_some_and(|object| object.uid() == current.uid());
+        let is_unchanged =
+            same_uid && after.is_some() && desired_state(&new) == desired_state(&now);
+        let later = if is_unchanged {
+            Vec::new()
+        } else {
+            self.others(&current, change.revision)?
+        };
+        // An object that a restore has brought back is the same one to its users.
+        let is_same = same_uid
+            || self
+                .writers
+                .up_to(&current, change.revision, MAX_VERSIONS)?
+                .last()
+                .is_some_and(Version::is_restore);
+        let is_edited =
+            |stored: &Value| later.iter().any(Version::is_edit) && content(stored) != content(&now);
+        let why = match (before, after) {
+            (Some(_), None) if same_uid => return Ok(Some(current)),
+            // An earlier run has brought it back, or a built-in controller has, as with a namespace's default ServiceAccount.
+            (Some(before), None) if !later.iter().any(Version::is_edit) => {
+                return Ok(Some(before.clone()));
+            }
+            // The planner has rules for a Node that was made again, and for a claim that has lost its volume so.
+            (Some(before), None)
+                if change.key.resource == "nodes"
+                    || change.key.resource == CLAIMS
+                        && volume_of(&old).is_some_and(|it| Some(it) != volume_of(&now)) =>
+            {
+                return Ok(Some(before.clone()));
+            }
+            (Some(_), None) if !is_edited(&old) => return Ok(Some(current)),
+            (_, None) => {
+                let deletion = before
+                    .map(|it| self.writers.deletion(it))
+                    .transpose()?
+                    .flatten();
+                self.notes.cures.extend(deletion.map(|it| Cure::Restore {
+                    key: change.key.clone(),
+                    at: Some(it.event.first - 1),
+                }));
+                "it has been created again"
+            }
+            _ if !is_same => "it has been deleted and created again",
+            (None, _) if is_edited(&new) => {
+                "the undo would delete it, but it has been changed since"
+            }
+            (None, _) => return Ok(None),
+            (Some(_), Some(_)) => {
+                return self
+                    .merge(change, &current, [old, new, now], &later)
+                    .map(Some);
+            }
+        };
+        self.conflict(&change.key, why, &later);
+        Ok(Some(current))
+    }
+
+    /// For a Secret whose values cannot be compared. The planner skips it with the reason, unless it is only to be deleted.
+    fn invert_unread(&mut self, change: &Folded, current: Target) -> Target {
+        let revision = |object: &Target| object.as_ref().map(|object| object.revision());
+        if revision(&change.after) == revision(&current) || self.caller.masks(&change.key) {
+            return change.before.clone();
+        }
+        self.conflict(
+            &change.key,
+            "it has been changed since, and one of its versions cannot be decrypted",
+            &[],
+        );
+        current
+    }
+
+    fn merge(
+        &mut self,
+        change: &Folded,
+        current: &Arc<Object>,
+        [old, new, now]: [Value; 3],
+        later: &[Version],
+    ) -> Result<Arc<Object>, StatusError> {
+        let (key, kind) = (&change.key, self.catalog.by_resource(&change.key.resource));
+        if kind.is_some_and(|kind| kind.webhook().is_some())
+            && [&old, &new]
+                .iter()
+                .any(|it| it["apiVersion"] != now["apiVersion"])
+        {
+            self.conflict(
+                key,
+                "it has been converted to another version since; use 'reckon restore'",
+                &[],
+            );
+            return Ok(current.clone());
+        }
+        let mut result = now.clone();
+        for Conflict { path, values } in revert(kind, &old, &new, &mut result)
+            .into_iter()
+            .take(MAX_FIELDS)
+        {
+            let ([from, to, now], revision) = (values.each_ref().map(shown), change.revision);
+            let why = match key.resource == SECRETS {
+                true => format!("{path}: revision {revision} changed it, and it has changed again"),
+                false => format!(
+                    "{path}: revision {revision} changed it from {from} to {to}, and it has since become {now}"
+                ),
+            };
+            self.conflict(key, &why, later);
+        }
+        if result == now {
+            return Ok(current.clone());
+        }
+        if desired_state(&result) == desired_state(&old) {
+            take_from(&old["metadata"], &mut result["metadata"], "managedFields");
+        } else {
+            self.merged.insert(key.clone());
+        }
+        with_body(current, &result).map(Arc::new)
+    }
+
+    /// Withdraws each deletion that would take along what somebody else has written.
+    fn keep_parents_of_others(
+        &mut self,
+        view: &View,
+        targets: &mut BTreeMap<Key, Target>,
+    ) -> Result<(), StatusError> {
+        let (now, mut dependents) = (Moment::now(view.clone()), Dependents::default());
+        let deleted = targets.iter().filter(|(_, target)| target.is_none());
+        let deleted = Vec::from_iter(
+            deleted
+                .filter_map(|(key, _)| view.get(key))
+                .filter(|live| !live.is_terminating()),
+        );
+        for parent in deleted {
+            for dependent in dependents.of(self.catalog, &now, parent, true)? {
+                let (key, link) = (&dependent.object.key, &dependent.link);
+                match (targets.get(key), link) {
+                    (Some(None), _) => continue,
+                    (Some(Some(target)), Link::Owner(uid)) if !owner_uids(target).contains(uid) => {
+                        continue;
+                    }
+                    _ => {}
+                }
+                let mut edits = self.others(&dependent.object, 0)?;
+                // What an operator has made for an owner goes with it.
+                edits.retain(|edit| {
+                    edit.is_edit()
+                        && !(matches!(link, Link::Owner(_)) && edit.is_by_service_account())
+                });
+                if !edits.is_empty() {
+                    match self.caller.sees(key) {
+                        true => self.conflict(
+                            &parent.key,
+                            &format!("deleting it would also delete {key}"),
+                            &edits,
+                        ),
+                        false => self.conflict(
+                            &parent.key,
+                            "deleting it would also delete an object that you may not see",
+                            &[],
+                        ),
+                    }
+                    targets.remove(&parent.key);
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The object's changes after a revision that are neither selected nor the undo's own.
+    fn others(&self, object: &Object, after: u64) -> Result<Vec<Version>, StatusError> {
+        let mut versions = self.writers.up_to(object, after, MAX_VERSIONS)?;
+        versions.retain(|it| {
+            !self.undo.events.contains(&it.event.last) && it.event.intent != self.undo.intent
+        });
+        Ok(versions)
+    }
+
+    /// In plaintext; an absent version is null. None: one cannot be decrypted, or the caller could test guesses of its values.
+    fn open(&self, key: &Key, versions: [Option<&Arc<Object>>; 3]) -> Option<[Value; 3]> {
+        if self.caller.masks(key) {
+            return None;
+        }
+        let [old, new, now] = versions.map(|version| match version {
+            Some(object) => self.caller.open(object),
+            None => Some(Value::Null),
+        });
+        Some([old?, new?, now?])
+    }
+
+    fn conflict(&mut self, key: &Key, why: &str, later: &[Version]) {
+        let why = match editors(later).join(", ").as_str() {
+            "" => why.to_owned(),
+            users => format!("{why} (written by {users})"),
+        };
+        self.notes.conflicts.push(Note::new(key, why));
+    }
+}
+
+/// The desired state without what controllers attach to an object.
+fn content(object: &Value) -> Value {
+    let mut content = desired_state(object);
+    ensure_map(&mut content["metadata"])
+        .retain(|field, _| field != "finalizers" && field != "ownerReferences");
+    content
+}
+
+fn shown(value: &Value) -> String {
+    let json = if value.is_null() {
+        "(none)".to_owned()
+    } else {
+        value.to_string()
+    };
+    match json.char_indices().nth(MAX_VALUE_CHARS) {
+        Some((end, _)) => format!("{}…", &json[..end]),
+        None => json,
+    }
+}

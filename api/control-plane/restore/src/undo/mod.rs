@@ -1,0 +1,254 @@
+//! Undo inverts selected changes and keeps all others. It computes what the changed objects would be without them, and gives that to
+//! the restore's planner as the past, so the same rules and rights apply.
+//!
+//! `select` and `helm` find the changes, `cascade` what their deletions took along, and `invert` the resulting objects.
+
+mod cascade;
+mod helm;
+mod invert;
+
+mod select;
+
+use crate::caller::{Caller, namespace_of};
+use crate::cleanup::{self, Cleanup};
+use crate::definitions::RestoreCatalog;
+use crate::dependents::RECORDS;
+use crate::history::{History, Read};
+use crate::moment::Moment;
+use crate::scan;
+use crate::step::Note;
+use crate::writers::{Version, Writers};
+use cascade::Cascade;
+use eventstore::LEASES;
+use eventstore::{Folded, Intent, Key, Object};
+use protocol::RestoreRequest;
+pub use select::Selector;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use types::error::StatusError;
+
+/// The size of the selected changes' versions, which stay in memory. It bounds an administrator, whose requests have no other limit.
+const MAX_BYTES: usize = 512 << 20;
+
+pub struct Undo {
+    pub intent: Intent,
+    /// The selected events.
+    pub events: BTreeSet<u64>,
+    /// The revision before the first of them.
+    pub since: u64,
+    pub(crate) cleanup: Cleanup,
+    /// The objects in `changes` that only a clean-up has deleted.
+    followers: BTreeSet<Key>,
+    includes_live_state: bool,
+    warnings: Vec<Note>,
+    /// The newest revision that could be selected.
+    at: u64,
+    /// The selected changes, and those of earlier runs of the same undo.
+    changes: BTreeMap<Key, Vec<Folded>>,
+    cascades: Vec<Cascade>,
+    /// What the last plan was to make of each object. None: delete it.
+    targets: BTreeMap<Key, Option<Arc<Object>>>,
+}
+
+impl Undo {
+    /// Selects changes up to the revision `at`.
+    pub fn new(
+        store: &Arc<dyn History>,
+        catalogs: &mut RestoreCatalog,
+        caller: &dyn Caller,
+        request: &RestoreRequest,
+        selector: &Selector,
+        at: u64,
+    ) -> Read<Self> {
+        let writers = &Writers::new(store);
+        let mut versions = selector.versions(writers, caller, at)?;
+        let mut outside = BTreeSet::new();
+        let mut is_inside = |key: &Key| {
+            if key.hidden() || RECORDS.contains(&&*key.resource) || !caller.sees(key) {
+                return false;
+            }
+            let namespace = namespace_of(key);
+            // A release is named by its namespace, and may have objects anywhere.
+            let limit = request
+                .namespace
+                .as_deref()
+                .filter(|_| !matches!(selector, Selector::Release { .. }));
+            let is_inside =
+                limit.is_none_or(|limit| namespace == limit) && caller.may_restore_in(namespace);
+            outside.extend((!is_inside).then(|| key.clone()));
+            is_inside
+        };
+        // An undo that is being resumed does not select its own events.
+        versions.retain(|version| {
+            Some(version.event.id.uuid) != request.id
+                && caller.sees_change(&version.record)
+                && is_inside(&version.record.key)
+        });
+        let first = &tidy(&**store, &mut versions, selector, request)?;
+        let events = BTreeSet::from_iter(versions.iter().map(|version| version.event.last));
+        let mut undo = Self {
+            intent: selector.intent(first.event.last),
+            warnings: Vec::from_iter(selector.rest_of_command(writers, caller, first, &events)?),
+            events,
+            since: first.event.first - 1,
+            cleanup: Cleanup::default(),
+            followers: BTreeSet::new(),
+            includes_live_state: request.include_live_state,
+            at,
+            changes: BTreeMap::new(),
+            cascades: Vec::new(),
+            targets: BTreeMap::new(),
+        };
+        undo.follow(writers, catalogs, request, versions, &mut is_inside)?;
+        for (key, changes) in &mut undo.changes {
+            let after = changes
+                .iter()
+                .map(|change| change.revision)
+                .max()
+                .unwrap_or(at);
+            changes.extend(scan::earlier_runs(
+                writers,
+                key,
+                after + 1..=at,
+                &undo.intent,
+            )?);
+        }
+        undo.warnings.extend(outside.iter().map(|key| {
+            Note::new(
+                key,
+                "its change is not undone, because it is outside the namespace",
+            )
+        }));
+        Ok(undo)
+    }
+
+    /// Adds the changes, their cascades, and what the holders of finalizers deleted because of them.
+    fn follow(
+        &mut self,
+        writers: &Writers,
+        catalogs: &mut RestoreCatalog,
+        request: &RestoreRequest,
+        mut versions: Vec<Version>,
+        is_inside: &mut impl FnMut(&Key) -> bool,
+    ) -> Read<()> {
+        let (store, mut known, mut returning) = (writers.store, BTreeSet::new(), Vec::new());
+        let catalog = catalogs.build(&Moment::at(store, self.since), &store.view(), None)?;
+        for depth in 0..=cleanup::MAX_DEPTH {
+            versions.retain(|it| known.insert(it.record.revision));
+            if versions.is_empty() {
+                break;
+            }
+            versions.sort_by_key(|it| it.record.revision);
+            let loaded = load(&**store, &versions)?;
+            for mut cascade in cascade::find(store, catalogs, &loaded)? {
+                cascade.retain(is_inside);
+                returning.extend(cascade.dependents().cloned());
+                self.cascades.push(cascade);
+            }
+            for (_, change) in loaded {
+                if depth > 0 && !self.changes.contains_key(&change.key) {
+                    self.followers.insert(change.key.clone());
+                }
+                let earlier = self.changes.entry(change.key.clone()).or_default();
+                let is_deletion = change.after.as_ref().is_none_or(|it| it.is_terminating());
+                returning.extend(
+                    change
+                        .before
+                        .clone()
+                        .filter(|_| is_deletion && earlier.iter().all(|it| it.before.is_some())),
+                );
+                earlier.push(change);
+            }
+            self.cleanup = Cleanup::find(writers, &catalog, &returning, request)?;
+            self.cleanup.others.retain(|it| {
+                !known.contains(&it.version.record.revision) && is_inside(&it.object.key)
+            });
+            versions = self
+                .cleanup
+                .included
+                .iter()
+                .filter(|it| is_inside(&it.object.key))
+                .map(|it| it.version.clone())
+                .collect();
+        }
+        Ok(())
+    }
+}
+
+/// Sorts the selected changes, drops those that cannot be undone, and returns the first.
+fn tidy(
+    store: &dyn History,
+    versions: &mut Vec<Version>,
+    selector: &Selector,
+    request: &RestoreRequest,
+) -> Read<Version> {
+    if let Some(found) = versions
+        .iter()
+        .filter(|it| it.is_baseline())
+        .map(|it| it.event.last)
+        .max()
+    {
+        return Err(StatusError::bad_request(format!(
+            "cannot undo {selector}: revision {found} has objects that an import or a mirror found, which existed before the recording began"
+        )));
+    }
+    // Leases may have a shorter retention. If they are all that was selected, reading them fails with 410.
+    let retention = &store.view().retention;
+    let is_retained =
+        |it: &Version| it.record.revision >= retention.horizon_of(&it.record.key.resource);
+    if versions.iter().any(is_retained) {
+        versions.retain(|it| is_retained(it) || it.record.key.resource != LEASES);
+    }
+    versions.sort_by_key(|version| version.record.revision);
+    let Some(first) = versions.first() else {
+        let place = request
+            .namespace
+            .as_ref()
+            .map_or(String::new(), |name| format!(" in the namespace {name}"));
+        let why = format!(
+            "cannot undo {selector}: found no change of desired state{place} that you may see"
+        );
+        return Err(StatusError::new(
+            404,
+            "NotFound",
+            why,
+            serde_json::Value::Null,
+        ));
+    };
+    Ok(first.clone())
+}
+
+/// The objects of each change, with the revision before its event.
+fn load(store: &dyn History, versions: &[Version]) -> Result<Vec<(u64, Folded)>, StatusError> {
+    let (mut loaded, mut newest, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
+    for version in versions {
+        let mut change = store.change(&version.record)?;
+        // Consecutive changes share the version between them.
+        if let Some(Some(previous)) = newest.insert(change.key.clone(), change.after.clone())
+            && previous.revision() == version.record.before
+        {
+            change.before = Some(previous);
+        }
+        bytes += change
+            .after
+            .as_ref()
+            .or(change.before.as_ref())
+            .map_or(0, |it| it.bytes.len());
+        if bytes > MAX_BYTES {
+            return Err(scan::too_much());
+        }
+        // To undo a cancellation is to delete again.
+        if version.is_alive() {
+            change.before.take_if(|before| before.is_terminating());
+        }
+        // The later steps of a deletion add nothing to its start.
+        if change
+            .before
+            .as_ref()
+            .is_none_or(|before| !before.is_terminating())
+        {
+            loaded.push((version.event.first - 1, change));
+        }
+    }
+    Ok(loaded)
+}

@@ -1,0 +1,75 @@
+//! Runs the scripts of `tests/scripts`. No controller runs: a script makes their writes itself. `RECKON_UPDATE=1` rewrites the results.
+//!
+//! | Line | Meaning |
+//! |---|---|
+//! | `== TITLE` | a new cluster, at level 7 if the title begins with `Level 7` |
+//! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `remove` (no grace period) or `find` (as an import does) |
+//! | `define GROUP KIND SCOPE`, `bind CLAIM VOLUME [YAML]` | a definition; a claim with a built-in or, if it is named `csi`, another volume |
+//! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
+//! | `run YAML`, `yes`, `no`, `cure` | a request for the namespace `default`; the last result's first answer, or its cures |
+//! | `meanwhile LINE` | runs when the next request waits or watches |
+//! | `recover REVISION` | a recovery's notes and changes |
+//! | `show KIND/NAME POINTER…` | which of the name's uids the object has, and these fields |
+//! | `> TEXT` | the result of the line before |
+//!
+//! WHO is a user, `sa:NAME`, `node:NAME` or `controller`, then optionally `+MANAGER` and `#SESSION`.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods)]
+
+mod cluster;
+mod memory;
+mod requests;
+
+fn check(name: &str) {
+    let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let (script, mut cluster, mut result) =
+        (std::fs::read_to_string(&path).unwrap(), None, String::new());
+    for line in script.lines().filter(|line| !line.starts_with('>')) {
+        println!("{line}");
+        result += &format!("{line}\n");
+        match line.strip_prefix("== ") {
+            Some(title) => {
+                cluster = Some(cluster::Cluster::new(if title.starts_with("Level 7") {
+                    7
+                } else {
+                    eventstore::MAX_SUPPORTED_VERSION
+                }))
+            }
+            None if line.is_empty() || line.starts_with('#') => {}
+            None => result.extend(
+                cluster
+                    .as_mut()
+                    .unwrap()
+                    .line(line)
+                    .iter()
+                    .map(|it| format!("> {it}\n")),
+            ),
+        }
+    }
+    if std::env::var("RECKON_UPDATE").is_ok() {
+        return std::fs::write(path, result).unwrap();
+    }
+    for (number, (is, expected)) in (1..).zip(result.split('\n').zip(script.split('\n'))) {
+        assert_eq!(is, expected, "{name}.txt:{number}");
+    }
+    assert_eq!(result, script);
+}
+
+macro_rules! scripts {
+    ($($name:ident),*) => {$(
+        #[test]
+        fn $name() {
+            check(stringify!($name));
+        }
+    )*};
+}
+
+scripts!(
+    selection,
+    live_state,
+    programs,
+    identity,
+    pending_deletions,
+    cleanup,
+    claims,
+    irreversible
+);

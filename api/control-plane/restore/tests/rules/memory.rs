@@ -1,0 +1,183 @@
+//! A history in memory, and a caller who may do everything.
+
+use std::ops::RangeInclusive;
+use std::sync::{Arc, Mutex};
+
+use admission::write::{Refusal, Write};
+use eventstore::{
+    Actor, Cause, ChangeRecord, Command, Entry, Envelope, Event, Expectation, Facts, Folded,
+    Intent, Key, Object, Position, Proposal, ProposalId, Salt, State, Time, VERSION_FACTS, View,
+};
+use restore_rules::{Caller, History, Read};
+use serde_json::Value;
+use uuid::Uuid;
+
+#[derive(Default)]
+pub struct Memory {
+    state: Mutex<State>,
+    /// Each with the view after it.
+    events: Mutex<Vec<(Arc<Event>, View)>>,
+}
+
+pub struct Request {
+    pub id: Uuid,
+    pub actor: Actor,
+    pub facts: Facts,
+}
+
+impl Memory {
+    /// One second after the last.
+    pub fn apply(
+        &self,
+        request: &Request,
+        intent: Intent,
+        expectations: Vec<Expectation>,
+        command: Command,
+    ) {
+        let mut state = self.state.lock().unwrap();
+        let index = state.view().position.index + 1;
+        let facts = if state.view().level >= VERSION_FACTS {
+            request.facts.clone()
+        } else {
+            Facts::default()
+        };
+        let proposal = Proposal {
+            id: ProposalId {
+                uuid: request.id,
+                attempt: index as u32,
+            },
+            actor: request.actor.clone(),
+            cause: Cause {
+                facts: facts.into(),
+                ..Cause::default()
+            },
+            intent,
+            first_sent: index,
+            salt: Salt::default(),
+            expectations,
+            command,
+        };
+        let mut applied = state.apply(
+            Position { term: 1, index },
+            &Entry {
+                clock: Time::from_s(index as i64),
+                proposals: vec![proposal],
+            },
+        );
+        let (event, _) = applied
+            .events
+            .pop()
+            .unwrap_or_else(|| panic!("{:?}", applied.outcomes));
+        self.events
+            .lock()
+            .unwrap()
+            .push((event, state.view().clone()));
+    }
+
+    fn events(&self) -> Vec<Arc<Event>> {
+        self.events
+            .lock()
+            .unwrap()
+            .iter()
+            .map(|it| it.0.clone())
+            .collect()
+    }
+
+    pub fn changes(&self, key: &Key, until: u64) -> Vec<Folded> {
+        self.events()
+            .iter()
+            .flat_map(|it| &it.objects)
+            .filter(|it| it.key == *key && it.revision <= until)
+            .cloned()
+            .collect()
+    }
+
+    pub fn view_at(&self, revision: u64) -> View {
+        self.events
+            .lock()
+            .unwrap()
+            .iter()
+            .rfind(|it| it.1.revision <= revision)
+            .unwrap()
+            .1
+            .clone()
+    }
+}
+
+impl History for Memory {
+    fn view(&self) -> View {
+        self.state.lock().unwrap().view().clone()
+    }
+
+    fn object_at(&self, key: &Key, revision: u64) -> Read<Option<Arc<Object>>> {
+        Ok(self.changes(key, revision).pop().and_then(|it| it.after))
+    }
+
+    fn list_at(
+        &self,
+        resource: &str,
+        namespace: Option<&str>,
+        revision: u64,
+        limit: usize,
+    ) -> Read<Vec<Arc<Object>>> {
+        Ok(self
+            .view_at(revision)
+            .list(resource, namespace)
+            .take(limit)
+            .cloned()
+            .collect())
+    }
+
+    fn last_change(&self, key: &Key, revision: u64) -> Read<Option<u64>> {
+        Ok(self.changes(key, revision).pop().map(|it| it.revision))
+    }
+
+    fn event_at(&self, revision: u64) -> Read<Option<Envelope>> {
+        Ok(self.newest_events(revision..=revision, 0)?.pop())
+    }
+
+    fn newest_events(&self, range: RangeInclusive<u64>, _: usize) -> Read<Vec<Envelope>> {
+        Ok(self
+            .events()
+            .iter()
+            .rev()
+            .map(|it| it.envelope.clone())
+            .filter(|it| !range.is_empty() && it.last >= *range.start() && it.first <= *range.end())
+            .take(3)
+            .collect())
+    }
+
+    fn change(&self, record: &ChangeRecord) -> Read<Folded> {
+        Ok(self.changes(&record.key, record.revision).pop().unwrap())
+    }
+
+    fn accepted(&self, _: Uuid) -> Read<Option<Vec<u64>>> {
+        Ok(None)
+    }
+}
+
+pub struct Administrator;
+
+impl Caller for Administrator {
+    fn is_administrator(&self) -> bool {
+        true
+    }
+    fn sees(&self, _: &Key) -> bool {
+        true
+    }
+    fn sees_at(&self, _: &Key, _: u64) -> bool {
+        true
+    }
+    fn masks(&self, _: &Key) -> bool {
+        false
+    }
+    fn may_restore_in(&self, _: &str) -> bool {
+        true
+    }
+    fn check_write(&self, _: &Write) -> Result<(), Refusal> {
+        Ok(())
+    }
+    fn open(&self, object: &Arc<Object>) -> Option<Value> {
+        Some(object.to_value())
+    }
+}

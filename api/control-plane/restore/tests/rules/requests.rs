@@ -1,0 +1,216 @@
+//! Runs a restore, an undo or a recovery as a server would, and prints its events and its result.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use admission::write::Origin;
+use eventstore::Command;
+use protocol::{RestoreRequest, UndoSelection};
+use restore_rules::scope::Scope;
+use restore_rules::step::Step;
+use restore_rules::undo::{Selector, Undo};
+use restore_rules::{Goal, History, Moment, Read, Run, batch, recovery};
+use serde_json::{Value, json};
+
+use crate::cluster::Cluster;
+use crate::memory::Administrator;
+
+/// In the words of the scripts.
+pub fn short(text: &str) -> String {
+    let words = [
+        ("pvc-00000000-0000-0000-0000-00000000000", "$v"),
+        ("persistentvolumeclaims", "pvc"),
+        ("persistentvolumes", "pv"),
+        ("/default/", "/"),
+        ("system:serviceaccount:default:", "sa:"),
+    ];
+    words.iter().fold(text.to_owned(), |text, (long, short)| {
+        text.replace(long, short)
+    })
+}
+
+fn selector(asked: &UndoSelection) -> Selector<'_> {
+    match (asked.id, &asked.since) {
+        (Some(id), _) => Selector::Id(id),
+        (_, Some(since)) => Selector::Search {
+            user: asked.user.clone(),
+            revisions: since.parse().unwrap()
+                ..=asked
+                    .until
+                    .as_ref()
+                    .map_or(u64::MAX, |it| it.parse().unwrap()),
+            filter: Box::new(|it| Ok(asked.user.iter().all(|user| it.event.actor.name() == user))),
+        },
+        _ => Selector::Revisions(
+            asked
+                .revision
+                .iter()
+                .chain(&asked.revisions)
+                .copied()
+                .collect(),
+        ),
+    }
+}
+
+impl Cluster {
+    pub fn run(&mut self, request: Value) -> Vec<String> {
+        let request = serde_json::from_str(
+            &request
+                .to_string()
+                .replace("\"sa:", "\"system:serviceaccount:default:"),
+        )
+        .unwrap();
+        let mut lines = match self.start(request).and_then(|run| self.finish(run)) {
+            Ok(events) => events,
+            Err(error) => return vec![format!("error: {}", error.message)],
+        };
+        let result = &self.last;
+        for (label, notes) in [
+            ("conflict", &result.conflicts),
+            ("left", &result.left),
+            ("warning", &result.warnings),
+            ("live", &result.live_state),
+            ("differs", &result.differences),
+        ] {
+            lines.extend(
+                notes
+                    .iter()
+                    .map(|it| format!("{label} {}: {}", it.key, it.why)),
+            );
+        }
+        lines.extend(
+            result
+                .questions
+                .iter()
+                .map(|it| format!("question: {}", it.yes.command)),
+        );
+        lines.extend(
+            result
+                .cures
+                .iter()
+                .map(|it| format!("cure: {}", it.command)),
+        );
+        lines.push(format!("exit {}", result.exit_code.unwrap()));
+        lines.iter().map(|it| short(it)).collect()
+    }
+
+    fn start(&mut self, request: RestoreRequest) -> Read<Run> {
+        let (history, view) = (
+            self.history.clone() as Arc<dyn History>,
+            self.history.view(),
+        );
+        let (at, mut catalog) = (
+            request.at.parse().unwrap_or(view.revision),
+            self.catalogs.clone(),
+        );
+        let undo = request
+            .undo
+            .as_ref()
+            .map(|it| {
+                Undo::new(
+                    &history,
+                    &mut catalog,
+                    &Administrator,
+                    &request,
+                    &selector(it),
+                    at,
+                )
+            })
+            .transpose()?;
+        let since = undo.as_ref().map_or(at, |it| it.since);
+        let goal = Goal {
+            at,
+            since,
+            past: Moment::at(&history, since),
+            scope: Scope::new(&self.catalog(), &request)?,
+            catalog,
+            source: None,
+            undo,
+            unserved: Vec::new(),
+            is_mirror: false,
+        };
+        Run::new(history, &view, request, goal)
+    }
+
+    fn finish(&mut self, mut run: Run) -> Read<Vec<String>> {
+        let (mut request, mut lines) = (self.request("admin"), Vec::new());
+        request.facts.operation = Some(run.goal.operation());
+        loop {
+            assert!(lines.len() < 20, "{lines:?}");
+            let mut plan = run.plan(
+                &self.environment(Origin::Restore, &request),
+                &Administrator,
+                &self.history.view(),
+            )?;
+            run.accept(&mut plan);
+            let (mut steps, mut created) = (
+                VecDeque::from(std::mem::take(&mut plan.steps)),
+                BTreeSet::new(),
+            );
+            if steps.is_empty()
+                && !self.meanwhile.is_empty()
+                && (run.must_watch() || !plan.terminating.is_empty())
+            {
+                for line in std::mem::take(&mut self.meanwhile) {
+                    self.line(&line);
+                }
+            } else if steps.is_empty() {
+                if run.must_watch() {
+                    run.recheck(&mut plan)?;
+                }
+                self.last = run.result(plan, &Administrator);
+                return Ok(lines);
+            }
+            while !steps.is_empty() {
+                let mut event = batch::next_event(&mut steps, &run.restored);
+                batch::detach(&mut event, &created)?;
+                self.history.apply(
+                    &request,
+                    run.goal.intent(),
+                    event
+                        .iter()
+                        .flat_map(|it| it.expectations.clone())
+                        .collect(),
+                    Command::Objects(run.changes(&event)?),
+                );
+                lines.push(
+                    Vec::from_iter(
+                        event
+                            .iter()
+                            .map(|it| format!("{} {}", it.action.change(), it.key)),
+                    )
+                    .join(", "),
+                );
+                created.extend(event.iter().filter_map(Step::chosen_uid));
+                run.record(event);
+            }
+        }
+    }
+
+    pub fn recover(&self, at: u64) -> Vec<String> {
+        let then = self
+            .history
+            .view_at(at)
+            .objects()
+            .map(|it| (it.key.clone(), it.clone()))
+            .collect();
+        let (steps, notes) = recovery::from_backup(
+            &(self.history.clone() as Arc<dyn History>),
+            at,
+            then,
+            &self.history.view(),
+            true,
+            &|_, _| Ok(()),
+        )
+        .unwrap();
+        let steps = steps.iter().map(|step| match step {
+            recovery::Step::Put(it) => format!("put {}", it.key),
+            recovery::Step::Remove(it) => format!("remove {}", it.key),
+        });
+        steps
+            .filter(|it| !it.contains('~'))
+            .chain([json!(notes).to_string()])
+            .map(|it| short(&it))
+            .collect()
+    }
+}
