@@ -84,3 +84,18 @@ test("a restore's preview names live state, and whose changes it discards", asyn
   await expect(page.getByRole("region", { name: "Live state" })).toContainText("configmaps/deli/lock");
   await expect(page.getByRole("region", { name: "configmaps/prices" })).toContainText(/Discards later changes by .*bob/);
 });
+
+test("a restore asks before it reverts a program", async ({ page, cluster }) => {
+  const program = "system:serviceaccount:diner:pricer";
+  cluster.apply([namespace("diner"), configMap("diner", "prices", { tea: "2" }), configMap("diner", "lock", {})]);
+  cluster.kubectl(`-n diner ${as(program)} annotate configmap lock leader=a ttl=30`);
+  const at = setPrices(cluster, "diner", "alice", { tea: "3" });
+  setPrices(cluster, "diner", program, { tea: "4" });
+  await page.goto((await cluster.console()).url(`restore?ns=diner&at=${at}`));
+  const question = page.getByRole("region", { name: "Question" });
+  await expect(question).toContainText(`${program} changed data.tea`);
+  await question.getByRole("button", { name: "Yes" }).click();
+  await confirm(page, "Restore");
+  await expect(page.getByText("Restored:", { exact: true })).toBeVisible();
+  expect(prices(cluster, "diner")).toEqual({ tea: "3" });
+});

@@ -1,13 +1,14 @@
 // The steps of a restore or an undo: the dry run, a confirmation, and the result.
 
 import { useMutation, useQuery } from "@tanstack/react-query";
-import { useRef, useState } from "react";
+import { type ReactNode, useRef, useState } from "react";
 import { caching } from "../api/queries";
 import { type Report, restore } from "../api/restore";
 import type { RestoreRequest } from "../api/types";
 import { count } from "../format";
 import { PRESENT } from "../state/range";
 import { Link } from "./link";
+import { Questions } from "./restore-questions";
 import { Discards, effect, RestoreReport } from "./restore-report";
 import { Failure, Loaded, Notice } from "./states";
 
@@ -27,7 +28,8 @@ function Steps({ request, subject }: Props) {
   const { verb, doing } = request.undo ? UNDO : RESTORE;
   const dialog = useRef<HTMLDialogElement>(null);
   const [skipConflicts, setSkipConflicts] = useState(false);
-  const body = { ...request, undo: request.undo && { ...request.undo, skipConflicts } };
+  const [answers, setAnswers] = useState<Partial<RestoreRequest>>({});
+  const body = { ...request, ...answers, undo: request.undo && { ...request.undo, skipConflicts } };
   const conflicts = (report: Report) => report.conflicts?.length ?? 0;
   const isBlocked = (report: Report) => conflicts(report) > 0 && !skipConflicts;
   const plan = useQuery({
@@ -44,7 +46,16 @@ function Steps({ request, subject }: Props) {
     },
     onError: () => plan.refetch(),
   });
-  if (run.data) return <Result request={request} subject={subject} report={run.data} />;
+  const answer = ({ keepUsers, revertUsers, replaceClaims, exclude }: RestoreRequest) => {
+    setAnswers({ keepUsers, revertUsers, replaceClaims, exclude });
+    run.reset();
+  };
+  if (run.data)
+    return (
+      <Result request={request} subject={subject} report={run.data}>
+        <Questions report={run.data} onAnswer={answer} />
+      </Result>
+    );
   if (run.isPending) return <Notice title={`${doing}… This may wait 30 seconds for objects that are terminating.`} />;
   const ask = async () => {
     // The cluster may have changed while the user read the dry run.
@@ -79,6 +90,7 @@ function Steps({ request, subject }: Props) {
               </button>
             )}
           </div>
+          <Questions report={report} onAnswer={answer} />
           <RestoreReport report={report} />
           <dialog ref={dialog} aria-label={`Confirm the ${verb.toLowerCase()}`}>
             <h2>
@@ -100,9 +112,9 @@ function Steps({ request, subject }: Props) {
   );
 }
 
-function Result({ request, subject, report }: Props & { report: Report }) {
+function Result({ request, subject, report, children }: Props & { report: Report; children: ReactNode }) {
   const { done } = request.undo ? UNDO : RESTORE;
-  const isPartial = [report.left, report.conflicts].some((notes) => notes?.length);
+  const isPartial = report.exitCode === 1 || [report.left, report.conflicts].some((notes) => notes?.length);
   return (
     <div className="stack">
       <div className="card row" role="status">
@@ -118,6 +130,7 @@ function Result({ request, subject, report }: Props & { report: Report }) {
           Watch it live
         </Link>
       </div>
+      {children}
       <RestoreReport report={report} />
     </div>
   );
