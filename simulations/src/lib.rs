@@ -26,6 +26,7 @@ mod restore_workload;
 mod run;
 #[cfg(test)]
 mod scenarios;
+mod undo_workload;
 mod workload;
 
 pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};

@@ -398,6 +398,8 @@ impl Simulation {
         self.renewals_expired = check_history(cluster, &mut self.checker, &self.client_log, &view)?;
         let rng = SimRng::new(seed, 4);
         check_restores(cluster, faults, &mut self.checker, &self.archive, &rng).await?;
+        let counts = crate::undo_workload::check(cluster, SimRng::new(seed, 18)).await?;
+        self.client_log.lock().counts.add(&counts);
         if let (Some(rounds), Some((_, _, parts))) =
             (&mut self.checker.rounds, cluster.alive().next())
         {

@@ -136,7 +136,7 @@ pub async fn call(
     send(frontends, net, name, server, request).await
 }
 
-/// A request as kubectl makes it. A restore would take another program's evenly spaced writes for a lock's renewals, and leave them.
+/// A request as kubectl makes it.
 pub fn request(
     frontends: &Frontends,
     method: Method,
@@ -152,7 +152,6 @@ pub fn request(
     let request = Request::builder()
         .method(&method)
         .uri(&*frontends.path(&method, path))
-        .header(header::USER_AGENT, "kubectl")
         .header(header::CONTENT_TYPE, kind)
         .header(header::ACCEPT, "application/json");
     request.body(Full::new(bytes)).ok()

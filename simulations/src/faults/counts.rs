@@ -76,6 +76,8 @@ fault_counts! {
     pruned: "events pruned",
     /// Restores completed while clients wrote.
     restores: "restores",
+    repairs: "mistakes repaired under an operator",
+    cures: "offered commands run",
     /// Holds placed on history while clients wrote.
     holds: "holds",
     policies: "retention policies set",

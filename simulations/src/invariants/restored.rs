@@ -186,9 +186,10 @@ pub fn desired_in(
     let view = store.view();
     let definitions = store.list_at(DEFINITIONS, None, revision, .., usize::MAX);
     let definitions = definitions.map_err(violated)?.objects;
-    let is_defined = definitions
-        .iter()
-        .any(|definition| !definition.is_terminating());
+    let is_defined = definitions.iter().any(|definition| {
+        types::definition::resource_of(&definition.key.name) == WIDGETS
+            && !definition.is_terminating()
+    });
     let resources = view
         .resources()
         // The objects of a definition that is being deleted are about to go too.

@@ -136,8 +136,8 @@ pub(super) async fn check_restores(
         let view = converge(cluster, faults, |cluster| checker.check_servers(cluster)).await?;
         let now = restored::desired_at(&store, secrets, view.revision)?;
         restored::check_equal(&then, &now).map_err(|violation| {
-            let (detail, left) = (violation.detail, &result["liveState"]);
-            failed(format!("{detail}; it left as live state: {left}"))
+            let said = json!([result["left"], result["warnings"], result["liveState"]]);
+            failed(format!("{}; it said: {said}", violation.detail))
         })?;
     }
     Ok(())

@@ -23,6 +23,7 @@ mod retention;
 mod slow_disk;
 mod starts;
 mod superseded_session;
+mod undo;
 
 use crate::agents;
 use crate::cluster::SimCluster;

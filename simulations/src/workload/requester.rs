@@ -1,6 +1,6 @@
 //! Requests through any server, with retries.
 
-use super::{ANSWER_TIMEOUT, Answer, call};
+use super::{ANSWER_TIMEOUT, Answer};
 use crate::cluster::{Frontends, SimCluster};
 use crate::fakes::{SimNet, SimRng};
 use http::Method;
@@ -20,6 +20,8 @@ pub struct Requester {
     rng: SimRng,
     frontends: Frontends,
     net: SimNet,
+    client: Option<&'static str>,
+    timeout: Duration,
 }
 
 impl Requester {
@@ -28,6 +30,18 @@ impl Requester {
             rng,
             frontends: cluster.frontends.clone(),
             net: cluster.net.clone(),
+            client: None,
+            timeout: ANSWER_TIMEOUT,
+        }
+    }
+
+    /// A client with this User-Agent, which waits this long for an answer.
+    #[must_use]
+    pub fn with_client(self, name: &'static str, timeout: Duration) -> Self {
+        Self {
+            client: Some(name),
+            timeout,
+            ..self
         }
     }
 
@@ -38,8 +52,17 @@ impl Requester {
             return Answer::Unknown;
         };
         let body = (!body.is_null()).then_some(body);
-        let response = call(&self.frontends, &self.net, user, server, method, path, body);
-        timeout(ANSWER_TIMEOUT, response)
+        let Some(mut request) = super::request(&self.frontends, method, path, body) else {
+            return Answer::Unknown;
+        };
+        request.headers_mut().extend(self.client.map(|name| {
+            (
+                http::header::USER_AGENT,
+                http::HeaderValue::from_static(name),
+            )
+        }));
+        let response = super::send(&self.frontends, &self.net, user, server, request);
+        timeout(self.timeout, response)
             .await
             .unwrap_or(Answer::Unknown)
     }
