@@ -1,5 +1,6 @@
 //! `reckon restore` on a living cluster, as an operator types it: shown, done, seen by those who watch, and undone.
 
+mod mistakes;
 mod terminal;
 
 use std::io::{BufRead, BufReader};

@@ -168,7 +168,7 @@ fn full_events_and_leases_may_go_before_the_rest() {
         simulated_nodes: 0,
         flags: &["--ephemeral-history-retention", "100"],
     });
-    let api = cluster.api(1).of_a_person();
+    let api = cluster.api(1);
     let named = |more: Value| {
         let mut object = json!({"metadata": {"name": "one"}});
         let fields = object.as_object_mut().unwrap();

@@ -14,7 +14,7 @@ use crate::harness::wait;
 
 const LEAK: &str =
     "kubectl create secret generic leaked --from-literal=v=1; kubectl delete secret leaked";
-const WRITERS: u32 = 8;
+const WRITERS: u32 = 16;
 
 /// Runs `work` under steady writes, and returns the rate that was reached.
 fn under_load(lab: &Lab, per_second: u32, work: impl FnOnce()) -> f64 {

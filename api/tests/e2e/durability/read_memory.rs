@@ -82,7 +82,7 @@ fn full_no_route_takes_a_server_beyond_its_memory() {
     lab.sh("kubectl create clusterrolebinding ann --user ann --clusterrole cluster-admin; prlimit --pid $(cat s1/server.pid) --data=8000000000");
     let (admin, ann) = (
         lab.api(1),
-        Api::new(&lab.hosts.path("ann"), "https://198.51.100.1:6443").of_a_person(),
+        Api::new(&lab.hosts.path("ann"), "https://198.51.100.1:6443"),
     );
     for number in 0..60 {
         let labels = json!({"app": format!("d{number}")});

@@ -20,7 +20,6 @@ pub struct Api {
     runtime: Runtime,
     client: Client<HttpsConnector<HttpConnector>, Full<Bytes>>,
     url: String,
-    user_agent: &'static str,
 }
 
 #[derive(Debug, Clone)]
@@ -66,15 +65,6 @@ impl Api {
             runtime,
             client: Client::builder(TokioExecutor::new()).build(connector),
             url: url.to_string(),
-            user_agent: "reckon-tests",
-        }
-    }
-
-    /// A restore takes a program's steady writes for a lock, but never a person's.
-    pub fn of_a_person(self) -> Self {
-        Self {
-            user_agent: "kubectl",
-            ..self
         }
     }
 
@@ -125,7 +115,7 @@ impl Api {
             .uri(format!("{}{path}", self.url))
             .header("Content-Type", content_type)
             .header("Accept", "application/json")
-            .header("User-Agent", self.user_agent)
+            .header("User-Agent", "reckon-tests")
             .body(Full::from(body))
             .unwrap();
         let exchange = async {
