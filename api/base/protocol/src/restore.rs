@@ -296,7 +296,7 @@ pub enum RestoreLine<T = RestoreItem> {
     /// Sent at the start and after each event.
     Progress(RestoreProgress<T>),
     /// The restore has finished.
-    Done(RestoreResult),
+    Done(Box<RestoreResult>),
     /// The restore has failed.
     Failed {
         /// A Kubernetes `Status`.

@@ -158,7 +158,7 @@ impl Restore {
         self.lines = Some(sender.clone());
         let task = async move {
             let last = match self.run().await {
-                Ok(end) => RestoreLine::Done(end),
+                Ok(end) => RestoreLine::Done(Box::new(end)),
                 Err(error) => RestoreLine::Failed {
                     error: error.to_value(),
                 },

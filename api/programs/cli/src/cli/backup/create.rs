@@ -121,7 +121,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let saved = authority::save(&archive, written.cluster, ca, passphrase).await;
         saved.context("the history was backed up, but the CA was not")?;
     }
-    print(&args, &archive.url(), &written, base, is_read_back)?;
+    print(&args, archive.url(), &written, base, is_read_back)?;
     Ok(ExitCode::SUCCESS)
 }
 
