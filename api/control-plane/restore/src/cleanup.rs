@@ -52,6 +52,24 @@ impl Cleanup {
         returning: &[Arc<Object>],
         request: &RestoreRequest,
     ) -> Read<Self> {
+        let mut found = Self::under_finalizers(writers, catalog, returning, request)?;
+        let mut later = crate::late_cleanup::find(writers, catalog, returning)?;
+        let is_among = |all: &[Deleted], one: &Deleted| {
+            all.iter()
+                .any(|it| it.version.record.revision == one.version.record.revision)
+        };
+        later.retain(|it| !is_among(&found.included, it));
+        found.others.retain(|it| !is_among(&later, it));
+        found.included.extend(later);
+        Ok(found)
+    }
+
+    fn under_finalizers(
+        writers: &Writers,
+        catalog: &Catalog,
+        returning: &[Arc<Object>],
+        request: &RestoreRequest,
+    ) -> Read<Self> {
         let mut all = Vec::new();
         for object in returning {
             all.extend(periods(writers, object)?);

@@ -16,6 +16,7 @@ pub mod diff;
 mod finalizers;
 mod history;
 mod inputs;
+mod late_cleanup;
 mod live_state;
 mod moment;
 pub mod needs;

@@ -76,8 +76,7 @@ impl Shell {
     }
 }
 
-/// A StatefulSet on a labelled and tainted node, whose volume has the row `orders`.
-fn database() -> Shell {
+fn one_node() -> Cluster {
     let mut cluster = Cluster::prepare(Options {
         agents: 1,
         simulated_nodes: 0,
@@ -85,6 +84,12 @@ fn database() -> Shell {
     });
     image::provide(&cluster, "v1");
     cluster.up();
+    cluster
+}
+
+/// A StatefulSet on a labelled and tainted node, whose volume has the row `orders`.
+fn database() -> Shell {
+    let cluster = one_node();
     let container = json!({"name": "c", "image": image::reference("v1"), "volumeMounts": [{"name": "data", "mountPath": "/data"}]});
     let pod = json!({"terminationGracePeriodSeconds": 1, "containers": [container], "tolerations": [{"key": "pool", "operator": "Exists"}]});
     let claim = json!({"metadata": {"name": "data"}, "spec": {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}});
@@ -224,4 +229,29 @@ fn programs_snapshots_and_tokens() {
     shell.exits(1, "kubectl --user robot auth whoami", "");
     shell.exits(0, "reckon undo $(deletion sa/fleet-db)", "valid again");
     shell.exits(0, "kubectl --user robot auth whoami", "default:fleet-db");
+}
+
+#[test]
+#[ignore = "system"]
+fn ten_reports() {
+    let mut shell = Shell(one_node());
+    std::fs::write(shell.0.path("reports"), include_str!("reports")).unwrap();
+    for name in [
+        "admin-role",
+        "all-services",
+        "prune",
+        "replace",
+        "no-finalizer",
+        "operator-namespace",
+        "instance",
+        "uninstall",
+        "rollback",
+        "reinstall",
+    ] {
+        shell.run(&format!(
+            "IMAGE={} bash reports {name}",
+            image::reference("v1")
+        ));
+    }
+    shell.0.stop();
 }

@@ -366,7 +366,10 @@ impl<'a> Planner<'a> {
 
     /// For objects that a restore leaves out by design. That is a failure only if the request named the object.
     fn skip_if_named(&mut self, key: &Key, why: &str) {
-        if self.inputs.scope.names_object(key) || self.inputs.scope.selected.contains(key) {
+        // An address is written in its Service's event, and returns with that.
+        let is_selected = self.inputs.scope.selected.contains(key)
+            && key.resource != "networking.k8s.io/ipaddresses";
+        if self.inputs.scope.names_object(key) || is_selected {
             self.leave_out(key, why);
         }
     }

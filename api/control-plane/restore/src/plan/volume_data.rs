@@ -81,9 +81,16 @@ impl Planner<'_> {
             let mut new = self.planned_volume(current);
             volumes::retain(&mut new);
             first.extend(self.volume_step(&current.key, new, true)?);
+            let data = match state {
+                Some(State::Missing) => "its directory is missing",
+                _ if inputs.restored.get(&current.key) == Some(&Action::Create) => {
+                    "it is not known whether its data exists"
+                }
+                _ => "its data is kept",
+            };
             self.notify(
                 &current.key,
-                format!("its data is kept: the reclaim policy becomes Retain, because {why}"),
+                format!("{data}: the reclaim policy becomes Retain, because {why}"),
             );
         }
         Ok(first)
