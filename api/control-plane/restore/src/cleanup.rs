@@ -5,11 +5,14 @@ use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
+use admission::write::SECRETS;
 use eventstore::{Intent, Key, LEASES, Object, Text, View};
 use kinds::catalog::Catalog;
 use protocol::RestoreRequest;
 
+use crate::caller::Caller;
 use crate::dependents::RECORDS;
+use crate::desired::with_body;
 use crate::history::Read;
 use crate::related::Related;
 use crate::step::{Ask, Note, Plan};
@@ -25,7 +28,7 @@ pub const MAX_DEPTH: usize = 8;
 pub struct Deleted {
     pub user: Text,
     pub version: Version,
-    /// Just before.
+    /// Just before, in plaintext if the caller may read that. It is only compared, never stored.
     pub object: Arc<Object>,
     /// The terminating objects whose finalizers that user held.
     pub roots: Vec<Key>,
@@ -49,11 +52,12 @@ impl Cleanup {
     pub fn find(
         writers: &Writers,
         catalog: &Catalog,
+        caller: &dyn Caller,
         returning: &[Arc<Object>],
         request: &RestoreRequest,
     ) -> Read<Self> {
-        let mut found = Self::under_finalizers(writers, catalog, returning, request)?;
-        let mut later = crate::late_cleanup::find(writers, catalog, returning)?;
+        let mut found = Self::under_finalizers(writers, catalog, caller, returning, request)?;
+        let mut later = crate::late_cleanup::find(writers, catalog, caller, returning)?;
         let is_among = |all: &[Deleted], one: &Deleted| {
             all.iter()
                 .any(|it| it.version.record.revision == one.version.record.revision)
@@ -67,6 +71,7 @@ impl Cleanup {
     fn under_finalizers(
         writers: &Writers,
         catalog: &Catalog,
+        caller: &dyn Caller,
         returning: &[Arc<Object>],
         request: &RestoreRequest,
     ) -> Read<Self> {
@@ -88,7 +93,7 @@ impl Cleanup {
             });
             Vec::from_iter(open.map(|it| it.root.clone()))
         };
-        let mut others = deletions(writers, catalog, first..=last, roots)?;
+        let mut others = deletions(writers, catalog, caller, first..=last, roots)?;
         let mut related = Related::default();
         returning.iter().for_each(|it| related.insert(it));
         let mut included = related.absorb(&mut others, |it| &it.object);
@@ -137,6 +142,7 @@ impl Cleanup {
 pub fn deletions(
     writers: &Writers,
     catalog: &Catalog,
+    caller: &dyn Caller,
     range: RangeInclusive<u64>,
     roots: impl Fn(&Text, &Version) -> Vec<Key>,
 ) -> Read<Vec<Deleted>> {
@@ -156,6 +162,14 @@ pub fn deletions(
             && !object.is_terminating()
             && !owners::is_left_to_controller(catalog, &object.key, &object.to_value())
         {
+            // A Secret's annotations are encrypted.
+            let object = match (object.key.resource == SECRETS)
+                .then(|| caller.open(&object))
+                .flatten()
+            {
+                Some(plain) => Arc::new(with_body(&object, &plain)?),
+                None => object,
+            };
             found.push(Deleted {
                 roots: roots(&user, &version),
                 user,

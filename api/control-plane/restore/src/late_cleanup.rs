@@ -7,6 +7,7 @@ use std::sync::Arc;
 use eventstore::{Object, Text};
 use kinds::catalog::Catalog;
 
+use crate::caller::Caller;
 use crate::cleanup::{Deleted, deletions};
 use crate::finalizers;
 use crate::history::Read;
@@ -17,7 +18,12 @@ use crate::writers::{MAX_VERSIONS, RECENT_VERSIONS, Version, Writers};
 const MAX_REVISIONS: u64 = 10_000;
 
 /// The deletions of objects that belong with a returning resource, by a service account that had written it or one of them.
-pub fn find(writers: &Writers, catalog: &Catalog, returning: &[Arc<Object>]) -> Read<Vec<Deleted>> {
+pub fn find(
+    writers: &Writers,
+    catalog: &Catalog,
+    caller: &dyn Caller,
+    returning: &[Arc<Object>],
+) -> Read<Vec<Deleted>> {
     let mut absent = Vec::new();
     for object in returning {
         if catalog
@@ -45,6 +51,7 @@ pub fn find(writers: &Writers, catalog: &Catalog, returning: &[Arc<Object>]) -> 
             candidates.extend(deletions(
                 writers,
                 catalog,
+                caller,
                 next.max(*revisions.start())..=*revisions.end(),
                 any_root,
             )?);

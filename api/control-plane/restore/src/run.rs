@@ -283,7 +283,7 @@ impl Run {
     }
 
     /// Reports what has gone since the run began, of the objects that it wrote and those that belong with a cancelled deletion.
-    pub fn recheck(&mut self, last: &mut Plan) -> Read<()> {
+    pub fn recheck(&mut self, caller: &dyn Caller, last: &mut Plan) -> Read<()> {
         let (writers, view) = (&Writers::new(&self.history), self.history.view());
         let (mut related, mut holders) = (Related::default(), BTreeSet::new());
         for object in &self.notes.watched {
@@ -306,8 +306,13 @@ impl Run {
                 (holders.contains(user) || is_back(&it.record.key)).then(|| it.record.key.clone()),
             )
         };
-        let mut others =
-            cleanup::deletions(writers, &catalog, self.began + 1..=view.revision, roots)?;
+        let mut others = cleanup::deletions(
+            writers,
+            &catalog,
+            caller,
+            self.began + 1..=view.revision,
+            roots,
+        )?;
         let mut gone = Vec::from_iter(others.extract_if(.., |it| is_back(&it.object.key)));
         gone.extend(related.absorb(&mut others, |it| &it.object));
         for it in gone {
@@ -394,7 +399,13 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
             }
         }
         let known = found.included.len();
-        found = Cleanup::find(inputs.writers, inputs.catalog, &returning, inputs.request)?;
+        found = Cleanup::find(
+            inputs.writers,
+            inputs.catalog,
+            inputs.caller,
+            &returning,
+            inputs.request,
+        )?;
         found.retain(&mut |key| {
             inputs.caller.sees_at(key, inputs.since)
                 && inputs.caller.may_restore_in(namespace_of(key))

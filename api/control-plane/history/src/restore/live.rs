@@ -241,7 +241,7 @@ impl Restore {
                         .await;
                         continue;
                     }
-                    blocking(|| self.run.recheck(&mut plan))?;
+                    blocking(|| self.run.recheck(&self.rights, &mut plan))?;
                 }
                 return Ok(plan);
             }

@@ -102,7 +102,7 @@ pub(super) fn last_operation(
                 .before
                 .iter()
                 .chain(&change.after)
-                .any(|object| belongs(&object.to_value())))
+                .any(|object| belongs(&caller.open(object).unwrap_or_else(|| object.to_value()))))
     })
 }
 

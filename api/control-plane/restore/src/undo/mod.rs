@@ -99,7 +99,7 @@ impl Undo {
             cascades: Vec::new(),
             targets: BTreeMap::new(),
         };
-        undo.follow(writers, catalogs, request, versions, &mut is_inside)?;
+        undo.follow(writers, catalogs, caller, request, versions, &mut is_inside)?;
         for (key, changes) in &mut undo.changes {
             let after = changes
                 .iter()
@@ -127,6 +127,7 @@ impl Undo {
         &mut self,
         writers: &Writers,
         catalogs: &mut RestoreCatalog,
+        caller: &dyn Caller,
         request: &RestoreRequest,
         mut versions: Vec<Version>,
         is_inside: &mut impl FnMut(&Key) -> bool,
@@ -159,7 +160,7 @@ impl Undo {
                 );
                 earlier.push(change);
             }
-            self.cleanup = Cleanup::find(writers, &catalog, &returning, request)?;
+            self.cleanup = Cleanup::find(writers, &catalog, caller, &returning, request)?;
             self.cleanup.others.retain(|it| {
                 !known.contains(&it.version.record.revision) && is_inside(&it.object.key)
             });

@@ -156,7 +156,7 @@ impl Cluster {
                 }
             } else if steps.is_empty() {
                 if run.must_watch() {
-                    run.recheck(&mut plan)?;
+                    run.recheck(&Administrator, &mut plan)?;
                 }
                 self.last = run.result(plan, &Administrator);
                 return Ok(lines);
