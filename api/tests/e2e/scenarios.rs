@@ -69,12 +69,11 @@ scenarios! {
 
 #[test]
 #[ignore = "system"]
-fn a_restore_waits_for_a_terminating_namespace_or_fails() {
+fn a_restore_cancels_the_deletion_of_a_namespace() {
     let said = pass(simulated_nodes(), "18-restore-deleted-namespace.sh");
     for part in [
-        "Waiting for the deletion of namespaces/",
-        "did not go within 30 s",
-        "the restore is incomplete",
+        "its deletion is cancelled",
+        "the clean-up of example.com/hold may have run",
     ] {
         assert!(said.contains(part), "{said}");
     }

@@ -76,7 +76,7 @@ async fn a_job_selects_by_its_own_uid_also_after_a_restore() {
         items(&restore(&server, request.clone()).await),
         ["created batch/jobs/j"]
     );
-    assert_ne!(uid(&server.get(&path).await.1), first);
+    assert_eq!(uid(&server.get(&path).await.1), first);
     assert_eq!(items(&restore(&server, request).await), [""; 0]);
 }
 

@@ -195,7 +195,10 @@ async fn restored(
             .await
             .unwrap();
         assert!(
-            !chains.wrong.is_empty() || !chains.gaps().is_empty() || chains.omits_earlier_files,
+            !chains.wrong.is_empty()
+                || !chains.gaps().is_empty()
+                || !chains.incomplete.is_empty()
+                || chains.omits_earlier_files,
             "a sound archive needs no flag"
         );
         let asked = RestoreOptions {
