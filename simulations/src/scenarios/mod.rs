@@ -19,6 +19,7 @@ mod partial_partition;
 mod pending_outcome;
 mod regressions;
 mod renewals;
+mod repeated_proposal;
 mod retention;
 mod slow_disk;
 mod starts;

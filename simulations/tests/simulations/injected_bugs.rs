@@ -75,9 +75,10 @@ fn a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
+/// It can take several whole seeds. `scenarios/repeated_proposal.rs` repeats a proposal deliberately.
 #[test]
-#[ignore = "system"]
-fn a_proposal_applied_twice_is_caught() {
+#[ignore = "long"]
+fn full_a_proposal_applied_twice_is_caught() {
     check(InjectedBug::ForgottenOutcome, 8, &["applied at most once"]);
 }
 
