@@ -143,12 +143,18 @@ impl Planner<'_> {
         }
     }
 
-    /// Corrects `new`, which creates `was` again, if it is a volume or a claim.
+    /// Corrects `new`, which creates `was` again, if it is a volume or a claim, and says whose data may be gone.
     pub(super) fn recreate_storage(&mut self, key: &Key, was: &Value, new: &mut Value) {
         if key.resource == VOLUMES && claim_of(new).is_some() {
             let holder = volumes::holder(self.inputs.view, new);
             volumes::follow(new, holder);
             self.notify(key, "only the object is restored: if the volume's data was deleted with it, that data is gone");
+        }
+        if key.resource == "snapshot.storage.k8s.io/volumesnapshotcontents"
+            && was["spec"]["deletionPolicy"] == "Delete"
+        {
+            let why = "it had the policy Delete, so its driver has probably erased the snapshot, whatever its status says; only the object is back";
+            self.plan.without_data.push(Note::new(key, why));
         }
         let returns = |volume: Key| {
             self.inputs.scope.covers(&volume) && self.inputs.view.get(&volume).is_none()
