@@ -1,4 +1,4 @@
-//! Reads that fail for a while do not make pruning remove the base of a delta that it retains.
+//! Reads that fail for a while do not make pruning remove the base of a delta that it retains, nor bring a deleted object back.
 
 use crate::fakes::{DiskFaults, SimDisks, SimRng};
 use crate::objects::{config_map, key};
@@ -37,8 +37,7 @@ fn apply(store: &Store, command: Command) {
     store.apply(vec![(position, Some(entry))], b"").unwrap();
 }
 
-#[test]
-fn pruning_keeps_the_base_of_a_version_that_it_fails_to_read() {
+fn packed_store() -> (SimDisks, Store) {
     let disks = SimDisks::new(SimRng::new(1, 1));
     let store = Store::open(disks.directory(), "state", StoreConfig::default()).unwrap();
     let (cluster, level) = (Uuid::from_u128(1), VERSION_RETENTION);
@@ -54,18 +53,43 @@ fn pruning_keeps_the_base_of_a_version_that_it_fails_to_read() {
         apply(&store, Command::Objects(vec![Change { key, what }]));
     }
     assert!(store.pack(1_000).unwrap().versions > OBJECTS);
+    (disks, store)
+}
+
+fn prune_with_failing_reads(disks: &SimDisks, store: &Store, horizon: u64) {
     let horizons = Horizons {
-        all: 3 * OBJECTS,
+        all: horizon,
         resources: Vec::new(),
     };
-    apply(&store, Command::Prune(horizons));
+    apply(store, Command::Prune(horizons));
 
     disks.set_faults(DiskFaults {
         corrupt_read_rate: 100_000,
         ..DiskFaults::default()
     });
     let finished = (0..10_000).any(|_| store.prune(16).is_ok_and(|pruned| pruned.events == 0));
-    assert!(finished && store.horizon() == 3 * OBJECTS);
+    assert!(finished && store.horizon() == horizon);
     disks.set_faults(DiskFaults::default());
+}
+
+#[test]
+fn pruning_keeps_the_base_of_a_version_that_it_fails_to_read() {
+    let (disks, store) = packed_store();
+    prune_with_failing_reads(&disks, &store, 3 * OBJECTS);
     store.verify(1..=store.view().revision, |_| ()).unwrap();
+}
+
+#[test]
+fn deleted_object_stays_deleted_after_a_pruning_with_failed_reads() {
+    let (disks, store) = packed_store();
+    let keys = Vec::from_iter((0..OBJECTS).map(|number| key(&format!("map-{number}"))));
+    for key in keys.clone() {
+        let what = Mutation::Remove;
+        apply(&store, Command::Objects(vec![Change { key, what }]));
+    }
+    let end = store.view().revision;
+    prune_with_failing_reads(&disks, &store, end);
+    for key in &keys {
+        assert_eq!(store.object_at(key, end).unwrap(), None);
+    }
 }

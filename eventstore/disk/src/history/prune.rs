@@ -176,6 +176,8 @@ impl<'a> Step<'a> {
             }
             if record.before > 0 && self.published.view.level < VERSION_RETENTION {
                 self.remove(layout::version(&record.key, record.before));
+            } else if record.before > 0 && record.hash.is_none() {
+                self.remove_before_tombstone(record)?;
             } else if record.before > 0 {
                 self.remove_chain(record)?;
             }
@@ -186,13 +188,29 @@ impl<'a> Step<'a> {
         Ok(())
     }
 
+    /// A failed read can leave a version that no chain leads to. Without the tombstone, reads of the past would return it.
+    fn remove_before_tombstone(&mut self, record: &ChangeRecord) -> Result<(), StoreError> {
+        let history = &self.published.history;
+        let earlier = layout::versions_to(&record.key, record.before);
+        let keys: Result<Vec<_>, _> = history
+            .pairs(&*history.disk, &earlier)
+            .and_then(|pairs| pairs.map(|pair| Ok(pair?.0.to_vec())).collect());
+        match unless_corrupt(keys)? {
+            Some(keys) => keys.into_iter().for_each(|key| self.remove(key)),
+            // Range deletions slow reads down, so they are not the rule.
+            None => {
+                self.batch
+                    .delete_range(earlier.from, layout::version(&record.key, record.revision));
+            }
+        }
+        Ok(())
+    }
+
     /// Removes the version that a change replaced, with its bases, unless the change's own version is a delta against it.
     fn remove_chain(&mut self, record: &ChangeRecord) -> Result<(), StoreError> {
         let key = &record.key;
         // A version that fails to read may be a delta, and the failure may pass.
-        if record.hash.is_some()
-            && unless_corrupt(self.base_of(key, record.revision))? != Some(None)
-        {
+        if unless_corrupt(self.base_of(key, record.revision))? != Some(None) {
             return Ok(());
         }
         let history = &self.published.history;
