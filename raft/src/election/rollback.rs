@@ -5,9 +5,10 @@
 
 use std::collections::BTreeSet;
 use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::log_store::LogStore;
 use crate::types::{NodeId, Position};
@@ -31,6 +32,7 @@ pub(crate) struct RollbackGuard {
     state: Mutex<State>,
     /// Whether each peer has answered or timed out since the start.
     has_asked_peers: watch::Sender<bool>,
+    has_evidence: watch::Sender<bool>,
 }
 
 #[derive(Default)]
@@ -38,6 +40,7 @@ struct State {
     rollback: Option<Rollback>,
     /// The peers that have committed other entries than this server.
     diverged: BTreeSet<NodeId>,
+    evidence_deadline: Option<Instant>,
 }
 
 impl RollbackGuard {
@@ -48,11 +51,13 @@ impl RollbackGuard {
         log: LogStore,
         applied: watch::Receiver<Option<Position>>,
     ) -> Self {
+        let is_new = !log.is_used() && !has_run;
         let guard = Self {
             id,
             applied,
             state: Mutex::default(),
-            has_asked_peers: watch::Sender::new(!log.is_used() && !has_run),
+            has_asked_peers: watch::Sender::new(is_new),
+            has_evidence: watch::Sender::new(is_new),
             log,
         };
         guard.check(0);
@@ -146,9 +151,17 @@ impl RollbackGuard {
         self.lock().diverged.clone()
     }
 
-    /// Whether it waits for evidence with a log that names no peer to ask.
-    pub(crate) fn must_be_told(&self) -> bool {
-        !*self.has_asked_peers.borrow() && self.end() == Position::default()
+    pub(crate) fn record_evidence(&self) {
+        self.has_evidence.send_replace(true);
+    }
+
+    /// Returns once some peer has given evidence since the start, or `patience` after the first call.
+    pub(crate) async fn wait_for_evidence(&self, patience: Duration) {
+        let deadline = *self
+            .lock()
+            .evidence_deadline
+            .get_or_insert_with(|| Instant::now() + patience);
+        let _ = timeout_at(deadline, self.has_evidence.subscribe().wait_for(|has| *has)).await;
     }
 
     pub(crate) fn record_peers_asked(&self) {

@@ -259,7 +259,7 @@ impl RpcHandler {
 
     async fn may_follow(&self, leader: NodeId, vote: WireVote) -> Result<(), Refusal> {
         let guard = &self.transport.rollback;
-        guard.peers_asked().await;
+        self.witness.before_call(leader).await;
         guard.may_follow(leader, vote.term).map_err(unavailable)
     }
 
@@ -320,7 +320,7 @@ impl RpcHandler {
 
     async fn vote(&self, from: NodeId, ballot: RequestVote, pre: bool) -> Result<Bytes, Refusal> {
         let guard = &self.transport.rollback;
-        guard.peers_asked().await;
+        self.witness.before_call(from).await;
         guard
             .may_vote(from, ballot.vote.term, ballot.last)
             .map_err(unavailable)?;

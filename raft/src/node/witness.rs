@@ -58,14 +58,27 @@ impl Witness {
         // The metrics have the members once Raft has answered.
         while self.raft.with_raft_state(|_| ()).await.is_ok() {
             join_all(self.peers().iter().map(|peer| self.ask(peer))).await;
-            // A disk from before the join names no peer, so it waits until the peers have asked.
-            if self.peers().is_empty() && self.transport.rollback.must_be_told() {
-                sleep(INTERVAL + 2 * DEADLINE).await;
-            }
             self.transport.rollback.record_peers_asked();
             sleep(INTERVAL).await;
         }
         self.transport.rollback.record_peers_asked();
+    }
+
+    /// Delays a leader's or a candidate's call until a rollback would have been noticed. An old disk may name none of today's members,
+    /// and then has nobody to ask, so an unknown caller waits until the members have asked.
+    pub(super) async fn before_call(&self, caller: NodeId) {
+        let guard = &self.transport.rollback;
+        guard.peers_asked().await;
+        let is_known = self
+            .raft
+            .metrics()
+            .borrow_watched()
+            .membership_config
+            .nodes()
+            .any(|(id, _)| *id == caller);
+        if !is_known {
+            guard.wait_for_evidence(INTERVAL + 2 * DEADLINE).await;
+        }
     }
 
     /// A machine that is rolled back with its memory does not restart. It must find out before the leader sends the entries again.
@@ -125,6 +138,7 @@ impl Witness {
             // A failed write stops the node.
             let _ = self.log.flush().await;
         }
+        guard.record_evidence();
         false
     }
 

@@ -165,3 +165,33 @@ fn seed_222_rollback_to_an_empty_log_is_noticed() {
         assert_eq!(rollback.found.index, 0);
     });
 }
+
+/// Seed 281: every peer that the old disk named had been replaced, so the server had nobody to ask.
+#[test]
+fn seed_281_rollback_to_before_all_peers_is_noticed() {
+    run_scenario(async {
+        let mut harness = Harness::start(0, None).await;
+        let (image, pause) = (SimDisks::new(SimRng::new(1, 1)), Duration::from_secs(15));
+        sleep(pause).await;
+        image.copy_from(&harness.cluster.servers[0].disks);
+        for (old, new) in [(1, "server-4"), (2, "server-5")] {
+            let identity = invite_and_join(&harness, 0, new).await;
+            let index = harness.cluster.add_joined(new.to_owned(), identity);
+            harness.cluster.start(index).await.unwrap();
+            sleep(pause).await;
+            let path = format!("{MEMBERS}/{}/remove", harness.name(old));
+            done(harness.call(0, Method::POST, &path, Some(&json!({}))).await);
+            sleep(pause).await;
+            harness.cluster.crash(old);
+        }
+        harness.cluster.crash(0);
+        sleep(pause).await;
+        harness.cluster.servers[0].disks.copy_from(&image);
+        harness.cluster.start(0).await.unwrap();
+        let noticed = async || harness.replica(0).node().rollback();
+        let rollback = harness
+            .until("the rollback to be noticed", 8, noticed)
+            .await;
+        assert!(rollback.found < rollback.acknowledged);
+    });
+}
