@@ -49,34 +49,11 @@ impl Undo {
         scope: &mut Scope,
     ) -> Result<Inverse, StatusError> {
         let is_done = |key: &Key| restored.contains_key(key) && self.targets.contains_key(key);
-        let has_returned = |was: &Object| {
-            self.changes.get(&was.key).into_iter().flatten().any(|it| {
-                it.revision > was.revision()
-                    && it.before.is_none()
-                    && it.after.as_ref().is_some_and(|new| new.uid() == was.uid())
-            })
-        };
-        let (mut changes, mut dependents) = (self.changes.clone(), self.followers.clone());
-        let mut orphans = BTreeMap::<_, Vec<_>>::new();
-        for cascade in &self.cascades {
-            let effects = cascade.effects(writers, view, is_done, has_returned)?;
-            for change in effects
-                .changes
-                .into_iter()
-                .filter(|it| cascade.returns || self.changes.contains_key(&it.key))
-            {
-                dependents.insert(change.key.clone());
-                changes.entry(change.key.clone()).or_default().push(change);
-            }
-            for (was, owner) in effects.orphans.into_iter().filter(|_| cascade.returns) {
-                dependents.insert(was.key.clone());
-                changes.entry(was.key.clone()).or_default();
-                orphans
-                    .entry(was.key.clone())
-                    .or_default()
-                    .push((was, owner));
-            }
-        }
+        let Expanded {
+            changes,
+            dependents,
+            mut orphans,
+        } = self.with_cascades(writers, view, &is_done)?;
         let mut inverter = Inverter {
             undo: self,
             catalog,
@@ -128,6 +105,55 @@ impl Undo {
             merged,
         })
     }
+
+    fn with_cascades(
+        &self,
+        writers: &Writers,
+        view: &View,
+        is_done: &dyn Fn(&Key) -> bool,
+    ) -> Result<Expanded, StatusError> {
+        let has_returned = |was: &Object| {
+            self.changes.get(&was.key).into_iter().flatten().any(|it| {
+                it.revision > was.revision()
+                    && it.before.is_none()
+                    && it.after.as_ref().is_some_and(|new| new.uid() == was.uid())
+            })
+        };
+        let (mut changes, mut dependents) = (self.changes.clone(), self.followers.clone());
+        let mut orphans = BTreeMap::<_, Vec<_>>::new();
+        for cascade in &self.cascades {
+            let effects = cascade.effects(writers, view, is_done, has_returned)?;
+            for change in effects
+                .changes
+                .into_iter()
+                .filter(|it| cascade.returns || self.changes.contains_key(&it.key))
+            {
+                dependents.insert(change.key.clone());
+                changes.entry(change.key.clone()).or_default().push(change);
+            }
+            for (was, owner) in effects.orphans.into_iter().filter(|_| cascade.returns) {
+                dependents.insert(was.key.clone());
+                changes.entry(was.key.clone()).or_default();
+                orphans
+                    .entry(was.key.clone())
+                    .or_default()
+                    .push((was, owner));
+            }
+        }
+        Ok(Expanded {
+            changes,
+            dependents,
+            orphans,
+        })
+    }
+}
+
+/// The selected changes and their cascades.
+struct Expanded {
+    changes: BTreeMap<Key, Vec<Folded>>,
+    dependents: BTreeSet<Key>,
+    /// Each object before it lost an owner, and that owner.
+    orphans: BTreeMap<Key, Vec<(Arc<Object>, uuid::Uuid)>>,
 }
 
 struct Inverter<'a> {
@@ -171,23 +197,8 @@ impl Inverter<'_> {
             return Ok(current);
         }
         let Some(current) = current else {
-            // If its creation is undone too, it is rightly gone.
-            let mut creations = self
-                .undo
-                .changes
-                .get(&change.key)
-                .into_iter()
-                .flatten()
-                .filter(|it| it.before.is_none());
-            if let Some(after) = after.filter(|after| {
-                !creations.any(|it| {
-                    it.after
-                        .as_ref()
-                        .is_some_and(|new| new.uid() == after.uid())
-                })
-            }) {
-                let later = self.writers.after(after, MAX_VERSIONS)?;
-                self.conflict(&change.key, "it has been deleted since", &later);
+            if let Some(after) = after {
+                self.note_deletion(after)?;
             }
             return Ok(None);
         };
@@ -226,14 +237,9 @@ impl Inverter<'_> {
             }
             (Some(_), None) if !is_edited(&old) => return Ok(Some(current)),
             (_, None) => {
-                let deletion = before
-                    .map(|it| self.writers.deletion(it))
-                    .transpose()?
-                    .flatten();
-                self.notes.cures.extend(deletion.map(|it| Cure::Restore {
-                    key: change.key.clone(),
-                    at: Some(it.event.first - 1),
-                }));
+                if let Some(before) = before {
+                    self.offer_restore(before)?;
+                }
                 "it has been created again"
             }
             _ if !is_same => "it has been deleted and created again",
@@ -249,6 +255,38 @@ impl Inverter<'_> {
         };
         self.conflict(&change.key, why, &later);
         Ok(Some(current))
+    }
+
+    /// A later deletion is a conflict, unless the object's creation is undone too.
+    fn note_deletion(&mut self, object: &Arc<Object>) -> Result<(), StatusError> {
+        let creates = |it: &Folded| {
+            it.before.is_none()
+                && it
+                    .after
+                    .as_ref()
+                    .is_some_and(|new| new.uid() == object.uid())
+        };
+        if !self
+            .undo
+            .changes
+            .get(&object.key)
+            .into_iter()
+            .flatten()
+            .any(creates)
+        {
+            let later = self.writers.after(object, MAX_VERSIONS)?;
+            self.conflict(&object.key, "it has been deleted since", &later);
+        }
+        Ok(())
+    }
+
+    fn offer_restore(&mut self, deleted: &Arc<Object>) -> Result<(), StatusError> {
+        let deletion = self.writers.deletion(deleted)?;
+        self.notes.cures.extend(deletion.map(|it| Cure::Restore {
+            key: deleted.key.clone(),
+            at: Some(it.event.first - 1),
+        }));
+        Ok(())
     }
 
     /// For a Secret whose values cannot be compared. The planner skips it with the reason, unless it is only to be deleted.
