@@ -128,7 +128,7 @@ impl Writer {
             && !(before.is_empty() || before == now || hello.simulated)
         {
             let message = format!("Node {} has been rebooted, boot id: {now}", self.node);
-            self.write_node_event(Severity::Warning, "Rebooted", &message)
+            self.write_node_event(Severity::Warning, "Rebooted", &message, self.replica.now())
                 .await?;
         }
         for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
