@@ -22,6 +22,9 @@ pub struct Facts {
     /// The parameter `fieldManager`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub manager: Option<Text>,
+    /// In a controller's report of a refusal: the quota, policy or other object that refused.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub refused_by: Option<crate::Key>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

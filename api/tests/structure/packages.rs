@@ -42,8 +42,12 @@ const LAYERS: &[(&str, &str)] = &[
         "admission encoding eventstore kinds protocol schema types",
     ),
     (
+        "diagnosis",
+        "admission eventstore kinds protocol restore-rules types",
+    ),
+    (
         "history",
-        "admission apiserver encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica restore-rules schema seams shares types",
+        "admission apiserver diagnosis encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica restore-rules schema seams shares types",
     ),
     (
         "security",
@@ -55,7 +59,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "server",
-        "admission agent-protocol apiserver checkpoint encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
+        "admission agent-protocol apiserver checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
     ),
     (
         "simulations",
@@ -74,7 +78,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("prerequisites", ""),
     (
         "client",
-        "checkpoint encoding eventstore kinds outbound protocol types web",
+        "atomic-file checkpoint encoding eventstore kinds outbound protocol types web",
     ),
     ("kubectl-reckon", "client types"),
     (

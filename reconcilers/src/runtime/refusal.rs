@@ -18,6 +18,8 @@ pub struct Refusal {
     pub key: Key,
     pub verb: Verb,
     pub message: String,
+    /// The quota, policy or other object that refused.
+    pub by: Option<Box<Key>>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

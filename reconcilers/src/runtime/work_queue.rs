@@ -112,6 +112,18 @@ impl WorkQueue {
         self.resync = Resync::start(reconcilers);
     }
 
+    /// Like `resync`, for one object.
+    pub fn wake(&mut self, reconcilers: &Reconcilers, world: &World, key: &Key) {
+        for (number, _) in reconcilers.iter().enumerate() {
+            if world
+                .get(key)
+                .is_some_and(|it| reconcilers.triggers(number).selects(it, world))
+            {
+                self.enqueue(reconcilers, (number, key.clone()), WakeCause::indirect(0));
+            }
+        }
+    }
+
     /// Like `resync`, but enqueues all keys now.
     pub fn enqueue_all(&mut self, reconcilers: &Reconcilers, world: &World) {
         self.resync(reconcilers);

@@ -13,12 +13,13 @@ open_enum! {
         Attach = "attach",
         Portforward = "portforward",
         Issue = "issue",
+        Denied = "denied",
         Gap = "gap",
     }
 }
 
 impl AccessVerb {
-    /// The verbs that a search can name.
+    /// The verbs of a search for all accesses. `denied` must be named.
     pub const SEARCHED: [Self; 5] = [
         Self::Read,
         Self::Exec,

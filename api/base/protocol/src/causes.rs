@@ -201,6 +201,9 @@ pub struct Effects {
     pub cut: Option<Cut>,
     /// The last revision that was searched.
     pub searched_to: u64,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
     /// The cluster's revision.
     pub revision: u64,
 }

@@ -18,6 +18,9 @@ pub struct DiffPage<T = Difference> {
     /// The `continue` parameter of the next page. Null on the last one.
     #[serde(rename = "continue")]
     pub token: Option<String>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
 }
 
 /// An object that differs between two moments.

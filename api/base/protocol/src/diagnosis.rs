@@ -15,7 +15,7 @@ pub struct Point {
     pub time: String,
 }
 
-/// The health of a workload, pod, Service, claim or node at a moment.
+/// The health of an object at a moment.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Diagnosis {
@@ -39,10 +39,80 @@ pub struct Diagnosis {
     pub partial: bool,
     /// For a healthy object.
     pub last_outage: Option<HealthSpan>,
+    /// From the object to the dependency that failed first, if that is another.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub path: Vec<PathStep>,
+    /// Restarts that may have brought an earlier change to light; newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub triggers: Vec<Link>,
+    /// The changes since the symptom began; newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub later: Vec<Link>,
+    /// Without a symptom: the last hour's changes of all that the object depends on; newest first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub recent: Vec<Link>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
+}
+
+/// An object on the way from a symptom to its root.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct PathStep {
+    /// The object.
+    pub key: Key,
+    /// How the one before depends on it, for people.
+    pub relation: Option<String>,
+    /// Whether its fault reaches the one before depends on what a program does.
+    pub inferred: bool,
+    /// Null if it only passes the fault on.
+    pub symptom: Option<String>,
+    /// The start of the symptom.
+    pub since: Option<Point>,
+    /// The pod that `reason` and `log` are about.
+    pub pod: Option<Key>,
+    /// Its report, unless that is the diagnosis' own.
+    pub reason: Option<String>,
+    /// Only of the root.
+    pub log: Vec<String>,
+}
+
+/// All that is unhealthy in a namespace or the cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Faults {
+    /// The moment.
+    pub revision: u64,
+    /// The number of objects whose health was read.
+    pub checked: usize,
+    /// The number of those with a fault.
+    pub unhealthy: usize,
+    /// One for each root. Those that affect the most objects come first.
+    pub groups: Vec<FaultGroup>,
+    /// For a healthy namespace: the last hour's changes of all that its workloads depend on.
+    pub recent: Vec<Link>,
+    /// With `affectedBy`: the changed objects that are still rolling out, or that have a fault and had one before.
+    pub unfinished: Vec<Key>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
+}
+
+/// The faults that have one root.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct FaultGroup {
+    /// The object that the diagnosis starts from.
+    pub key: Key,
+    /// Its path ends at the root.
+    pub diagnosis: Diagnosis,
+    /// The other objects whose paths end there.
+    pub affected: Vec<PathStep>,
 }
 
 open_enum! {
-    /// Whether the records link a change to a symptom, or only its time does.
+    /// `recorded`: a sandbox or the report of a node has confirmed the change as the cause.
     Certainty {
         Recorded = "recorded",
         Suspect = "suspect",
@@ -61,6 +131,9 @@ pub struct Culprit {
     pub change: Link,
     /// The command that inverts it.
     pub undo: Option<String>,
+    /// Why that may not be enough, for people.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub caveats: Vec<String>,
 }
 
 open_enum! {
@@ -113,4 +186,7 @@ pub struct HealthPage {
     /// The `continue` parameter of the next page, which is cheaper than `skip`. Absent before 0.4.
     #[serde(rename = "continue", skip_serializing_if = "Option::is_none")]
     pub resume: Option<String>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
 }

@@ -108,6 +108,9 @@ pub struct ChangePage<T = Change> {
     pub folded: Folded,
     /// In the requested order.
     pub items: Vec<T>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
 }
 
 /// Counts of controllers' routine changes.

@@ -34,6 +34,7 @@ mod shell;
 mod status;
 #[cfg(test)]
 mod tests;
+mod unseen;
 mod upgrade;
 mod verify;
 
@@ -60,5 +61,6 @@ pub use retention::*;
 pub use retention_policy::*;
 pub use shell::shell_quote;
 pub use status::*;
+pub use unseen::*;
 pub use upgrade::*;
 pub use verify::*;

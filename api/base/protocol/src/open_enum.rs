@@ -42,10 +42,16 @@ macro_rules! open_enum {
         impl<'de> serde::Deserialize<'de> for $name {
             fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
                 let text = <String as serde::Deserialize>::deserialize(from)?;
-                Ok(match text.as_str() {
+                Ok(text.as_str().into())
+            }
+        }
+
+        impl From<&str> for $name {
+            fn from(text: &str) -> Self {
+                match text {
                     $($text => Self::$variant,)+
-                    _ => Self::Other(text),
-                })
+                    _ => Self::Other(text.to_owned()),
+                }
             }
         }
 

@@ -19,6 +19,9 @@ pub struct PlanRequest {
     pub drain: Vec<String>,
     /// Checks the changes after this revision or time against the policies in `files`, instead.
     pub since: Option<String>,
+    /// Starts from this revision or time instead of the present.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub at: Option<String>,
 }
 
 /// An object to delete.
@@ -48,6 +51,7 @@ open_enum! {
         Interrupted = "interrupted",
         VolumeDeleted = "volumeDeleted",
         Warning = "warning",
+        Broken = "broken",
     }
 }
 
@@ -125,4 +129,7 @@ pub struct Plan {
     pub incomplete: Option<String>,
     /// With `since`: the value of `since` that continues the check.
     pub next: Option<u64>,
+    /// What the answer could not see. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unseen: Vec<crate::Unseen>,
 }

@@ -33,6 +33,10 @@ pub const ROUTES: &[Route] = &[
         AT,
         SHOW_SECRETS,
     ]),
+    route("GET", "faults", "List all that is unhealthy, grouped by root", &[Json(of::<Faults>)]).query(&[
+        NAMESPACE, AT,
+        optional("affectedBy", Number, "Only the new faults of this event's objects, and of what depends on them."),
+    ]),
     route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[
         NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before."),
         optional("continue", Text, "Where the page begins, as the page before has said. It replaces `skip`."),

@@ -24,7 +24,9 @@ pub struct StatusError {
     pub reason: &'static str,
     pub message: String,
     /// `details` of the Status, whole; Null for none.
-    pub details: Value,
+    pub details: Box<Value>,
+    /// The resource, namespace and name of the object whose rule or whose absence refused a write. It is not in the Status.
+    pub refused_by: Option<Box<[crate::Text; 3]>>,
 }
 
 impl StatusError {
@@ -37,7 +39,7 @@ impl StatusError {
             status["reason"] = json!(self.reason);
         }
         if !self.details.is_null() {
-            status["details"] = self.details.clone();
+            status["details"] = (*self.details).clone();
         }
         status["code"] = json!(self.code);
         status
@@ -53,7 +55,16 @@ impl StatusError {
             code,
             reason,
             message: message.into(),
-            details,
+            details: Box::new(details),
+            refused_by: None,
+        }
+    }
+
+    #[must_use]
+    pub fn by(self, resource: &str, namespace: &str, name: &str) -> Self {
+        Self {
+            refused_by: Some(Box::new([resource, namespace, name].map(Into::into))),
+            ..self
         }
     }
 

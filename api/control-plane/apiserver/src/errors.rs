@@ -47,7 +47,7 @@ fn rejected(rejection: Rejection) -> StatusError {
 /// This server serves nobody: asking it again is of no use, and another will answer. `reckon` knows it by the cause's reason.
 pub(crate) fn fenced(why: &str) -> StatusError {
     let mut error = StatusError::service_unavailable(why);
-    error.details = serde_json::json!({"causes": [{"reason": "Diverged", "message": why}]});
+    *error.details = serde_json::json!({"causes": [{"reason": "Diverged", "message": why}]});
     error
 }
 
@@ -57,7 +57,7 @@ pub fn unavailable(error: &Unavailable) -> StatusError {
 
 pub(crate) fn unavailable_for(why: &str) -> StatusError {
     let mut error = StatusError::service_unavailable(why);
-    error.details = serde_json::json!({"retryAfterSeconds": NO_LEADER_RETRY_S});
+    *error.details = serde_json::json!({"retryAfterSeconds": NO_LEADER_RETRY_S});
     error
 }
 

@@ -234,7 +234,7 @@ impl Api {
             let decision = past::decide_request(state, &user, &info, &attributes).await;
             let decision = observed.decision.get_or_init(|| decision);
             if !decision.is_allowed() {
-                return Err(authorization::forbidden(&user, &attributes, decision));
+                return Err(authorization::refuse(state, &user, &attributes, decision));
             }
             if let Some(why) = state.replica().refusal()
                 && !info.is_about_the_server()

@@ -23,8 +23,10 @@ mod test_entry;
 mod why;
 mod worlds;
 
+pub use audit::compare::moment_or_now;
 pub use audit::viewer::Viewer;
 pub use recoverability::Recoverability;
 pub use routes::HistoryRoutes;
 pub use status::own_build;
+pub use why::records::Stored as Records;
 pub use worlds::Worlds;

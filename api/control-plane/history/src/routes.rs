@@ -89,6 +89,7 @@ async fn read(
         "changes" => changes::serve(call, viewer).await,
         "events" => history::events(call, viewer).await,
         "why" => why::serve(call, viewer, worlds).await,
+        "faults" => why::diagnose::faults(call, viewer, worlds).await,
         "health" => crate::health::bands::serve(call, viewer).await,
         "rights" => crate::audit::rights::serve(call, viewer).await,
         "effects" => effects::serve(call, viewer).await,

@@ -15,19 +15,36 @@ const WAIT: Duration = Duration::from_secs(1);
 const MAX_FOLDED_EVENTS: usize = 4_096;
 
 #[derive(Clone)]
-pub struct Worlds(mpsc::Sender<oneshot::Sender<World>>);
+pub struct Worlds {
+    lender: mpsc::Sender<oneshot::Sender<World>>,
+    pub(crate) new_sandbox: NewSandbox,
+}
+
+/// Makes a sandbox that runs until a deadline. It needs the controller loop's admission, which is above this package.
+pub type NewSandbox = fn(
+    &apiserver::registry::Registry,
+    View,
+    World,
+    tokio::time::Instant,
+) -> Box<dyn diagnosis::Sandbox>;
 
 impl Worlds {
     /// The receiver is for the controller loop.
-    pub fn channel() -> (Self, mpsc::Receiver<oneshot::Sender<World>>) {
+    pub fn channel(new_sandbox: NewSandbox) -> (Self, mpsc::Receiver<oneshot::Sender<World>>) {
         let (sender, receiver) = mpsc::channel(MAX_WAITING);
-        (Self(sender), receiver)
+        (
+            Self {
+                lender: sender,
+                new_sandbox,
+            },
+            receiver,
+        )
     }
 
     /// This server's present state, and its world.
     pub async fn current(&self, store: &Store) -> (View, World) {
         let (sender, receiver) = oneshot::channel();
-        drop(self.0.try_send(sender));
+        drop(self.lender.try_send(sender));
         let lent = timeout(WAIT, receiver).await.ok().and_then(Result::ok);
         let view = store.view();
         let catch_up = |mut world: World| {

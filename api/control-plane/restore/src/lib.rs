@@ -29,7 +29,7 @@ mod reallocate;
 pub mod recovery;
 mod related;
 pub mod report;
-mod revert;
+pub mod revert;
 mod run;
 mod scan;
 pub mod scope;

@@ -41,11 +41,15 @@ pub fn write(text: &str) -> Result<()> {
 
 /// A line of something that goes on. Where nobody reads it any more (`reckon simulate … | head`), the process ends.
 pub fn line(text: &str) {
+    let _ = checked_line(text);
+}
+
+/// Like [`line`], for a caller that must know that the line was written.
+pub fn checked_line(text: &str) -> Result<()> {
     let mut out = std::io::stdout().lock();
-    if let Err(error) = writeln!(out, "{text}").and_then(|()| out.flush())
-        && error.kind() == ErrorKind::BrokenPipe
-    {
-        std::process::exit(0);
+    match writeln!(out, "{text}").and_then(|()| out.flush()) {
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => std::process::exit(0),
+        result => result.context("failed to write to standard output"),
     }
 }
 

@@ -48,6 +48,7 @@ fn storm(
 /// A route that is not named here gets the parameters that most routes share.
 fn costly_request(route: &Route, moment: u64) -> (Method, String, Value) {
     let query = match route.path {
+        "faults" => format!("at={moment}"),
         "health" | "diff" => format!("from={moment}"),
         "changes" => "namespace=default&unfold=true&limit=1000".to_owned(),
         "replay" | "verify" | "events" | "chain" | "backup/events" => {

@@ -93,7 +93,14 @@ impl Admission {
                 Stage::Validation if is_event => panic!("invalid Event {key}: {message}"),
                 _ if is_event => {}
                 Stage::Precondition => return Err(NotAdmitted::Conflict(message)),
-                _ => return Err(NotAdmitted::Refused(Refusal { key, verb, message })),
+                _ => {
+                    return Err(NotAdmitted::Refused(Refusal {
+                        by: None,
+                        key,
+                        verb,
+                        message,
+                    }));
+                }
             }
         }
         Ok(transaction.finish())

@@ -50,6 +50,27 @@ impl AccessLog {
         }
     }
 
+    /// Records a 401 or a 403 under the ServiceAccount, if this is one's own request.
+    pub(crate) fn denied(&self, sender: &types::access::User, detail: &str) {
+        let account = sender
+            .name
+            .strip_prefix("system:serviceaccount:")
+            .and_then(|it| it.split_once(':'));
+        if let Some((namespace, name)) = account.filter(|_| sender.impersonator.is_none())
+            && self
+                .0
+                .get()
+                .is_some_and(|log| log.replica.view().level >= eventstore::VERSION_FACTS)
+        {
+            self.record(
+                &user(&sender.name),
+                AccessVerb::Denied,
+                &Key::new("serviceaccounts", namespace, name),
+                detail,
+            );
+        }
+    }
+
     /// Records that the values of those of `keys` that are Secrets were sent by `route`.
     pub fn read<'a>(&self, actor: &Actor, keys: impl IntoIterator<Item = &'a Key>, route: &str) {
         let mut secrets = BTreeSet::from_iter(
@@ -100,7 +121,7 @@ pub fn node(name: &str) -> Actor {
 }
 
 /// It has all that a search filters by. Frozen.
-fn record_key(verb: &AccessVerb, object: &Key) -> Key {
+pub fn record_key(verb: &AccessVerb, object: &Key) -> Key {
     Key::new(
         Group::ACCESS,
         object.namespace.clone(),

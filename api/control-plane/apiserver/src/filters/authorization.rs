@@ -145,6 +145,23 @@ pub fn forbidden(user: &User, asked: &Access, decision: &Decision) -> StatusErro
     StatusError::forbidden(&asked.group, &asked.resource, &asked.name, &text)
 }
 
+/// Like `forbidden`, for a whole request. The record has no object's name, so that repeats are counted together.
+pub(crate) fn refuse(
+    api: &ApiState,
+    user: &User,
+    asked: &Access,
+    decision: &Decision,
+) -> StatusError {
+    let error = forbidden(user, asked, decision);
+    if error.code == 403 {
+        api.registry().access_log().denied(
+            user,
+            &format!("403: cannot {} {}", asked.verb, describe(asked)),
+        );
+    }
+    error
+}
+
 fn describe(asked: &Access) -> String {
     if !asked.path.is_empty() {
         return format!("path {}", go_quote(&asked.path));

@@ -52,6 +52,7 @@ pub const ROUTES: &[Route] = &[
     route("GET", "history", Namespaced("get", HISTORY)),
     route("GET", "changes", Namespaced("get", HISTORY)),
     route("GET", "why", Namespaced("get", HISTORY)),
+    route("GET", "faults", Namespaced("get", HISTORY)),
     route("GET", "health", Namespaced("get", HISTORY)),
     route("GET", "rights", Namespaced("get", HISTORY)),
     route("POST", "plan", Namespaced("create", "plans")),

@@ -29,6 +29,15 @@ pub(super) fn refused(error: StatusError) -> Halt {
     Stage::Webhook.refuses(error).into()
 }
 
+pub(super) fn refused_by(webhook: &Webhook, error: StatusError) -> Halt {
+    let resource = if webhook.is_mutating {
+        super::webhook::MUTATING
+    } else {
+        super::webhook::VALIDATING
+    };
+    refused(error.by(resource, "", &webhook.configuration))
+}
+
 impl Reviewer<'_> {
     /// None if the webhook's rules, selectors or conditions exclude the request.
     pub(super) async fn invocation<'w>(
@@ -50,7 +59,9 @@ impl Reviewer<'_> {
         let (object, old) = converted.map_err(refused)?;
         match matcher.conditions_hold(&request, &kind, &object, &old) {
             Ok(true) => {}
-            Err(why) if !webhook.ignores_failure => return Err(refused(request.forbidden(&why))),
+            Err(why) if !webhook.ignores_failure => {
+                return Err(refused_by(webhook, request.forbidden(&why)));
+            }
             Ok(false) | Err(_) => return Ok(None),
         }
         let mut request = request.to_value(&kind);
@@ -108,9 +119,9 @@ impl Reviewer<'_> {
             Err(failure) => {
                 let why = format!("failed calling webhook {name}: {}", failure.why);
                 match (failure.is_past_deadline, ignores_failure) {
-                    (true, _) => Err(refused(StatusError::timeout(&why, 0))),
+                    (true, _) => Err(refused_by(webhook, StatusError::timeout(&why, 0))),
                     (false, true) => Ok(None),
-                    (false, false) => Err(refused(StatusError::internal(&why))),
+                    (false, false) => Err(refused_by(webhook, StatusError::internal(&why))),
                 }
             }
         }

@@ -153,7 +153,13 @@ impl Reviewer<'_> {
             if !rounds.is_due(position) || review.operation == Operation::Delete {
                 continue;
             }
-            let refused = |error| Stage::Policy.refuses(error);
+            let refused = |error: StatusError| {
+                Stage::Policy.refuses(error.by(
+                    admission::dynamic::MUTATING_BINDINGS,
+                    "",
+                    mutator.binding(),
+                ))
+            };
             let mut run = || mutator.run(&review.request(), self.cluster, &catalog);
             let Some(object) = self
                 .mode
@@ -212,7 +218,7 @@ impl Reviewer<'_> {
             );
             return Ok(false);
         };
-        accept(&response, review)?;
+        accept(webhook, &response, review)?;
         if response.patch.is_empty() {
             return Ok(false);
         }
@@ -256,7 +262,7 @@ impl Reviewer<'_> {
         let mut verdict = Ok(());
         for (index, (invocation, answer)) in invocations.iter().zip(answers).enumerate() {
             let one = answer.and_then(|response| match response {
-                Some(response) => accept(&response, review),
+                Some(response) => accept(invocation.webhook, &response, review),
                 None => {
                     let key = format!(
                         "failed-open.validating.webhook.admission.k8s.io/round_0_index_{index}"
@@ -283,17 +289,16 @@ impl Halt {
     }
 }
 
-fn accept(response: &Response, review: &mut Review) -> Result<(), Halt> {
+fn accept(webhook: &Webhook, response: &Response, review: &mut Review) -> Result<(), Halt> {
     for warning in &response.warnings {
         // A webhook that is reinvoked repeats itself.
         if !review.warnings.contains(warning) {
             review.warnings.push(warning.clone());
         }
     }
-    response
-        .denial
-        .clone()
-        .map_or(Ok(()), |denial| Err(refused(denial)))
+    response.denial.clone().map_or(Ok(()), |denial| {
+        Err(super::dispatch::refused_by(webhook, denial))
+    })
 }
 
 fn identify(webhook: &Webhook) -> Value {

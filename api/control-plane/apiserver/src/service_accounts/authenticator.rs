@@ -31,6 +31,8 @@ impl TokenAuthenticator for ServiceAccounts {
         if verified.is_none() && !has_own_issuer(token, &self.settings) {
             return Ok(None);
         }
+        // A TokenReview for another audience is no request to this API.
+        let is_for_the_api = audiences.is_empty();
         let audiences = match audiences {
             [] => self.settings.own_audiences(),
             named => named,
@@ -39,13 +41,18 @@ impl TokenAuthenticator for ServiceAccounts {
         let is_current = self
             .confirmed_at()
             .is_some_and(|at| at.elapsed() < STALENESS_MAX);
-        match check(&self.registry.replica().view()) {
-            Ok(found) if is_current => return Ok(Some(found)),
-            Err(Refusal::Invalid(why)) => return Err(why),
-            Ok(_) | Err(Refusal::ByState(_)) => {}
+        let checked = match check(&self.registry.replica().view()) {
+            Ok(found) if is_current => Ok(found),
+            invalid @ Err(Refusal::Invalid(_)) => invalid,
+            Ok(_) | Err(Refusal::ByState(_)) => check(&Box::pin(self.catch_up()).await?),
+        };
+        let checked = checked.map(Some).map_err(Refusal::into_message);
+        if let (Err(why), Some(verified), true) = (&checked, verified, is_for_the_api) {
+            self.registry
+                .access_log()
+                .denied(&verified.user, &format!("401: {why}"));
         }
-        let view = Box::pin(self.catch_up()).await?;
-        check(&view).map(Some).map_err(Refusal::into_message)
+        checked
     }
 }
 

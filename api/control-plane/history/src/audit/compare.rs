@@ -76,9 +76,30 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
             key.resource, key.namespace, key.name
         )
     });
+    let kind = match call.query.text("resource") {
+        "" => None,
+        _ => page.kinds().ok().and_then(|mut it| it.pop_first()),
+    };
+    let namespace = kind
+        .as_ref()
+        .map_or(call.query.text("namespace").into(), |(_, kind)| {
+            page.namespace_of(kind)
+        });
+    let mut unseen = [from, to].map(|at| {
+        super::unseen::of(
+            call,
+            viewer,
+            kind.as_ref().map(|it| &*it.0),
+            &namespace,
+            &(at..=at),
+        )
+    });
+    let [earlier, later] = &mut unseen;
+    later.retain(|it| !earlier.contains(it));
     let answer = DiffPage {
         from,
         to,
+        unseen: unseen.concat(),
         items: page.items,
         token,
     };
@@ -86,10 +107,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
 }
 
 /// The moment that a query parameter names, or the present if it is empty.
-pub(crate) async fn moment_or_now(
-    call: &RequestContext,
-    text: &str,
-) -> Result<Moment, StatusError> {
+pub async fn moment_or_now(call: &RequestContext, text: &str) -> Result<Moment, StatusError> {
     if !text.is_empty() {
         return Moment::named(call.replica(), text, call.deadline).await;
     }

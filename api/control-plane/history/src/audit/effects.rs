@@ -51,6 +51,7 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
         items: tree.into_items(),
         cut,
         searched_to,
+        unseen: super::unseen::of(call, viewer, None, "", &(revision..=newest)),
         revision: newest,
     };
     Ok(Reply::json(200, &answer))

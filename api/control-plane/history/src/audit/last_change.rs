@@ -1,4 +1,4 @@
-//! Finds the last change of an object that meets a condition, such as the one that set its image.
+//! Finds the last change of an object that meets a condition, such as the one that added a subject.
 
 use super::viewer::Viewer;
 use eventstore::{Envelope, Intent, Key};
@@ -10,45 +10,20 @@ use serde_json::Value;
 const MAX_BYTES: usize = 8 << 20;
 const BATCH_BYTES: usize = 4 << 10;
 
-/// One change. The values of a Secret are masked, and an absent version is null.
-pub(crate) struct Edit {
-    pub event: Envelope,
-    pub key: Key,
-    pub revision: u64,
-    pub before: Value,
-    pub after: Value,
-}
-
-pub(crate) enum Found {
-    Edit(Box<Edit>),
-    /// Not in the retained history.
-    Nothing,
-    /// The search ended at its bound, or at a version that the caller may not read.
-    Unknown,
-}
-
-impl Found {
-    pub fn edit(self) -> Option<Edit> {
-        match self {
-            Self::Edit(edit) => Some(*edit),
-            Self::Nothing | Self::Unknown => None,
-        }
-    }
-}
-
 /// Searches back from revision `to`, past all reports of a status. `is_meant` gets the versions before and after.
+/// None also at the bound, and at a version that the caller may not read.
 pub(crate) fn find(
     store: &Store,
     viewer: &Viewer,
     key: &Key,
     mut to: u64,
     is_meant: &dyn Fn(&Value, &Value) -> bool,
-) -> Result<Found, ReadError> {
+) -> Result<Option<Envelope>, ReadError> {
     let (from, mut bytes) = (store.view().retention.horizon_of(&key.resource).max(1), 0);
     while bytes < MAX_BYTES && viewer.sees(key) {
         let batch = store.scan_events(Some(key), from..=to, Order::Descending, BATCH_BYTES)?;
         if batch.events.is_empty() {
-            return Ok(Found::Nothing);
+            return Ok(None);
         }
         bytes += batch.bytes;
         for event in batch.events.iter().map(|event| &event.envelope) {
@@ -57,23 +32,17 @@ pub(crate) fn find(
                 records.filter(|record| record.key == *key && event.intent != Intent::Status)
             {
                 if !viewer.sees_change(record) {
-                    return Ok(Found::Unknown);
+                    return Ok(None);
                 }
                 let change = store.change_objects(record)?;
                 bytes += change.after.as_ref().map_or(0, |object| object.bytes.len());
                 let (before, after) = viewer.masked_change(&change);
                 if is_meant(&before, &after) {
-                    return Ok(Found::Edit(Box::new(Edit {
-                        event: event.clone(),
-                        key: key.clone(),
-                        revision: record.revision,
-                        before,
-                        after,
-                    })));
+                    return Ok(Some(event.clone()));
                 }
             }
             to = event.first - 1;
         }
     }
-    Ok(Found::Unknown)
+    Ok(None)
 }

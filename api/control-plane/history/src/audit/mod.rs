@@ -15,6 +15,7 @@ pub(crate) mod mutations;
 pub(crate) mod query;
 pub(crate) mod resource;
 pub(crate) mod rights;
+pub(crate) mod unseen;
 pub mod verify;
 pub(crate) mod viewer;
 mod viewer_objects;

@@ -194,8 +194,7 @@ impl Search<'_> {
         );
         Ok(found
             .map_err(past_error)?
-            .edit()
-            .map(|edit| event_json::of_envelope(self.viewer, &edit.event)))
+            .map(|event| event_json::of_envelope(self.viewer, &event)))
     }
 }
 

@@ -20,7 +20,7 @@ use types::error::StatusError;
 
 /// Answers that are remembered. A full memo starts again.
 const MAX_ANSWERS: usize = 100_000;
-/// Open questions that one call of `confirm` asks, and the calls that can allow more. Further questions count as refused.
+/// Open questions that one call of `confirm` asks, and the calls that can allow more.
 const MAX_UNCONFIRMED: usize = 256;
 const MAX_CONFIRMATIONS: usize = 8;
 const NAMESPACES: &str = "namespaces";
@@ -50,6 +50,8 @@ struct Memo {
     named: Option<Key>,
     unconfirmed: Vec<Access>,
     confirmations: usize,
+    /// A question found no room in `unconfirmed`, and counted as refused.
+    has_overflowed: bool,
 }
 
 impl Viewer {
@@ -124,7 +126,7 @@ impl Viewer {
         caller.map_or_else(Secrets::default, |it| it.api.registry().secrets().clone())
     }
 
-    pub(crate) fn is_administrator(&self) -> bool {
+    pub fn is_administrator(&self) -> bool {
         self.limited().is_none()
     }
 
@@ -143,7 +145,7 @@ impl Viewer {
     }
 
     /// Like `sees`, for the object that had this key at a revision.
-    pub(crate) fn sees_at(&self, key: &Key, revision: u64) -> bool {
+    pub fn sees_at(&self, key: &Key, revision: u64) -> bool {
         self.sees(key) && !self.is_predecessors(key, revision)
     }
 
@@ -208,7 +210,10 @@ impl Viewer {
             let sees = !resource.starts_with('~')
                 && (self.may(&own("get", ALL_HISTORY, namespace))
                     || (self.may(&own("get", HISTORY, namespace)) && self.may(&read)));
-            caller.memo().collections.insert(place, sees);
+            let mut memo = caller.memo();
+            if !memo.has_overflowed {
+                memo.collections.insert(place, sees);
+            }
             sees
         })
     }
@@ -276,7 +281,9 @@ impl Viewer {
         }
         let decision = decide_now(&caller.api, &caller.user, access);
         if matches!(decision, Decision::Error(_) | Decision::Unconfirmed(_)) {
-            if memo.unconfirmed.len() == MAX_UNCONFIRMED {
+            if memo.unconfirmed.len() == MAX_UNCONFIRMED || memo.confirmations >= MAX_CONFIRMATIONS
+            {
+                memo.has_overflowed = true;
                 return false;
             }
             memo.unconfirmed.push(access.clone());
@@ -285,7 +292,35 @@ impl Viewer {
         decision.is_allowed()
     }
 
-    /// True if an authorizer that had to be waited for allows something that was refused. The work must then be done again.
+    /// Whether a refusal since the last call was only for lack of room for its question. A scan then ends its page.
+    pub(crate) fn take_overflow(&self) -> bool {
+        self.limited()
+            .is_some_and(|it| std::mem::take(&mut it.memo().has_overflowed))
+    }
+
+    /// Runs `ask`, and takes its questions back if there was no room for all of them.
+    pub(crate) fn if_answerable<T>(&self, ask: impl FnOnce() -> T) -> Option<T> {
+        let Some(caller) = self.limited() else {
+            return Some(ask());
+        };
+        let known = caller.memo().unconfirmed.len();
+        let answer = ask();
+        if !self.take_overflow() {
+            return Some(answer);
+        }
+        let mut memo = caller.memo();
+        for question in memo.unconfirmed.split_off(known) {
+            memo.answers.remove(&question);
+        }
+        memo.collections.clear();
+        None
+    }
+
+    pub(super) fn has_named(&self) -> bool {
+        self.limited().is_some_and(|it| it.memo().named.is_some())
+    }
+
+    /// True if an authorizer that had to be waited for allows something that was refused, or has more to answer. The work must then be done again.
     pub async fn confirm(&self) -> bool {
         let Some(caller) = self.limited() else {
             return false;
@@ -294,15 +329,18 @@ impl Viewer {
         if caller.memo().confirmations >= MAX_CONFIRMATIONS {
             return false;
         }
-        let mut allowed = Vec::new();
+        let (mut allowed, mut has_more) = (Vec::new(), self.take_overflow());
         for access in refused {
             match decide_confirmed(&caller.api, &caller.user, &access).await {
                 Decision::Allow(_) => allowed.push((access, true)),
                 Decision::Deny(_) | Decision::NoOpinion(_) => {}
-                Decision::Error(_) | Decision::Unconfirmed(_) => break,
+                Decision::Error(_) | Decision::Unconfirmed(_) => {
+                    has_more = false;
+                    break;
+                }
             }
         }
-        if allowed.is_empty() {
+        if allowed.is_empty() && !has_more {
             return false;
         }
         let mut memo = caller.memo();

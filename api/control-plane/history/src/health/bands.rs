@@ -1,7 +1,6 @@
 //! `GET /reckon/v1/health`: the periods of health of each workload and node that existed at either end of a range, with users' changes.
 
 use super::listing::Listing;
-use super::rules::{self};
 use super::versions::Versions;
 use crate::audit::compare::{moment_or_now, start_of_range};
 use crate::audit::event_json;
@@ -10,6 +9,7 @@ use crate::audit::viewer::Viewer;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
+use diagnosis::status;
 use eventstore::{Key, Object};
 use eventstore_disk::{Origin, ReadError, Store};
 use protocol::{Health, HealthBand, HealthPage, HealthSpan, Point};
@@ -62,6 +62,8 @@ pub(crate) async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Repl
             }
             (position, last) = (position + 1, Some(key));
         }
+        let (namespace, range) = (call.query.text("namespace"), from..=to.revision());
+        page.unseen = crate::audit::unseen::of(call, viewer, None, namespace, &range);
         Ok(Reply::json(200, &page))
     })
 }
@@ -120,7 +122,7 @@ fn band(
                 &mut band.spans,
                 start,
                 end,
-                rules::symptom(&key.resource, &first.to_value()),
+                status::symptom(&key.resource, &first.to_value()),
             );
         }
     }
@@ -135,7 +137,7 @@ fn prepend(
     spans: &mut Vec<HealthSpan>,
     from: Point,
     to: Option<Point>,
-    symptom: Option<rules::Symptom>,
+    symptom: Option<status::Symptom>,
 ) {
     let (health, symptom) = symptom.unwrap_or((Health::Healthy, String::new()));
     match spans.last_mut() {

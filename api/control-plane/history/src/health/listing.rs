@@ -2,9 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::rules::{JOBS, NODES, REPLICA_SETS, WORKLOADS};
 use crate::audit::viewer::Viewer;
 use apiserver::registry::read_at::Moment;
+use diagnosis::resources::{JOBS, NODES, REPLICA_SETS, WORKLOADS};
 use eventstore::Key;
 use types::error::StatusError;
 use types::json::items;

@@ -1,7 +1,7 @@
 //! Reads an object's versions backwards, each with its health.
 
-use super::rules::{self, Symptom};
 use crate::audit::viewer::Viewer;
+use diagnosis::status::{self, Symptom};
 use eventstore::{Envelope, Key};
 use eventstore_disk::{ReadError, Store, Version};
 use protocol::Point;
@@ -26,7 +26,6 @@ pub(crate) struct Step {
     /// Null after a removal.
     pub object: Value,
     pub symptom: Option<Symptom>,
-    pub is_creation: bool,
 }
 
 impl Step {
@@ -78,12 +77,11 @@ impl<'a> Versions<'a> {
         let object = version.after.map(|object| object.to_value());
         let symptom = object
             .as_ref()
-            .and_then(|object| rules::symptom(&self.key.resource, object));
+            .and_then(|object| status::symptom(&self.key.resource, object));
         Ok(Some(Step {
             event: version.event.envelope,
             object: object.unwrap_or_default(),
             symptom,
-            is_creation: version.before.is_none(),
         }))
     }
 }

@@ -6,6 +6,7 @@
 mod backup;
 mod bind;
 mod lines;
+mod past_state;
 mod past_world;
 mod request;
 mod rounds;
@@ -15,6 +16,7 @@ mod sessions;
 
 pub use backup::of_backup;
 pub(crate) use bind::trace_bind;
+pub use past_state::state_at;
 pub use request::Request;
 pub use rounds::{Reason, ReplayedRound, Rounds, Verdict};
 pub use run::Replay;

@@ -7,9 +7,11 @@
 
 mod autoscaling;
 mod deletion;
-mod diagnosis;
+pub(crate) mod diagnose;
 mod eviction;
+mod log;
 mod pod;
+pub(crate) mod records;
 mod state;
 
 use crate::Worlds;
@@ -86,11 +88,19 @@ async fn explain(
         false => None,
     };
     // While no controller runs, a workload's symptoms say nothing about the changes to it.
-    let found = (exists && !is_stopped && call.query.flag("diagnose"))
-        .then(|| seams::blocking(|| diagnosis::of(call, viewer, &moment, &key)));
+    let inquiry = diagnose::Inquiry {
+        call,
+        viewer,
+        worlds,
+        moment: &moment,
+    };
+    let case = match exists && !is_stopped && call.query.flag("diagnose") {
+        true => inquiry.open(&key).await?,
+        false => None,
+    };
     drop(turn);
-    let diagnosis = match found.transpose()?.flatten() {
-        Some(found) => Some(Box::new(found.with_log(call, &moment).await)),
+    let diagnosis = match case {
+        Some(case) => Some(Box::new(inquiry.close(case).await)),
         None => None,
     };
     // An object whose changes are all pruned may still have a state to explain.

@@ -149,10 +149,15 @@ impl Batch {
                 &refusal,
                 now,
             );
-            let source = Source {
+            let mut source = Source {
                 is_report: true,
                 ..source
             };
+            source.cause.facts = eventstore::Facts {
+                refused_by: refusal.by.map(|key| *key),
+                ..Default::default()
+            }
+            .into();
             self.admit(Decision { source, drafts }, reconcilers, world, now);
         }
     }
@@ -213,6 +218,7 @@ impl Batch {
                 Err(Failure::Refused(Refusal {
                     key: admitted.source.key.clone(),
                     verb: Verb::Update,
+                    by: None,
                     message: "admission panicked; see the leader's log".to_owned(),
                 }))
             };
@@ -300,7 +306,12 @@ impl Batch {
             // The log would refuse the whole round.
             if let Err(error) = transaction.check_size() {
                 let message = error.message;
-                return Err(Failure::Refused(Refusal { key, verb, message }));
+                return Err(Failure::Refused(Refusal {
+                    key,
+                    verb,
+                    message,
+                    by: None,
+                }));
             }
             pass.drops_events |= deadline.is_some_and(|deadline| Instant::now() >= deadline);
             match result {
@@ -312,8 +323,25 @@ impl Batch {
                 }
                 Err(error) if error.stage == Stage::Precondition => return Err(Failure::Conflict),
                 Err(error) => {
+                    let by =
+                        error
+                            .status
+                            .refused_by
+                            .as_deref()
+                            .map(|[resource, namespace, name]| {
+                                Box::new(Key::new(
+                                    resource.clone(),
+                                    namespace.clone(),
+                                    name.clone(),
+                                ))
+                            });
                     let message = error.status.message;
-                    return Err(Failure::Refused(Refusal { key, verb, message }));
+                    return Err(Failure::Refused(Refusal {
+                        key,
+                        verb,
+                        message,
+                        by,
+                    }));
                 }
             }
         }

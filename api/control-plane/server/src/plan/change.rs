@@ -22,7 +22,8 @@ pub(super) async fn make(
     request: &PlanRequest,
 ) -> Result<(), StatusError> {
     if !request.files.is_empty() {
-        apply(call, sandbox, &request.files).await?;
+        let keys = apply(call, sandbox, &request.files).await?;
+        sandbox.record.named.extend(keys);
     }
     let deletions = request.delete.iter().map(|key| {
         (
@@ -38,9 +39,21 @@ pub(super) async fn make(
         let refusal = act(call, sandbox, action, &key).await?;
         sandbox
             .record
+            .named
+            .extend(matches!(action, Action::Delete).then(|| key.clone()));
+        sandbox
+            .record
             .items
             .extend(refusal.map(|error| item(Consequence::Refused, &key, error.message)));
     }
+    let record = &mut sandbox.record;
+    record.written.extend(
+        record
+            .named
+            .iter()
+            .filter(|it| record.changed.contains_key(it))
+            .cloned(),
+    );
     if let Some(selector) = &request.lose {
         lose(call, sandbox, selector).await?;
     }

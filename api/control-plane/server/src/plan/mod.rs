@@ -1,21 +1,27 @@
 //! `POST /reckon/v1/plan`: makes a change in a copy of the state, and lets the controllers run ahead. See docs/history/plan.md.
 //!
 //! `sandbox` is the copy with the production reconcilers, admission and apply. `nodes` stands in for the agents, `change` makes the
-//! user's requests, and `report` compares the end with the start.
+//! user's requests, and `health` and `report` compare the end with the start.
 
 mod change;
+mod health;
 mod nodes;
 mod not_run;
 mod report;
 mod sandbox;
 pub mod takeover;
+pub(crate) mod trial;
 
 use apiserver::Routes;
+use apiserver::filters::authorization::authorize_confirmed;
+use apiserver::filters::own_routes::{HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+use eventstore::{Key, View};
 use futures::future::BoxFuture;
 use history::{Viewer, Worlds};
 use protocol::{Plan, PlanRequest};
+use reconcilers::World;
 use sandbox::Sandbox;
 use seams::blocking;
 use shares::Pool;
@@ -51,6 +57,27 @@ impl PlanRoutes {
         }
     }
 
+    async fn start(
+        &self,
+        call: &RequestContext,
+        at: Option<&str>,
+    ) -> Result<(u64, View, World), StatusError> {
+        let store = call.replica().store();
+        let Some(at) = at else {
+            let (view, world) = self.worlds.current(store).await;
+            return Ok((view.revision, view, world));
+        };
+        authorize_confirmed(
+            &call.api,
+            &call.user,
+            &own("get", HISTORY, call.query.text("namespace")),
+        )
+        .await?;
+        let revision = history::moment_or_now(call, at).await?.revision();
+        let (view, world) = blocking(|| history::replay::state_at(store, revision, call.deadline))?;
+        Ok((revision, view, world))
+    }
+
     async fn plan(&self, call: &RequestContext) -> Result<Plan, StatusError> {
         let turn =
             tokio::time::timeout(MAX_WAIT, self.running.take(call.user.share_holder(), 1)).await;
@@ -66,8 +93,7 @@ impl PlanRoutes {
             .await
             .map_err(|error| unavailable(&error))?;
         let viewer = Viewer::of(call).await?;
-        let (view, world) = self.worlds.current(call.replica().store()).await;
-        let revision = view.revision;
+        let (revision, view, world) = self.start(call, request.at.as_deref()).await?;
         let mut sandbox = Sandbox::new(call.registry(), view, world);
         if let Some(since) = &request.since {
             let keys = change::apply(call, &mut sandbox, &request.files).await?;
@@ -90,12 +116,39 @@ impl PlanRoutes {
         // What is under way already is no effect of the change.
         let before = blocking(|| sandbox.settle());
         change::make(call, &mut sandbox, &request).await?;
+        if request.at.is_some() {
+            check_past(&viewer, &sandbox, revision)?;
+        }
         loop {
-            let plan = blocking(|| report::of(&viewer, &before, &sandbox));
+            let health = blocking(|| health::of(call, &viewer, revision, &before, &sandbox))?;
+            let plan = blocking(|| report::of(&viewer, &before.world, &sandbox, health));
             if !viewer.confirm().await {
-                return Ok(Plan { revision, ..plan });
+                return Ok(plan);
             }
         }
+    }
+}
+
+/// A refusal can quote a past object, and a new policy's message any past Secret.
+fn check_past(viewer: &Viewer, sandbox: &Sandbox, revision: u64) -> Result<(), StatusError> {
+    let is_allowed = |key: &Key| {
+        viewer.sees_at(key, revision)
+            && !key.resource.contains("admissionpolic")
+            && key.resource != "secrets"
+    };
+    match sandbox
+        .record
+        .named
+        .iter()
+        .find(|key| !viewer.is_administrator() && !is_allowed(key))
+    {
+        Some(key) => Err(StatusError::forbidden(
+            "",
+            "",
+            "",
+            &format!("you may not plan a change of {key} in the past"),
+        )),
+        None => Ok(()),
     }
 }
 
@@ -109,6 +162,9 @@ fn parse(call: &RequestContext) -> Result<PlanRequest, StatusError> {
         match request.delete.len() + request.drain.len() + usize::from(request.lose.is_some()) {
             0 if request.files.is_empty() => {
                 "there is nothing to plan: give files, delete, drain or lose".to_owned()
+            }
+            _ if request.since.is_some() && request.at.is_some() => {
+                "since and at exclude each other".to_owned()
             }
             1.. if request.since.is_some() => "since goes only with files".to_owned(),
             ..=MAX_TARGETS => return Ok(request),

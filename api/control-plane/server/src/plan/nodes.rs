@@ -16,7 +16,7 @@ const MAX_REPORTS: usize = 500;
 const IPV4: Ipv4Addr = Ipv4Addr::new(198, 18, 0, 0);
 const IPV6: &str = "2001:db8::";
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Nodes {
     /// Pods and volumes that have changed.
     noticed: BTreeSet<Key>,

@@ -10,14 +10,14 @@ use std::collections::BTreeSet;
 const MAX_NAMES: usize = 100;
 const PROVISIONER: &str = "volume.kubernetes.io/storage-provisioner";
 
-pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox) -> Vec<String> {
+pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, revision: u64) -> Vec<String> {
     let (mut names, mut resources, builtin) =
         (BTreeSet::new(), BTreeSet::new(), Catalog::builtin());
     for key in sandbox
         .record
         .changed
         .keys()
-        .filter(|key| key.resource != "events" && viewer.sees(key))
+        .filter(|key| key.resource != "events" && viewer.sees_at(key, revision))
     {
         resources.insert(&key.resource);
         let Some((world, cached)) = [&sandbox.world, before]

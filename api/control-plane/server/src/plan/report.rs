@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use types::error::shortened;
 use types::json::text;
 use types::local_volume::KEPT_UNTIL_ANNOTATION;
-use types::pod::references::{self, CLAIMS, CONFIG_MAPS, SECRETS};
+use types::pod::references::CLAIMS;
 
 const MAX_ITEMS: usize = 5_000;
 const MAX_OWNERS: usize = 4;
@@ -31,11 +31,14 @@ pub(super) fn item(consequence: Consequence, key: &Key, message: impl Into<Strin
     }
 }
 
-pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox) -> Plan {
+/// `health` has the new faults. One is left out if the plan has another problem of the same object.
+pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, health: Plan) -> Plan {
     let plan = Plan {
         items: sandbox.record.items.clone(),
-        incomplete: sandbox.incomplete.clone(),
-        not_run: super::not_run::of(viewer, before, sandbox),
+        incomplete: sandbox.incomplete.clone().or(health.incomplete),
+        revision: health.revision,
+        unseen: health.unseen,
+        not_run: super::not_run::of(viewer, before, sandbox, health.revision),
         ..Plan::default()
     };
     let mut report = Report {
@@ -48,8 +51,25 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox) -> Plan {
     report.refusals();
     report.services();
     report.volumes();
-    report.references();
     let mut plan = report.plan;
+    let name = |it: &PlanItem| {
+        it.owner
+            .as_ref()
+            .or(it.key.as_ref())
+            .map(|it| Key::new(&it.resource, &it.namespace, &it.name))
+    };
+    let known = BTreeSet::from_iter(
+        plan.items
+            .iter()
+            .filter(|it| it.consequence.is_problem())
+            .map(name),
+    );
+    plan.items.extend(
+        health
+            .items
+            .into_iter()
+            .filter(|it| !known.contains(&name(it))),
+    );
     let count = |wanted| {
         plan.items
             .iter()
@@ -96,7 +116,7 @@ impl<'a> Report<'a> {
     }
 
     fn sees(&mut self, key: &Key) -> bool {
-        let sees = self.viewer.sees(key);
+        let sees = self.viewer.sees_at(key, self.plan.revision);
         self.plan.hidden |= !sees;
         sees
     }
@@ -111,6 +131,18 @@ impl<'a> Report<'a> {
     /// A workload's stopped pods count as restarted as far as it has started others.
     fn pods(&mut self) {
         let (before, after) = (self.before, &self.sandbox.world);
+        // A pending pod in the place of another is no new problem.
+        let mut was_pending = BTreeMap::<&Key, Vec<&Key>>::new();
+        for (cached, _) in self
+            .changed("pods")
+            .filter_map(|key| before.pod(key))
+            .filter(|(it, pod)| pod.node.is_none() && after.of_uid(it.object.uid()).is_none())
+        {
+            was_pending
+                .entry(&workload(before, cached).object.key)
+                .or_default()
+                .push(&cached.object.key);
+        }
         let mut by_owner = BTreeMap::<&Key, [Vec<&Key>; 2]>::new();
         for key in self.changed("pods") {
             let [old, new] = [before, after].map(|world| {
@@ -141,7 +173,11 @@ impl<'a> Report<'a> {
             let owner = &workload(after, cached).object.key;
             match (&pod.node, same) {
                 (None, None) => self.add_pod(
-                    Consequence::Pending,
+                    if was_pending.get_mut(owner).and_then(Vec::pop).is_some() {
+                        Consequence::Warning
+                    } else {
+                        Consequence::Pending
+                    },
                     key,
                     owner,
                     pod.scheduled
@@ -201,7 +237,7 @@ impl<'a> Report<'a> {
 
     fn refusals(&mut self) {
         let (after, mut reported) = (&self.sandbox.world, BTreeSet::new());
-        for ((key, _), message) in &self.sandbox.record.refusals {
+        for ((key, _), (message, _)) in &self.sandbox.record.refusals {
             let Some(cached) = after.get(key) else {
                 continue;
             };
@@ -209,17 +245,23 @@ impl<'a> Report<'a> {
                 .before
                 .get(key)
                 .filter(|old| old.meta.generation == cached.meta.generation);
-            let was_refused = old.is_some_and(|old| {
-                types::conditions::find(&old.object.to_value()["status"], "ReplicaFailure")
-                    .is_some()
-            });
+            let was_refused = old.is_some() && self.was_refused(key);
             let owner = &workload(after, cached).object.key;
             if !was_refused && self.sees(owner) && reported.insert(owner) {
-                self.plan
-                    .items
-                    .push(item(Consequence::Refused, owner, message));
+                let consequence = if self.was_refused(owner) {
+                    Consequence::Warning
+                } else {
+                    Consequence::Refused
+                };
+                self.plan.items.push(item(consequence, owner, message));
             }
         }
+    }
+
+    fn was_refused(&self, key: &Key) -> bool {
+        self.before.get(key).is_some_and(|it| {
+            types::conditions::find(&it.object.to_value()["status"], "ReplicaFailure").is_some()
+        })
     }
 
     fn services(&mut self) {
@@ -230,7 +272,15 @@ impl<'a> Report<'a> {
                     .get(key)
                     .is_some_and(|it| has_ready_address(&it.object))
             });
-            if had && self.sandbox.world.get(&service).is_some() && self.sees(&service) {
+            if self.sandbox.world.get(&service).is_none() {
+                if self.keeps_a_pod(key) && self.sees(&service) {
+                    self.plan.items.push(item(
+                        Consequence::NoEndpoints,
+                        &service,
+                        "it is deleted while its pods still serve",
+                    ));
+                }
+            } else if had && self.sees(&service) {
                 self.plan.items.push(match has {
                     true => item(
                         Consequence::Interrupted,
@@ -245,6 +295,27 @@ impl<'a> Report<'a> {
                 });
             }
         }
+    }
+
+    fn keeps_a_pod(&self, endpoints: &Key) -> bool {
+        let before = self
+            .before
+            .get(endpoints)
+            .map(|it| it.object.to_value())
+            .unwrap_or_default();
+        let mut pods = diagnosis::status::addresses(&before, "addresses").map(|it| {
+            Key::new(
+                "pods",
+                endpoints.namespace.clone(),
+                text(&it["targetRef"]["name"]),
+            )
+        });
+        pods.any(|key| {
+            self.sandbox
+                .world
+                .get(&key)
+                .is_some_and(|it| !it.object.is_terminating())
+        })
     }
 
     /// A volume is named by its claim, which a namespace's users may read.
@@ -284,53 +355,6 @@ impl<'a> Report<'a> {
                     &claim,
                     format!("the data of its volume {} is deleted{when}", key.name),
                 ));
-            }
-        }
-    }
-
-    /// The sandbox's nodes start any pod, so a missing ConfigMap or Secret is looked for here: once for each ReplicaSet or other controller.
-    fn references(&mut self) {
-        let after = &self.sandbox.world;
-        let removed = self
-            .changed(CONFIG_MAPS)
-            .chain(self.changed(SECRETS))
-            .filter(|key| after.get(key).is_none());
-        let namespaces = BTreeSet::from_iter(removed.map(|key| key.namespace.as_str()));
-        let pods = self.changed("pods").filter_map(|key| after.get(key)).chain(
-            namespaces
-                .iter()
-                .flat_map(|name| after.list("pods", Some(name))),
-        );
-        let mut seen = BTreeSet::new();
-        for pod in
-            pods.filter(|pod| seen.insert(pod.meta.controller_uid().unwrap_or(pod.object.uid())))
-        {
-            let key = &pod.object.key;
-            for reference in references::sent_to_agent(&pod.object.to_value(), &key.name)
-                .iter()
-                .filter(|it| [CONFIG_MAPS, SECRETS].contains(&it.resource))
-            {
-                let needed = Key::new(
-                    reference.resource,
-                    key.namespace.clone(),
-                    reference.name.clone(),
-                );
-                let is_news = self.before.get(&needed).is_some()
-                    || self.before.of_uid(pod.object.uid()).is_none();
-                if is_news
-                    && after.get(&needed).is_none()
-                    && self.viewer.sees(key)
-                    && self.viewer.sees(&needed)
-                {
-                    let message = format!(
-                        "it refers to {needed}, which would not exist; unless that is optional, a container cannot start"
-                    );
-                    self.plan.items.push(item(
-                        Consequence::Warning,
-                        &workload(after, pod).object.key,
-                        message,
-                    ));
-                }
             }
         }
     }

@@ -48,7 +48,7 @@ pub(super) struct Sandbox {
     /// Calendar time.
     now: Time,
     last_activity: Time,
-    deadline: Instant,
+    pub deadline: Instant,
     bytes: usize,
 }
 
@@ -61,7 +61,10 @@ pub(super) struct Record {
     /// Endpoints that had no ready address at some time.
     pub emptied: BTreeSet<Key>,
     /// The refusal of each reconciler's last decision for a key.
-    pub refusals: BTreeMap<(Key, &'static str), String>,
+    pub refusals: BTreeMap<(Key, &'static str), (String, Option<Key>)>,
+    /// The objects of the user's manifests and deletions, and those of them that were changed.
+    pub named: BTreeSet<Key>,
+    pub written: BTreeSet<Key>,
     /// The answers to the user's own requests.
     pub items: Vec<PlanItem>,
 }
@@ -98,14 +101,27 @@ impl Sandbox {
         self.state.view()
     }
 
-    /// Lets the pods start and stop that are doing so, and returns the world that a change is then compared with.
-    pub fn settle(&mut self) -> World {
+    /// With the same deadline, and with nothing queued or recorded.
+    pub fn copy(&self) -> Self {
+        Self {
+            deadline: self.deadline,
+            nodes: self.nodes.clone(),
+            ..Self::new(&self.registry, self.view().clone(), self.world.clone())
+        }
+    }
+
+    pub fn wake(&mut self, key: &Key) {
+        self.queue.wake(&self.reconcilers, &self.world, key);
+    }
+
+    /// Lets the pods start and stop that are doing so, and returns the copy that a change is then compared with.
+    pub fn settle(&mut self) -> Self {
         self.nodes.notice_all(&self.world);
         self.run();
         self.record = Record::default();
         // What is left are the retries of earlier refusals, and distant timers.
         self.queue = WorkQueue::default();
-        self.world.clone()
+        self.copy()
     }
 
     /// Looks at every object, as a new leader does.
@@ -197,9 +213,10 @@ impl Sandbox {
                 Some(refusal) => {
                     self.queue
                         .back_off(&self.reconcilers, name, &source.key, 0, self.now);
-                    self.record
-                        .refusals
-                        .insert((source.key, name), refusal.message);
+                    self.record.refusals.insert(
+                        (source.key, name),
+                        (refusal.message, refusal.by.map(|key| *key)),
+                    );
                 }
                 None if is_rejected || has_conflict => self.queue.requeue(
                     &self.reconcilers,
@@ -231,7 +248,7 @@ impl Sandbox {
         self.record.refusals.extend(
             written
                 .err()
-                .map(|error| ((key.clone(), "node"), error.message)),
+                .map(|error| ((key.clone(), "node"), (error.message, None))),
         );
         let prepared = transaction.finish();
         self.append(vec![(

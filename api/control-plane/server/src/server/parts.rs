@@ -108,7 +108,7 @@ impl Parts {
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
         let recovery = recovery::start(config, &replica, &trust, &archiving, &mut background);
-        let (worlds, borrowers) = history::Worlds::channel();
+        let (worlds, borrowers) = history::Worlds::channel(crate::plan::trial::sandbox);
         let history = HistoryRoutes {
             worlds: worlds.clone(),
             recovery: recovery.clone(),

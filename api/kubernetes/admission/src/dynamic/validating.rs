@@ -31,8 +31,8 @@ pub(super) struct Run<'a> {
     cluster: &'a Overlay,
     catalog: &'a Catalog,
     decoded: &'a Decoded,
-    /// The first one's message and reason.
-    denial: Option<(String, String)>,
+    /// The first one's message and reason, and the resource and name of its binding or policy.
+    denial: Option<(String, String, (&'static str, String))>,
     warnings: Vec<String>,
     audited: Vec<Value>,
     /// The distinct values of each audit annotation.
@@ -134,7 +134,11 @@ impl<'a> Run<'a> {
         self.denial.get_or_insert_with(|| {
             let subject = subject(policy, binding);
             let message = format!("{subject} denied request: {message}");
-            (message, reason.to_owned())
+            let by = binding.map_or(
+                (super::VALIDATING_POLICIES, policy.name.to_string()),
+                |it| (super::VALIDATING_BINDINGS, it.name.to_string()),
+            );
+            (message, reason.to_owned(), by)
         });
     }
 
@@ -185,10 +189,10 @@ impl<'a> Run<'a> {
         for (key, values) in self.annotations {
             requester.annotate(&key, values.join(", "));
         }
-        let Some((message, reason)) = self.denial else {
+        let Some((message, reason, (resource, name))) = self.denial else {
             return Ok(());
         };
-        let mut error = self.request.forbidden(&message);
+        let mut error = self.request.forbidden(&message).by(resource, "", &name);
         (error.code, error.reason) = match reason.as_str() {
             "Forbidden" => (403, "Forbidden"),
             "RequestEntityTooLarge" => (413, "RequestEntityTooLarge"),

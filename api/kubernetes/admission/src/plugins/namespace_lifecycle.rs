@@ -47,9 +47,11 @@ fn check_active(request: &Attributes, cluster: &Overlay) -> Checked<Expectation>
         return Err(StatusError::not_found("", "namespaces", name));
     };
     if namespace.is_terminating() {
-        let mut error = request.forbidden(&format!(
-            "unable to create new content in namespace {name} because it is being terminated"
-        ));
+        let mut error = request
+            .forbidden(&format!(
+                "unable to create new content in namespace {name} because it is being terminated"
+            ))
+            .by("namespaces", "", name);
         error.details["causes"] = json!([{
             "reason": "NamespaceTerminating",
             "message": format!("namespace {name} is being terminated"),

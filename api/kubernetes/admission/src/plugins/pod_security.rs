@@ -86,7 +86,11 @@ impl PodSecurity {
         if request.key.resource == PODS {
             annotate("enforce-policy", &|| Some(policy.enforce.to_string()));
             if let Some(found) = describe(policy.enforce, pod) {
-                return Err(request.forbidden(&format!("violates {found}")));
+                return Err(request.forbidden(&format!("violates {found}")).by(
+                    "namespaces",
+                    "",
+                    &request.key.namespace,
+                ));
             }
         }
         Ok(match request.origin {

@@ -24,7 +24,9 @@ impl Plugin for Priority {
                 .min_by_key(value)
                 .unwrap_or_default(),
             name => class_named(name, cluster).ok_or_else(|| {
-                request.forbidden(&format!("no PriorityClass with name {name} was found"))
+                request
+                    .forbidden(&format!("no PriorityClass with name {name} was found"))
+                    .by("scheduling.k8s.io/priorityclasses", "", name)
             })?,
         };
         let refuse = |what: String, computed: String| {

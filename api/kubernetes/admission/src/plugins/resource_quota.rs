@@ -59,7 +59,8 @@ impl Plugin for ResourceQuota {
                 continue;
             }
             let change = change.get_or_insert_with(|| UsageChange::of(request, object, cluster));
-            if let Some(used) = change.charge(request, stored, &quota, cluster)? {
+            let charged = change.charge(request, stored, &quota, cluster);
+            if let Some(used) = charged.map_err(|it| it.by(QUOTAS, namespace, &stored.key.name))? {
                 let mut charged = stored.to_value();
                 quota.write_status(&used, &mut charged);
                 let body = Body::cut(&charged);

@@ -75,8 +75,11 @@ fn class_of(request: &Attributes, pod: &Value, cluster: &Overlay) -> Checked<Val
     let class = cluster
         .get(&Key::new(RESOURCE, "", name))
         .map(|class| class.to_value());
-    class
-        .ok_or_else(|| request.forbidden(&format!("pod rejected: RuntimeClass {name:?} not found")))
+    class.ok_or_else(|| {
+        request
+            .forbidden(&format!("pod rejected: RuntimeClass {name:?} not found"))
+            .by(RESOURCE, "", name)
+    })
 }
 
 /// Whether `wide` tolerates every taint that `narrow` does, for at least as long.

@@ -93,7 +93,7 @@ fn account_of<'a>(request: &Attributes, pod: &Value, cluster: &'a Overlay) -> Ch
         let (namespace, name) = (&key.namespace, key.name.as_str());
         request.forbidden(&format!(
             "error looking up service account {namespace}/{name}: serviceaccount {name:?} not found"
-        ))
+        )).by(&key.resource, namespace, name)
     })
 }
 

@@ -214,7 +214,7 @@ fn compare(what: &str, step: &Value, answered: Result<(&Value, &[String]), &Stat
                     "{what}"
                 );
                 assert_eq!(
-                    error.details,
+                    *error.details,
                     expected.get("details").cloned().unwrap_or_default(),
                     "{what}"
                 );

@@ -29,12 +29,13 @@ impl IncludeObject {
             "None" => Ok(Self::None),
             "Object" => Ok(Self::Object),
             _ => Err(StatusError {
+                refused_by: None,
                 code: 400,
                 reason: "BadRequest",
                 message: format!(
                     "Unable to convert to Table as requested: includeObject: Invalid value: {word:?}: must be 'Metadata', 'Object', 'None', or empty"
                 ),
-                details: Value::Null,
+                details: Box::new(Value::Null),
             }),
         }
     }

@@ -1,5 +1,7 @@
 //! `reckon apply --atomic`: applies a set of manifests as one event, or not at all.
 
+mod wait;
+
 use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
@@ -20,7 +22,8 @@ const EXTENSIONS: [&str; 3] = ["json", "yaml", "yml"];
 #[command(after_help = "\
 Examples:
   reckon apply --atomic -f manifests/ -R
-  kubectl kustomize overlays/prod | reckon apply --atomic -f - --dry-run
+  reckon apply --atomic -k overlays/prod --dry-run
+  reckon apply --atomic -f release.yaml --wait 5m --undo-on-failure
 
 The objects are merged as by 'kubectl apply --server-side', in any order. If one is refused, nothing is written and every error is listed.")]
 pub struct Args {
@@ -28,8 +31,16 @@ pub struct Args {
     #[arg(long, required = true)]
     atomic: bool,
     /// A YAML or JSON file, a directory of them, or - for standard input; may be repeated
-    #[arg(short, long = "filename", value_name = "PATH", required = true)]
+    #[arg(
+        short,
+        long = "filename",
+        value_name = "PATH",
+        required_unless_present = "kustomize"
+    )]
     filenames: Vec<PathBuf>,
+    /// Build this kustomization directory with kubectl or kustomize, and apply the result
+    #[arg(short, long, value_name = "DIRECTORY")]
+    kustomize: Option<PathBuf>,
     /// Also read subdirectories
     #[arg(short = 'R', long)]
     recursive: bool,
@@ -39,6 +50,12 @@ pub struct Args {
     /// Check everything and show the result, but write nothing
     #[arg(long)]
     dry_run: bool,
+    /// Wait up to this long until the changed objects, and all that depends on them, are healthy; otherwise say why, and exit with 1
+    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration::seconds, conflicts_with_all = ["dry_run", "output"])]
+    wait: Option<u64>,
+    /// If a new fault remains after --wait, undo this apply. It stops at a conflict, and deletes no data
+    #[arg(long, requires = "wait")]
+    undo_on_failure: bool,
     /// Take over fields that other managers own
     #[arg(long)]
     force_conflicts: bool,
@@ -54,6 +71,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     for path in &args.filenames {
         read(path, args.recursive, &mut files)?;
     }
+    files.extend(args.kustomize.as_deref().map(kustomize).transpose()?);
     let client = args.connection.client()?;
     let namespace = args.namespace.as_ref().or(client.namespace.as_ref());
     let path = format!(
@@ -63,6 +81,10 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         args.force_conflicts,
         if args.dry_run { "&dryRun=All" } else { "" },
     );
+    let scope = match args.wait {
+        Some(_) => wait::scope(&client, namespace.map_or("default", String::as_str)).await?,
+        None => None,
+    };
     let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {
         Err(RequestError::Rejected { code, message, .. }) if code == 422 => bail!(message),
         Err(RequestError::Rejected { code, .. }) if code == 404 => {
@@ -77,7 +99,41 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
     }
     output::print(args.connection.output, &report, || describe(&report))?;
-    Ok(ExitCode::SUCCESS)
+    match args.wait.zip(report.revision) {
+        Some((wait_s, revision)) => {
+            wait::Watch {
+                client: &client,
+                scope,
+                revision,
+            }
+            .run(&report, wait_s, args.undo_on_failure)
+            .await
+        }
+        None => Ok(ExitCode::SUCCESS),
+    }
+}
+
+pub(super) fn kustomize(directory: &Path) -> Result<Manifest> {
+    let run = |program, verb| {
+        std::process::Command::new(program)
+            .args([verb, "--"])
+            .arg(directory)
+            .output()
+    };
+    let built = run("kubectl", "kustomize")
+        .or_else(|_| run("kustomize", "build"))
+        .context("-k needs kubectl or kustomize in the PATH")?;
+    let name = directory.display().to_string();
+    if !built.status.success() {
+        bail!(
+            "failed to build {name}: {}",
+            String::from_utf8_lossy(&built.stderr).trim()
+        );
+    }
+    Ok(Manifest {
+        name,
+        text: String::from_utf8(built.stdout)?,
+    })
 }
 
 pub(super) fn read(path: &Path, recursive: bool, files: &mut Vec<Manifest>) -> Result<()> {

@@ -46,6 +46,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let answer: Option<Received<Effects>> = client.read_optional(&path).await?;
     let answer = answer.context("this server cannot list effects; upgrade it")?;
     output::print(args.connection.output, &answer, || text(&answer))?;
+    super::unseen::print(&answer.unseen);
     Ok(ExitCode::SUCCESS)
 }
 

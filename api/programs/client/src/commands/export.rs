@@ -88,6 +88,7 @@ async fn export(
     from_the_start: bool,
 ) -> Result<io::Result<()>> {
     let mut page = search.page("oldest", MAX_PAGE, None).await?;
+    super::unseen::print(&page.unseen);
     if from_the_start && page.horizon > 0 {
         let horizon = page.horizon;
         output::eprint_line(&format!(

@@ -1,5 +1,6 @@
 //! `reckon history`: lists the changes of an object, a kind, a namespace or the cluster, or the outcome of one request.
 
+mod cursor;
 mod object;
 mod table;
 
@@ -12,6 +13,7 @@ use serde_json::json;
 
 use super::resource::{Target, escape};
 use super::search::{self, MAX_PAGE, Search, Unsupported};
+use super::unseen;
 use crate::connection::Connection;
 use crate::output::{self, Format};
 use crate::rest::Client;
@@ -49,6 +51,9 @@ pub struct Args {
     /// Keep printing changes as they happen
     #[arg(short, long, conflicts_with_all = ["until", "before"])]
     pub follow: bool,
+    /// With --follow: keep the position in this file, and resume from it without a gap
+    #[arg(long, value_name = "FILE", requires = "follow")]
+    cursor_file: Option<std::path::PathBuf>,
     /// List the routine changes of controllers and programs instead of counting them, and each change of a kubectl command or a Helm operation
     #[arg(long)]
     unfold: bool,
@@ -75,6 +80,7 @@ struct Listing {
     /// The newest revision that was searched.
     revision: u64,
     horizon: u64,
+    unseen: Vec<protocol::Unseen>,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
@@ -106,7 +112,6 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     if let Some(target) = search.object.as_ref().filter(|_| is_plain) {
         return object_history(&args, &client, &search, target, limit).await;
     }
-    let listing = newest(&search, limit).await?;
     let mut table = Table::for_stdout(match (&search.object, &search.namespace) {
         (Some(_), _) => Scope::Object,
         (None, Some(_)) => Scope::Namespace,
@@ -115,24 +120,54 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     .wide(args.wide)
     .by_command(!args.unfold);
     if args.follow {
-        note_older(&args, &listing, limit);
-        let mut folded = listing.folded;
-        print_followed(format, &mut table, &listing.items, &mut folded)?;
-        let mut show = |page: ChangePage<Received<Change>>| {
-            folded.add(page.folded);
-            print_followed(format, &mut table, &page.items, &mut folded)
-        };
-        search.follow(listing.revision, &mut show).await?;
-        return Ok(ExitCode::SUCCESS);
+        return follow(&args, &search, table, limit).await;
     }
+    let listing = newest(&search, limit).await?;
     let value = json!({"items": listing.items, "before": listing.older, "folded": listing.folded});
+    let value = unseen::into_json(value, &listing.unseen);
     output::print(format, &value, || {
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
     if format.is_none() && listing.is_empty() {
-        output::eprint_line("No changes found.");
+        let saw_all =
+            listing.unseen.is_empty() && (listing.horizon == 0 || args.search.since.is_some());
+        output::eprint_line(if saw_all {
+            "No changes found."
+        } else {
+            "Nothing matches in the part of history that was seen."
+        });
     }
     note_older(&args, &listing, limit);
+    Ok(ExitCode::SUCCESS)
+}
+
+/// The cursor moves only past what has been written out.
+async fn follow(
+    args: &Args,
+    search: &Search<'_>,
+    mut table: Table,
+    limit: usize,
+) -> Result<ExitCode> {
+    let (format, mut folded) = (args.connection.output, Folded::default());
+    let mut cursor = cursor::Cursor::open(args.cursor_file.as_deref(), search).await?;
+    if cursor.token().is_empty() {
+        let listing = newest(search, limit).await?;
+        note_older(args, &listing, limit);
+        folded = listing.folded;
+        print_followed(format, &mut table, &listing.items, &mut folded)?;
+        cursor.advance(Some(format!(
+            "{}-{}",
+            listing.revision + 1,
+            listing.revision
+        )))?;
+    }
+    let start = cursor.token().to_owned();
+    let mut show = |page: ChangePage<Received<Change>>| {
+        folded.add(page.folded);
+        print_followed(format, &mut table, &page.items, &mut folded)?;
+        cursor.advance(page.token)
+    };
+    search.follow(&start, &mut show).await?;
     Ok(ExitCode::SUCCESS)
 }
 
@@ -199,6 +234,7 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
         listing.folded.add(page.folded);
         listing.revision = listing.revision.max(page.revision);
         listing.horizon = page.horizon;
+        unseen::add(&mut listing.unseen, page.unseen);
         token = page.token;
         if token.is_none() || listing.items.len() >= limit {
             break;
@@ -211,8 +247,9 @@ async fn newest(search: &Search<'_>, limit: usize) -> Result<Listing> {
     Ok(listing)
 }
 
-/// Says so if the listing starts later than the user asked for.
+/// Says what the listing leaves out.
 fn note_older(args: &Args, listing: &Listing, limit: usize) {
+    unseen::print(&listing.unseen);
     match (listing.older, listing.horizon) {
         (Some(older), _) if args.limit.is_none() && limit == DEFAULT_LIMIT => {
             output::eprint_line(&format!(
@@ -244,8 +281,7 @@ fn print_followed(
             items.iter().map(document).collect::<Result<String>>()?
         }
     };
-    output::line(text.trim_end_matches('\n'));
-    Ok(())
+    output::checked_line(text.trim_end_matches('\n'))
 }
 
 /// What became of one request.

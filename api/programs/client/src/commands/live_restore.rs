@@ -18,7 +18,7 @@ mod summary;
 pub mod targets;
 mod text;
 
-#[derive(clap::Args)]
+#[derive(Default, clap::Args)]
 #[group(id = "live")]
 pub struct Flags {
     /// Ask nothing: delete without confirmation, and leave what needs an answer (the command asks only on a terminal)
@@ -51,6 +51,15 @@ pub struct Flags {
     /// Also delete newer objects whose deletion runs another program's finalizer, which may delete things outside the cluster
     #[arg(long)]
     run_finalizers: bool,
+}
+
+impl Flags {
+    pub fn without_questions() -> Self {
+        Self {
+            yes: true,
+            ..Self::default()
+        }
+    }
 }
 
 /// `request` is the body for `POST /reckon/v1/restore`.

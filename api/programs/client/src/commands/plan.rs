@@ -21,17 +21,21 @@ const MAX_ITEMS: usize = 10_000;
 Examples:
   reckon plan -f manifests/ -R
   reckon plan --delete namespace/shop
+  reckon plan -k overlays/prod --at 2h
   reckon plan --drain node-1
   reckon plan --lose topology.kubernetes.io/zone=b
   reckon plan -f policy.yaml --since 30d
 
 The server makes the change in a copy of the cluster, and lets its controllers run ahead. Nothing is written. The exit code is 4 if \
 there is a problem, such as a refusal or a pod that stays pending, and 5 if the plan reached a bound.")]
-#[command(group(clap::ArgGroup::new("change").args(["filenames", "delete", "drain", "lose"]).required(true).multiple(true)))]
+#[command(group(clap::ArgGroup::new("change").args(["filenames", "kustomize", "delete", "drain", "lose"]).required(true).multiple(true)))]
 pub struct Args {
     /// Apply this YAML or JSON file, directory, or - for standard input; may be repeated
     #[arg(short, long = "filename", value_name = "PATH")]
     filenames: Vec<PathBuf>,
+    /// Build this kustomization directory with kubectl or kustomize, and apply the result
+    #[arg(short, long, value_name = "DIRECTORY")]
+    kustomize: Option<PathBuf>,
 
     /// Also read subdirectories
     #[arg(short = 'R', long)]
@@ -56,6 +60,14 @@ pub struct Args {
     /// List the changes since this revision or time that the files' ValidatingAdmissionPolicies would have refused
     #[arg(long, value_name = "MOMENT", allow_hyphen_values = true, conflicts_with_all = ["delete", "drain", "lose"])]
     since: Option<String>,
+    /// Start from the cluster as it was at this revision or time [default: now]
+    #[arg(
+        long,
+        value_name = "MOMENT",
+        allow_hyphen_values = true,
+        conflicts_with = "since"
+    )]
+    at: Option<String>,
 
     /// The namespace [default: the context's, or 'default']
     #[arg(short, long)]
@@ -110,6 +122,15 @@ async fn request(args: &Args, client: &Client) -> Result<PlanRequest> {
     };
     for path in &args.filenames {
         super::apply::read(path, args.recursive, &mut request.files)?;
+    }
+    request.files.extend(
+        args.kustomize
+            .as_deref()
+            .map(super::apply::kustomize)
+            .transpose()?,
+    );
+    if let Some(at) = &args.at {
+        request.at = Some(input::time::for_reading(at, Some(client)).await?);
     }
     for word in &args.delete {
         let target = Target::resolve(client, word, args.namespace.as_deref()).await?;
@@ -245,6 +266,7 @@ fn notes(plan: &Plan) -> String {
     notes
         .iter()
         .flatten()
+        .chain(&super::unseen::sentences(&plan.unseen))
         .map(|note| output::escape(note) + "\n")
         .collect()
 }

@@ -36,8 +36,8 @@ pub struct Args {
     /// Only changes by this user (also as an impersonator), controller or node
     #[arg(long, value_name = "NAME", value_parser = clap::builder::NonEmptyStringValueParser::new())]
     user: Option<String>,
-    /// Only changes with one of these verbs; update includes patch. The last five are accesses
-    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue"])]
+    /// Only changes with one of these verbs; update includes patch. The last six are accesses
+    #[arg(long, value_delimiter = ',', ignore_case = true, value_parser = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue", "denied"])]
     verb: Vec<String>,
 
     /// Also list accesses: reads of Secrets, exec, attach, port-forward, and issued tokens and certificates

@@ -1,16 +1,16 @@
 //! `reckon why`: prints an object's present state, and the chains of causes from its creation and its deletion back to a request.
 
-mod diagnosis;
+pub(super) mod diagnosis;
 mod state;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, bail};
+use anyhow::{Context, Result, bail};
 use kinds::mask;
-use protocol::{ActorKind, Chain, ChangeType, ObjectState, Received};
+use protocol::{ActorKind, Chain, ChangeType, Faults, ObjectState, Received};
 
 use super::event_text::{actor, changes, intent, mutations, subject};
-use super::resource::Target;
+use super::resource::{Target, escape};
 use crate::connection::Connection;
 use crate::{input, output};
 
@@ -19,23 +19,28 @@ use crate::{input, output};
 Examples:
   reckon why pod/web-5d4f9c-abcde
   reckon why deployment web -n shop
+  reckon why -n shop
+  reckon why -A
   reckon why deployment web --at 2h
   reckon why pod/web-1 --revision 1203
   reckon why pod/web-1 -o json
 
-For a workload, pod, Service, claim or node, the first lines give the symptom and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
+The first lines give the symptom, the path to what failed first, and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
 causes from the object's creation, or only those from the change given by --revision, to an event that no other event caused.")]
 pub struct Args {
-    /// The object, named as in kubectl, such as deployment/web
+    /// The object, named as in kubectl, such as deployment/web [default: all that is unhealthy, grouped by root]
     #[arg(value_name = "KIND/NAME")]
-    object: String,
+    object: Option<String>,
     /// The object's name, if the first argument is only a kind
     name: Option<String>,
     /// The object's namespace [default: the namespace of the kubeconfig context, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
+    /// Without an object: all namespaces, and cluster-scoped objects
+    #[arg(short = 'A', long, conflicts_with_all = ["namespace", "object"])]
+    all_namespaces: bool,
     /// Explain the change at this revision instead of the object's present state
-    #[arg(long)]
+    #[arg(long, requires = "object")]
     revision: Option<u64>,
 
     /// Explain the state at this revision or time (10m, yesterday, 2026-11-21T08:00:00Z) [default: now]
@@ -55,7 +60,36 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let object = input::object::join(&args.object, args.name.as_deref())?;
+    let at = match &args.at {
+        Some(at) => format!(
+            "&at={}",
+            escape(&input::time::for_reading(at, Some(&client)).await?)
+        ),
+        None => String::new(),
+    };
+    let faults = async |namespace: &str| {
+        client
+            .read_optional::<Received<Faults>>(&format!(
+                "/reckon/v1/faults?namespace={}{at}",
+                escape(namespace)
+            ))
+            .await
+    };
+    let Some(first) = &args.object else {
+        let namespace = args
+            .namespace
+            .as_deref()
+            .or(client.namespace.as_deref())
+            .unwrap_or("default");
+        let faults = faults(if args.all_namespaces { "" } else { namespace })
+            .await?
+            .context("this server cannot list faults; upgrade it, or name an object")?;
+        output::print(args.connection.output, &faults, || {
+            diagnosis::faults(&faults)
+        })?;
+        return Ok(ExitCode::SUCCESS);
+    };
+    let object = input::object::join(first, args.name.as_deref())?;
     let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
     let mut path = format!("/reckon/v1/why?{}", target.query());
     path.push_str(&match args.revision {
@@ -65,13 +99,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             args.show_secrets
         ),
     });
-    if let Some(at) = &args.at {
-        path += &format!(
-            "&at={}",
-            super::resource::escape(&input::time::for_reading(at, Some(&client)).await?)
-        );
-    }
-    let mut answer: Received<Chain> = client.read(&path).await?;
+    let mut answer: Received<Chain> = client.read(&(path + &at)).await?;
     if args.at.is_some() && answer.at.is_none() {
         bail!("this server cannot explain the past; upgrade it");
     }
@@ -83,14 +111,22 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     if answer.chain.is_empty() && answer.state.is_none() {
         bail!("no cause found in the history for {target}");
     }
+    let mut contents = String::new();
+    if target.resource() == "namespaces"
+        && args.connection.output.is_none()
+        && answer.diagnosis.take().is_some()
+    {
+        contents.extend(faults(&target.name).await?.map(|it| diagnosis::faults(&it)));
+    }
     output::print(args.connection.output, &answer, || {
-        text(&target.to_string(), &answer)
+        text(&target.to_string(), &answer, contents)
     })?;
     Ok(ExitCode::SUCCESS)
 }
 
-fn text(target: &str, answer: &Chain) -> String {
-    let mut state = answer.state.as_deref().map(present).unwrap_or_default();
+/// `contents` are the faults in a namespace.
+fn text(target: &str, answer: &Chain, contents: String) -> String {
+    let mut state = contents + &answer.state.as_deref().map(present).unwrap_or_default();
     state.insert_str(
         0,
         &answer
@@ -187,7 +223,7 @@ mod tests {
             |complete| crate::commands::message(json!({"chain": chain, "complete": complete}));
         let whole = "pods/web-1\n\nrevision 12 at 2026-11-21T09:12:03.123Z: reconciler deployment\n    Create    pods/shop/web-1\n";
         let cut = format!("{whole}\nbecause revision 9, which is too far back to show\n");
-        assert_eq!(text("pods/web-1", &answer(true)), whole);
-        assert_eq!(text("pods/web-1", &answer(false)), cut);
+        assert_eq!(text("pods/web-1", &answer(true), String::new()), whole);
+        assert_eq!(text("pods/web-1", &answer(false), String::new()), cut);
     }
 }

@@ -11,7 +11,7 @@ pub const GROUPS: [(&str, &str); 8] = [
     ("Adopt a Kubernetes cluster", "mirror import"),
     (
         "Investigate",
-        "why history get logs diff blame effects images replay console",
+        "why history get logs diff blame effects images replay console mcp",
     ),
     ("Change and repair", "plan apply undo restore fork"),
     ("Audit", "access export verify checkpoint"),

@@ -11,8 +11,8 @@ use anyhow::{Context, Result};
 use crate::commands::backup_flags::WithBackup;
 use crate::commands::{
     access, apply, blame, checkpoint, clock, console, diff, effects, export, get, history, hold,
-    images, kubeconfig, logs, member, plan, replay, restore, retention, revocation, secrets, shred,
-    status, token, token_key, undo, upgrade, usage, verify, version, why,
+    images, kubeconfig, logs, mcp, member, plan, replay, restore, retention, revocation, secrets,
+    shred, status, token, token_key, undo, upgrade, usage, verify, version, why,
 };
 use crate::full_program;
 
@@ -50,7 +50,7 @@ pub enum Command {
     Images(images::Args),
     /// Show what applying, deleting, draining or losing nodes would do
     Plan(plan::Args),
-    /// Diagnose an object, and name the change behind its state
+    /// Diagnose an object, a namespace or the cluster, and name the change behind a fault
     Why(why::Args),
     /// Show all that a change caused, as a tree
     Effects(effects::Args),
@@ -60,6 +60,8 @@ pub enum Command {
     Diff(WithBackup<diff::Args>),
     /// Show who set each field of an object, and when
     Blame(blame::Args),
+    /// Serve the commands that only read to an AI agent, by the Model Context Protocol
+    Mcp(mcp::Args),
     /// Invert one change, one user's changes or a Helm operation, and keep all others
     Undo(undo::Args),
     /// Return objects or the cluster to a past state, or create a cluster from a backup
@@ -113,6 +115,7 @@ impl Command {
             Self::Effects(args) => block_on(effects::run(args)),
             Self::Replay(args) => block_on(replay::run(args)),
             Self::Diff(args) => block_on(diff::run(args.command)),
+            Self::Mcp(args) => block_on(mcp::run(args)),
             Self::Blame(args) => block_on(blame::run(args)),
             Self::Undo(args) => block_on(undo::run(args)),
             Self::Restore(args) => block_on(restore::run(args)),

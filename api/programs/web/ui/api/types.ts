@@ -35,7 +35,7 @@ export interface AccessRecord {
 /**
  * A kind of access. A `gap` stands for records that were lost.
  */
-export type AccessVerb = "read" | "exec" | "attach" | "portforward" | "issue" | "gap";
+export type AccessVerb = "read" | "exec" | "attach" | "portforward" | "issue" | "denied" | "gap";
 
 /**
  * The author of an event.
@@ -385,7 +385,7 @@ export interface Cause {
 }
 
 /**
- * Whether the records link a change to a symptom, or only its time does.
+ * `recorded`: a sandbox or the report of a node has confirmed the change as the cause.
  */
 export type Certainty = "recorded" | "suspect";
 
@@ -589,6 +589,10 @@ export interface ChangePage {
    * In the requested order.
    */
   items: Change[];
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -718,7 +722,8 @@ export type Consequence =
   | "noEndpoints"
   | "interrupted"
   | "volumeDeleted"
-  | "warning";
+  | "warning"
+  | "broken";
 
 /**
  * A change that is, or may be, behind a symptom.
@@ -740,6 +745,10 @@ export interface Culprit {
    * The command that inverts it.
    */
   undo: string | null;
+  /**
+   * Why that may not be enough, for people.
+   */
+  caveats?: string[];
 }
 
 /**
@@ -830,7 +839,7 @@ export interface Deletion {
 }
 
 /**
- * The health of a workload, pod, Service, claim or node at a moment.
+ * The health of an object at a moment.
  */
 export interface Diagnosis {
   /**
@@ -873,6 +882,26 @@ export interface Diagnosis {
    * For a healthy object.
    */
   lastOutage: HealthSpan | null;
+  /**
+   * From the object to the dependency that failed first, if that is another.
+   */
+  path?: PathStep[];
+  /**
+   * Restarts that may have brought an earlier change to light; newest first.
+   */
+  triggers?: Link[];
+  /**
+   * The changes since the symptom began; newest first.
+   */
+  later?: Link[];
+  /**
+   * Without a symptom: the last hour's changes of all that the object depends on; newest first.
+   */
+  recent?: Link[];
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -895,6 +924,10 @@ export interface DiffPage {
    * The `continue` parameter of the next page. Null on the last one.
    */
   continue: string | null;
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -1028,6 +1061,10 @@ export interface Effects {
    */
   searchedTo: number;
   /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
+  /**
    * The cluster's revision.
    */
   revision: number;
@@ -1142,6 +1179,58 @@ export interface Expectation {
    * The state that the object must be in, for people.
    */
   is: string;
+}
+
+/**
+ * The faults that have one root.
+ */
+export interface FaultGroup {
+  /**
+   * The object that the diagnosis starts from.
+   */
+  key: Key;
+  /**
+   * Its path ends at the root.
+   */
+  diagnosis: Diagnosis;
+  /**
+   * The other objects whose paths end there.
+   */
+  affected: PathStep[];
+}
+
+/**
+ * All that is unhealthy in a namespace or the cluster.
+ */
+export interface Faults {
+  /**
+   * The moment.
+   */
+  revision: number;
+  /**
+   * The number of objects whose health was read.
+   */
+  checked: number;
+  /**
+   * The number of those with a fault.
+   */
+  unhealthy: number;
+  /**
+   * One for each root. Those that affect the most objects come first.
+   */
+  groups: FaultGroup[];
+  /**
+   * For a healthy namespace: the last hour's changes of all that its workloads depend on.
+   */
+  recent: Link[];
+  /**
+   * With `affectedBy`: the changed objects that are still rolling out, or that have a fault and had one before.
+   */
+  unfinished: Key[];
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -1284,6 +1373,10 @@ export interface HealthPage {
    * The `continue` parameter of the next page, which is cheaper than `skip`. Absent before 0.4.
    */
   continue?: string | null;
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -2131,6 +2224,44 @@ export interface ObjectState {
 export type Outcome = "accepted" | "rejected";
 
 /**
+ * An object on the way from a symptom to its root.
+ */
+export interface PathStep {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * How the one before depends on it, for people.
+   */
+  relation: string | null;
+  /**
+   * Whether its fault reaches the one before depends on what a program does.
+   */
+  inferred: boolean;
+  /**
+   * Null if it only passes the fault on.
+   */
+  symptom: string | null;
+  /**
+   * The start of the symptom.
+   */
+  since: Point | null;
+  /**
+   * The pod that `reason` and `log` are about.
+   */
+  pod: Key | null;
+  /**
+   * Its report, unless that is the diagnosis' own.
+   */
+  reason: string | null;
+  /**
+   * Only of the root.
+   */
+  log: string[];
+}
+
+/**
  * A member, as one server knows it.
  */
 export interface Peer {
@@ -2192,6 +2323,10 @@ export interface Plan {
    * With `since`: the value of `since` that continues the check.
    */
   next: number | null;
+  /**
+   * What the answer could not see. Absent before 0.4.
+   */
+  unseen?: Unseen[];
 }
 
 /**
@@ -2294,6 +2429,10 @@ export interface PlanRequest {
    * Checks the changes after this revision or time against the policies in `files`, instead.
    */
   since?: string | null;
+  /**
+   * Starts from this revision or time instead of the present.
+   */
+  at?: string | null;
 }
 
 /**
@@ -3716,6 +3855,25 @@ export interface UndoSelection {
    */
   skipConflicts?: boolean;
 }
+
+/**
+ * Something that an answer leaves out, or may.
+ */
+export interface Unseen {
+  /**
+   * Why.
+   */
+  reason: UnseenReason;
+  /**
+   * For people, such as `secrets`.
+   */
+  what: string;
+}
+
+/**
+ * Why something was not seen.
+ */
+export type UnseenReason = "rights" | "limit" | "gap" | "pruned";
 
 /**
  * A member's part in an upgrade.

@@ -83,6 +83,7 @@ fn a_user_of_one_namespace_learns_nothing_of_another() {
     restore::check(&teams);
     checkpoint::check(&teams);
     audit_log::check(&teams, &webhooks);
+    check_many_namespaces(&teams);
     teams.cluster.stop();
 }
 
@@ -324,5 +325,28 @@ fn check_auditor(teams: &Teams) {
         "auditor",
         &format!("restore -n shop --at {past}"),
         "restores",
+    );
+}
+
+/// Each namespace takes questions to the webhook, far more than one page can ask.
+fn check_many_namespaces(teams: &Teams) {
+    let namespace = |number| {
+        format!("---\n{{apiVersion: v1, kind: Namespace, metadata: {{name: other-{number}}}}}\n")
+    };
+    fs::write(
+        teams.path("many.yaml"),
+        String::from_iter((0..150).map(namespace)),
+    )
+    .unwrap();
+    teams.reckon(
+        "admin",
+        &format!("apply --atomic -f {}", teams.path("many.yaml").display()),
+    );
+    let found = teams.reckon("guest", "history -A -o json");
+    assert!(
+        found.contains("prices")
+            && found.contains("any object that you may not list")
+            && !found.contains("other-"),
+        "{found}"
     );
 }

@@ -108,6 +108,14 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
             &["verbose=true", "breakOn=zb/a", "breakOn=pod/victim"],
             &format!("namespace=shop&from={start}"),
         ),
+        "faults" => [
+            String::new(),
+            format!("at={past}"),
+            format!("affectedBy={past}"),
+        ]
+        .iter()
+        .flat_map(|it| with(&scopes[..2], it))
+        .collect(),
         "health" => with(&scopes[..2], &format!("from={start}")),
         "rights" => with(
             &["user=ann", "user=auditor", "user=admin"],

@@ -38,7 +38,13 @@ impl Scan<'_> {
                 continue;
             };
             self.cost += node.entries.len();
-            let matches = self.matches(&node)?;
+            let Some(matches) = self
+                .viewer
+                .if_answerable(|| self.matches(&node))
+                .transpose()?
+            else {
+                continue;
+            };
             if self.skip(&node, &matches, &rest) {
                 return Ok(true);
             }

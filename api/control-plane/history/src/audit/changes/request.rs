@@ -98,6 +98,7 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
     for verb in verbs.filter(|verb| !verb.is_empty()) {
         match AccessVerb::SEARCHED
             .into_iter()
+            .chain([AccessVerb::Denied])
             .find(|known| known.as_str().eq_ignore_ascii_case(verb))
         {
             Some(verb) => access.push(verb),
@@ -142,7 +143,7 @@ pub(crate) fn parse_verb(text: &str) -> Result<Verb, StatusError> {
         .find(|verb| verb.name().eq_ignore_ascii_case(text));
     verb.ok_or_else(|| {
         StatusError::bad_request(format!(
-            "unknown verb {text:?}; history records create, update, patch and delete, and the accesses read, exec, attach, portforward and issue"
+            "unknown verb {text:?}; history records create, update, patch and delete, and the accesses read, exec, attach, portforward, issue and denied"
         ))
     })
 }

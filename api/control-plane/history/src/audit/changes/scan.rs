@@ -41,6 +41,7 @@ pub(super) struct Page {
     /// The cluster's revision when the page was read, or the end of the range if that is earlier.
     revision: u64,
     horizon: u64,
+    unseen: Vec<protocol::Unseen>,
 }
 
 impl Page {
@@ -56,6 +57,7 @@ impl Page {
             token: continues.then(|| self.rest.token()),
             folded: self.folded,
             items: self.items,
+            unseen: self.unseen,
         }
     }
 }
@@ -68,6 +70,17 @@ pub(super) fn page(
 ) -> Result<Page, StatusError> {
     let (store, catalogs) = (call.replica().store(), call.registry().catalogs());
     let catalog = catalogs.current();
+    let (resource, namespace) = (
+        search.filter.resource.as_deref(),
+        search.filter.namespace.as_deref(),
+    );
+    let unseen = crate::audit::unseen::of(
+        call,
+        viewer,
+        resource,
+        namespace.unwrap_or_default(),
+        &(revisions.from..=revisions.to),
+    );
     let mut attempts = 0;
     loop {
         attempts += 1;
@@ -96,6 +109,7 @@ pub(super) fn page(
                 follow: search.follow,
                 revision: revisions.to,
                 horizon,
+                unseen: unseen.clone(),
             },
         };
         match blocking(|| scan.run()) {
@@ -177,10 +191,15 @@ impl Scan<'_> {
                     Order::Ascending => &records[step],
                     Order::Descending => &records[records.len() - 1 - step],
                 };
-                if !self.page.rest.contains(record.revision)
-                    || !filter.matches_key(&record.key)
-                    || !self.viewer.sees_change(record)
-                {
+                if !self.page.rest.contains(record.revision) || !filter.matches_key(&record.key) {
+                    continue;
+                }
+                if !self.viewer.sees_change(record) {
+                    if self.viewer.take_overflow() {
+                        self.cost = PAGE_BUDGET;
+                        return Ok(false);
+                    }
+                    self.advance(record.revision, record.revision);
                     continue;
                 }
                 if self.is_full() {

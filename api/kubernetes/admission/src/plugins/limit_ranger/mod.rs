@@ -65,15 +65,21 @@ impl Plugin for LimitRanger {
         cluster: &Overlay,
         _: &mut Effects,
     ) -> Checked<()> {
-        for limits in ranges(request, cluster)? {
+        let stored = cluster.list(LIMIT_RANGES, &request.key.namespace);
+        for (limits, range) in ranges(request, cluster)?.into_iter().zip(stored) {
+            let refuse = |why: &str| {
+                request
+                    .forbidden(why)
+                    .by(LIMIT_RANGES, &range.key.namespace, &range.key.name)
+            };
             let violations = match &*request.key.resource {
                 PODS => bounds::of_pod(&limits, object),
                 _ => bounds::of_claim(&limits, object),
             };
             match &violations[..] {
                 [] => {}
-                [one] => return Err(request.forbidden(one)),
-                several => return Err(request.forbidden(&format!("[{}]", several.join(", ")))),
+                [one] => return Err(refuse(one)),
+                several => return Err(refuse(&format!("[{}]", several.join(", ")))),
             }
         }
         Ok(())

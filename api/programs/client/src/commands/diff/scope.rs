@@ -7,6 +7,7 @@ use serde_json::json;
 use super::{Args, Moments, render};
 use crate::commands::event_text;
 use crate::commands::resource::escape;
+use crate::commands::unseen;
 use crate::output;
 use crate::rest::Client;
 
@@ -35,11 +36,13 @@ pub async fn run(
     );
     let format = args.connection.output;
     let (mut token, mut collected, mut count) = (String::new(), Vec::new(), 0);
+    let mut left_out = Vec::new();
     let (from, to) = loop {
         let page: DiffPage<Received<Difference>> = client
             .read(&format!("{path}&continue={}", escape(&token)))
             .await?;
         let (from, to) = (page.from, page.to);
+        unseen::add(&mut left_out, page.unseen);
         for mut item in page.items {
             count += 1;
             match format {
@@ -54,9 +57,12 @@ pub async fn run(
         }
     };
     if count == 0 && format.is_none() {
-        output::eprint_line(&format!(
-            "No differences between revisions {from} and {to}."
-        ));
+        let verdict = if left_out.is_empty() {
+            "No differences"
+        } else {
+            "Nothing differs in the part that was seen,"
+        };
+        output::eprint_line(&format!("{verdict} between revisions {from} and {to}."));
         if args.namespace.is_none() && !args.all_namespaces {
             output::eprint_line(&format!(
                 "Only the namespace {namespace} was compared; use -A for the cluster."
@@ -64,7 +70,8 @@ pub async fn run(
         }
     }
     let answer = json!({ "from": from, "to": to, "items": collected });
-    output::print(format, &answer, String::new)
+    unseen::print(&left_out);
+    output::print(format, &unseen::into_json(answer, &left_out), String::new)
 }
 
 fn summary(item: &Difference) -> String {

@@ -21,14 +21,14 @@ struct Position {
 }
 
 impl Search<'_> {
-    /// Passes each page of changes after `revision` to `show`. Returns only with an error.
+    /// Passes each page of changes from a continue token on to `show`. Returns only with an error.
     pub async fn follow(
         &self,
-        revision: u64,
+        token: &str,
         show: &mut dyn FnMut(ChangePage<Received<Change>>) -> Result<()>,
     ) -> Result<()> {
         let mut position = Position {
-            parameter: format!("since={}", revision + 1),
+            parameter: format!("continue={}", escape(token)),
             failures: 0,
         };
         for server in self.client.servers().iter().cycle() {

@@ -5,31 +5,42 @@ use serde_json::Value;
 use types::conditions;
 use types::json::{items, text};
 
-pub(crate) const PODS: &str = "pods";
-pub(crate) const NODES: &str = "nodes";
-pub(crate) const CLAIMS: &str = "persistentvolumeclaims";
-/// They stand for the health of the Service of the same name.
-pub(crate) const ENDPOINTS: &str = "endpoints";
-pub(crate) const DEPLOYMENTS: &str = "apps/deployments";
-pub(crate) const REPLICA_SETS: &str = "apps/replicasets";
-pub(crate) const DAEMON_SETS: &str = "apps/daemonsets";
-pub(crate) const JOBS: &str = "batch/jobs";
-pub(crate) const CRON_JOBS: &str = "batch/cronjobs";
-pub(crate) const WORKLOADS: [&str; 7] = [
-    DAEMON_SETS,
-    DEPLOYMENTS,
-    REPLICA_SETS,
-    "apps/statefulsets",
-    CRON_JOBS,
-    JOBS,
-    "replicationcontrollers",
+use crate::resources::{
+    BUDGETS, CLAIMS, CRON_JOBS, DAEMON_SETS, ENDPOINTS, JOBS, NODES, PODS, WORKLOADS,
+};
+
+/// The conditions that should be true, and the health without them.
+const GOOD: [(&str, Health); 12] = [
+    ("Ready", Health::Down),
+    ("Available", Health::Down),
+    ("Established", Health::Down),
+    ("Accepted", Health::Down),
+    ("Programmed", Health::Down),
+    ("Healthy", Health::Degraded),
+    ("Synced", Health::Degraded),
+    ("Reconciled", Health::Degraded),
+    ("Succeeded", Health::Degraded),
+    ("ResolvedRefs", Health::Degraded),
+    ("AbleToScale", Health::Degraded),
+    ("ScalingActive", Health::Degraded),
+];
+/// The ends of the names of those that should not be.
+const BAD: [&str; 8] = [
+    "Degraded",
+    "Stalled",
+    "Failed",
+    "Failure",
+    "Error",
+    "Pressure",
+    "Unavailable",
+    "NotReady",
 ];
 
 /// Never `Health::Healthy`, and a text for people.
-pub(crate) type Symptom = (Health, String);
+pub type Symptom = (Health, String);
 
 /// None if it is healthy.
-pub(crate) fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
+pub fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
     let status = &object["status"];
     match resource {
         PODS => pod(status),
@@ -66,6 +77,19 @@ pub(crate) fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
             number(&status["desiredNumberScheduled"]),
             "pods are available",
         ),
+        BUDGETS => (number(&status["expectedPods"]) > 0
+            && number(&status["disruptionsAllowed"]) == 0)
+            .then(|| {
+                let [healthy, needed] =
+                    ["currentHealthy", "desiredHealthy"].map(|field| number(&status[field]));
+                (
+                    Health::Degraded,
+                    format!(
+                        "it allows no disruption: it needs {needed} healthy pods, and has {healthy}"
+                    ),
+                )
+            }),
+        _ if !WORKLOADS.contains(&resource) => any_kind(object),
         _ => {
             let (available, wanted) = (
                 number(&status["availableReplicas"]),
@@ -84,6 +108,77 @@ pub(crate) fn symptom(resource: &str, object: &Value) -> Option<Symptom> {
                 .or_else(|| (unavailable > 0).then(rollout))
         }
     }
+}
+
+/// By Kubernetes' API conventions.
+fn any_kind(object: &Value) -> Option<Symptom> {
+    let status = &object["status"];
+    if let Some((health, condition)) = failing_condition(object) {
+        return Some((
+            health,
+            format!(
+                "its condition {} is {}",
+                text(&condition["type"]),
+                text(&condition["status"])
+            ),
+        ));
+    }
+    if status["phase"] == "Failed" || status["error"].is_object() {
+        return Some((
+            Health::Down,
+            format!(
+                "its status reports a failure. {}",
+                report(status.get("error").unwrap_or(status))
+            )
+            .trim_end_matches(['.', ' '])
+            .to_owned(),
+        ));
+    }
+    let observed = items(&status["conditions"])
+        .iter()
+        .chain([status])
+        .filter_map(|it| it["observedGeneration"].as_i64())
+        .max()?;
+    let generation = number(&object["metadata"]["generation"]);
+    (observed < generation).then(|| {
+        (
+            Health::Degraded,
+            format!("its controller has seen generation {observed}, and not {generation}"),
+        )
+    })
+}
+
+pub fn failing_condition(object: &Value) -> Option<(Health, &Value)> {
+    let all = ["status.conditions", "status.parents.conditions"]
+        .map(|path| crate::object::values_at(object, path))
+        .concat();
+    // An autoscaler whose target was scaled to zero is switched off.
+    let fails = |it: &Value| {
+        it["status"] != "True"
+            && it["reason"] != "ScalingDisabled"
+            && (it["status"] == "False" || it["type"] == "Ready")
+    };
+    let good = GOOD.into_iter().find_map(|(name, health)| {
+        Some((
+            health,
+            *all.iter().find(|it| it["type"] == name && fails(it))?,
+        ))
+    });
+    let is_bad = |it: &&Value| {
+        it["status"] == "True" && BAD.iter().any(|end| text(&it["type"]).ends_with(end))
+    };
+    good.or_else(|| Some((Health::Degraded, all.into_iter().find(is_bad)?)))
+}
+
+/// Whether a workload or a pod is to run nothing more as it stands.
+pub fn is_at_rest(object: &Value) -> bool {
+    let (spec, status) = (&object["spec"], &object["status"]);
+    spec["replicas"] == 0
+        || spec["suspend"] == true
+        || matches!(text(&status["phase"]), "Succeeded" | "Failed")
+        || ["Complete", "Failed"]
+            .iter()
+            .any(|it| holds(status, it).is_some())
 }
 
 fn share(good: i64, wanted: i64, what: &str) -> Option<Symptom> {
@@ -126,41 +221,39 @@ fn node(node: &Value) -> Option<Symptom> {
 }
 
 /// The condition, if it is true.
-pub(crate) fn holds<'a>(status: &'a Value, name: &str) -> Option<&'a Value> {
+pub fn holds<'a>(status: &'a Value, name: &str) -> Option<&'a Value> {
     conditions::find(status, name).filter(|condition| condition["status"] == "True")
 }
 
 /// `reason: message` of a condition, an Event or a container's state.
-pub(crate) fn report(part: &Value) -> String {
+pub fn report(part: &Value) -> String {
     let parts = ["reason", "message"]
         .into_iter()
         .map(|field| text(&part[field]).trim());
     Vec::from_iter(parts.filter(|part| !part.is_empty())).join(": ")
 }
 
-pub(crate) fn addresses<'a>(
-    endpoints: &'a Value,
-    list: &'a str,
-) -> impl Iterator<Item = &'a Value> {
+pub fn addresses<'a>(endpoints: &'a Value, list: &'a str) -> impl Iterator<Item = &'a Value> {
     items(&endpoints["subsets"])
         .iter()
         .flat_map(move |subset| items(&subset[list]))
 }
 
 /// Init containers first.
-pub(crate) fn container_statuses(pod: &Value) -> impl Iterator<Item = &Value> {
+pub fn container_statuses(pod: &Value) -> impl Iterator<Item = &Value> {
     ["initContainerStatuses", "containerStatuses"]
         .into_iter()
         .flat_map(|list| items(&pod["status"][list]))
 }
 
-pub(crate) fn number(value: &Value) -> i64 {
+pub fn number(value: &Value) -> i64 {
     value.as_i64().unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::resources::DEPLOYMENTS;
 
     #[test]
     fn symptoms() {
@@ -192,6 +285,26 @@ mod tests {
                 "down: its last Job has not succeeded",
             ),
             (CRON_JOBS, "{status: {}}", ""),
+            (
+                "caches",
+                "{status: {conditions: [{type: Ready, status: 'False'}]}}",
+                "down: its condition Ready is False",
+            ),
+            (
+                "caches",
+                "{status: {conditions: [{type: Stalled, status: 'False'}, {type: Paused, status: 'False'}]}}",
+                "",
+            ),
+            (
+                "caches",
+                "{metadata: {generation: 3}, status: {observedGeneration: 2}}",
+                "degraded: its controller has seen generation 2, and not 3",
+            ),
+            (
+                "namespaces",
+                "{status: {conditions: [{type: DiscoveryFailure, status: 'True'}]}}",
+                "degraded: its condition DiscoveryFailure is True",
+            ),
             (
                 ENDPOINTS,
                 "{subsets: [{addresses: [{}], notReadyAddresses: [{}]}]}",

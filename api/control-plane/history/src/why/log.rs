@@ -1,14 +1,12 @@
-//! Adds the last lines of the failed container's log to a diagnosis.
+//! Reads the last lines of a failed container's log.
 
 use apiserver::filters::authorization::authorize_confirmed;
 use apiserver::handlers::log;
 use apiserver::node_streams::LogsRequest;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
-use eventstore::Object;
+use diagnosis::Run;
 use futures::StreamExt;
-use protocol::Diagnosis;
-use std::sync::Arc;
 use std::time::Duration;
 use types::access::Access;
 
@@ -16,31 +14,17 @@ const LINES: usize = 3;
 const MAX_BYTES: usize = 16 << 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-pub(in crate::why) struct Finding {
-    pub(super) diagnosis: Diagnosis,
-    pub(super) run: Option<Run>,
-}
-
-/// The current or the previous run of a container.
-pub(super) struct Run {
-    pub pod: Arc<Object>,
-    pub container: String,
-    pub is_previous: bool,
-}
-
-impl Finding {
-    pub async fn with_log(mut self, call: &RequestContext, moment: &Moment) -> Diagnosis {
-        if let Some(run) = self.run {
-            match tokio::time::timeout(TIMEOUT, tail(call, run, moment.is_past())).await {
-                Ok(Ok(lines)) => self.diagnosis.log = lines,
-                Ok(Err(why)) => self.diagnosis.no_log = Some(why),
-                Err(_) => {
-                    self.diagnosis.no_log = Some("the node did not answer in time".to_owned())
-                }
-            }
-        }
-        self.diagnosis
-    }
+/// Empty without a run. An error says why it cannot be read.
+pub(super) async fn of(
+    call: &RequestContext,
+    run: Option<Run>,
+    moment: &Moment,
+) -> Result<Vec<String>, String> {
+    let Some(run) = run else {
+        return Ok(Vec::new());
+    };
+    let read = tokio::time::timeout(TIMEOUT, tail(call, run, moment.is_past())).await;
+    read.unwrap_or_else(|_| Err("the node did not answer in time".to_owned()))
 }
 
 async fn tail(call: &RequestContext, run: Run, is_past: bool) -> Result<Vec<String>, String> {

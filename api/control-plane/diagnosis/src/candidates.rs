@@ -1,0 +1,392 @@
+//! The changes that may be behind a fault: the fields of all that an object depends on which differ between its last good state and
+//! the onset, each with the change that last set it.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+
+use eventstore::{Envelope, Folded, Intent, Key};
+use protocol::{ChangeType, FieldChange, UnseenReason};
+use restore_rules::{Version, diff};
+use serde_json::Value;
+
+use crate::fields;
+use crate::graph::{self, Edge, Relation, facts};
+use crate::health::defects;
+use crate::onset::RECENT_MS;
+use crate::resources::{CONFIG_MAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICE_ACCOUNTS};
+use crate::scene::Scene;
+use crate::stage::{Stage, Stages, overlap};
+use crate::walk::{Hop, MAX_OBJECTS};
+
+/// Of one object, before the onset and again after it.
+const MAX_EDITS: usize = 32;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Timing {
+    /// It came shortly before the onset, and the object has worked since.
+    Tested,
+    Untested,
+    /// It came after the onset.
+    Later,
+}
+
+#[derive(Clone)]
+pub struct Candidate {
+    pub version: Version,
+    /// The change's event, or the user's request that led to a controller's deletion.
+    pub event: Arc<Envelope>,
+    pub objects: Folded,
+    pub change: ChangeType,
+    /// The fields that can matter, and the others.
+    pub lines: Vec<FieldChange>,
+    pub other_lines: Vec<FieldChange>,
+    pub timing: Timing,
+    pub dependency: Dependency,
+    /// A request of the account concerned that the API has refused since.
+    pub denial: Option<String>,
+}
+
+/// How the object with the fault depends on another.
+#[derive(Clone)]
+pub struct Dependency {
+    /// The last edge. None for the object itself.
+    pub relation: Option<Relation>,
+    /// It belongs to another program, which this one calls.
+    pub is_remote: bool,
+    pub is_refuser: bool,
+    /// The account that it is, or gives rights to.
+    pub account: Option<Key>,
+    stages: Stages,
+    keys: Vec<String>,
+}
+
+impl Candidate {
+    pub fn key(&self) -> &Key {
+        &self.version.record.key
+    }
+
+    pub fn is_restart(&self) -> bool {
+        !self.lines.is_empty() && self.lines.iter().all(fields::is_restart)
+    }
+
+    pub fn is_own(&self) -> bool {
+        matches!(self.dependency.relation, None | Some(Relation::OwnedBy))
+            && !self.dependency.is_remote
+    }
+}
+
+/// Revisions, in this order.
+#[derive(Clone, Copy)]
+struct Window {
+    start: u64,
+    tested: u64,
+    onset: u64,
+}
+
+pub fn of(scene: Scene, hop: &Hop) -> Vec<Candidate> {
+    let records = scene.reader.records;
+    let recent = records.revision_at(hop.onset.time(scene).plus_ms(-RECENT_MS));
+    let tested = hop
+        .onset
+        .tested
+        .unwrap_or(if hop.onset.or_earlier { 0 } else { recent });
+    let window = Window {
+        start: if hop.is_deleted() {
+            tested
+        } else {
+            tested.min(recent)
+        },
+        tested,
+        onset: hop.onset.revision(scene),
+    };
+    let mut found = Vec::new();
+    for (key, dependency) in dependencies(scene, hop, window) {
+        // What has refused a workload from its beginning can be of any age.
+        let window = if dependency.is_refuser && hop.onset.tested.is_none() {
+            Window {
+                start: 0,
+                tested: 0,
+                ..window
+            }
+        } else {
+            window
+        };
+        if window.start + 1 < records.horizon(&key.resource) {
+            scene.reader.miss_pruned(&key);
+        }
+        found.extend(of_object(scene, &key, &dependency, window));
+    }
+    found
+}
+
+/// By the edges of the present, and by those from before the onset.
+fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Dependency> {
+    let is_cut_off = || {
+        hop.object.as_ref().is_some_and(|it| {
+            defects::of(scene, it, &[Stage::Connection])
+                .iter()
+                .any(|it| it.stage == Stage::Connection)
+        })
+    };
+    let stages = match hop.stages() {
+        _ if hop.fault.is_none() => Stage::ALL,
+        [Stage::Runtime] if is_cut_off() => &[Stage::Runtime, Stage::Connection],
+        stages => stages,
+    };
+    let own = Dependency {
+        relation: None,
+        is_remote: false,
+        is_refuser: false,
+        account: None,
+        stages,
+        keys: Vec::new(),
+    };
+    let mut found = BTreeMap::from([(hop.key.clone(), own.clone())]);
+    let mut queue = VecDeque::from_iter((!hop.is_deleted()).then(|| (hop.key.clone(), own)));
+    let refuser = hop.fault.as_ref().and_then(|it| it.refused_by.as_ref());
+    let created = || {
+        hop.object.as_ref().and_then(|it| {
+            scene
+                .reader
+                .changes(it.key(), window.start, scene.at)
+                .find(|it| it.record.before == 0)
+        })
+    };
+    let before = hop
+        .onset
+        .tested
+        .or_else(|| Some(created()?.event.last))
+        .unwrap_or(window.start)
+        .max(scene.reader.records.horizon(PODS));
+    let moments =
+        std::collections::BTreeSet::from([before, hop.onset.good.unwrap_or(before), scene.at]);
+    while let Some((key, from)) = queue.pop_front() {
+        if found.len() > MAX_OBJECTS || !scene.reader.has_time() {
+            scene
+                .reader
+                .miss(&UnseenReason::Limit, "more distant dependencies");
+            break;
+        }
+        let mut edges = Vec::from_iter(
+            refuser
+                .filter(|_| key == hop.key)
+                .map(|it| Edge::new(Relation::GovernedBy, it.clone())),
+        );
+        for then in moments
+            .iter()
+            .rev()
+            .filter(|at| **at > 0)
+            .map(|at| scene.earlier(*at))
+        {
+            let Some(object) = then.get(&key) else {
+                continue;
+            };
+            edges.extend(graph::edges(then, &object, from.stages));
+            if from.stages == [Stage::Scheduling]
+                && Some(then.at) == hop.onset.good
+                && crate::resources::has_pod_spec(&key.resource)
+            {
+                edges.extend(facts::preemptor(scene, then, &object));
+            }
+        }
+        for Edge {
+            to, relation, keys, ..
+        } in edges
+        {
+            if let Some(known) = found.get_mut(&to) {
+                if keys.is_empty() || known.keys.is_empty() {
+                    known.keys.clear()
+                } else {
+                    known.keys.extend(keys)
+                }
+                continue;
+            }
+            let next = Dependency {
+                relation: Some(relation),
+                is_remote: from.is_remote || relation == Relation::Calls,
+                is_refuser: Some(&to) == refuser
+                    || (from.is_refuser && relation == Relation::GovernedBy),
+                account: if to.resource == SERVICE_ACCOUNTS {
+                    Some(to.clone())
+                } else {
+                    from.account
+                        .clone()
+                        .filter(|_| relation == Relation::GrantedBy)
+                },
+                stages: relation.onward(from.stages),
+                keys,
+            };
+            found.insert(to.clone(), next.clone());
+            queue.push_back((to, next));
+        }
+    }
+    found
+}
+
+fn of_object(scene: Scene, key: &Key, dependency: &Dependency, window: Window) -> Vec<Candidate> {
+    let is_edit = |it: &Version| {
+        !matches!(it.event.intent, Intent::Bind { .. })
+            && (it.is_edit() || !it.is_alive() || matches!(it.event.intent, Intent::Scale { .. }))
+    };
+    let mut found = Vec::new();
+    for (timing, after, to) in [
+        (Timing::Later, window.onset, scene.at),
+        (Timing::Untested, window.tested, window.onset),
+        (
+            Timing::Tested,
+            window.start,
+            window.tested.min(window.onset),
+        ),
+    ] {
+        let edits = scene.reader.changes(key, after, to).filter(is_edit);
+        let mut edits = edits.filter_map(|it| read(scene, it, dependency, timing));
+        for mut candidate in edits.by_ref().take(MAX_EDITS) {
+            if timing == Timing::Later || still_stands(scene, &mut candidate, after, window.onset) {
+                candidate.denial = dependency
+                    .account
+                    .as_ref()
+                    .and_then(|it| facts::denial(scene, it, candidate.event.last));
+                found.push(candidate);
+            }
+        }
+        if edits.next().is_some() {
+            scene
+                .reader
+                .miss(&UnseenReason::Limit, format!("earlier changes of {key}"));
+        }
+    }
+    found
+}
+
+/// None if nothing in it can matter.
+fn read(
+    scene: Scene,
+    version: Version,
+    dependency: &Dependency,
+    timing: Timing,
+) -> Option<Candidate> {
+    let (reader, key) = (scene.reader, &version.record.key);
+    if version.is_baseline() {
+        reader.miss(
+            &UnseenReason::Gap,
+            "changes from before the recording began",
+        );
+        return None;
+    }
+    let objects = reader.retained(key, reader.records.change(&version.record))?;
+    let (mut event, mut lines, mut other_lines) = (version.event.clone(), Vec::new(), Vec::new());
+    let change = match (
+        objects
+            .before
+            .as_ref()
+            .is_some_and(|it| !it.is_terminating()),
+        version.is_alive(),
+    ) {
+        (false, false) => return None,
+        (false, true)
+            if timing == Timing::Tested || [NAMESPACES, NODES].contains(&&*key.resource) =>
+        {
+            return None;
+        }
+        (false, true) => ChangeType::Created,
+        (true, false) => {
+            event = reader
+                .retained(key, reader.records.requested_by(&version))
+                .flatten()
+                .map_or(event, Arc::new);
+            ChangeType::Deleted
+        }
+        (true, true) => {
+            let (before, after) = reader.records.masked(&objects);
+            let is_read = |line: &FieldChange| {
+                dependency.keys.is_empty()
+                    || fields::name(line)
+                        .is_none_or(|name| dependency.keys.iter().any(|it| it == name))
+            };
+            (lines, other_lines) = differences(scene, key, &before, &after)
+                .into_iter()
+                .partition(|it| {
+                    overlap(fields::stages(&key.resource, it), dependency.stages) && is_read(it)
+                });
+            other_lines.retain(|it| {
+                it.path != "metadata.generation" && !it.path.starts_with("metadata.annotations")
+            });
+            (!lines.is_empty()).then_some(ChangeType::Updated)?
+        }
+    };
+    Some(Candidate {
+        version,
+        event,
+        objects,
+        change,
+        lines,
+        other_lines,
+        timing,
+        dependency: dependency.clone(),
+        denial: None,
+    })
+}
+
+/// The first and the last key of a ConfigMap or a Secret are named like any other.
+fn differences(scene: Scene, key: &Key, before: &Value, after: &Value) -> Vec<FieldChange> {
+    let [before, after] = [before, after].map(|side| {
+        let mut side = std::borrow::Cow::Borrowed(side);
+        if [CONFIG_MAPS, SECRETS].contains(&&*key.resource) && side["data"].is_null() {
+            side.to_mut()["data"] = serde_json::json!({});
+        }
+        side
+    });
+    diff::of_kind(
+        scene.reader.records.catalog().by_resource(&key.resource),
+        &before,
+        &after,
+    )
+}
+
+/// Drops the fields that were set again before the onset, and those that have their good values again although the fault lasts.
+fn still_stands(scene: Scene, candidate: &mut Candidate, good: u64, onset: u64) -> bool {
+    let key = &candidate.key().clone();
+    let now = scene.get(key).filter(|it| !it.stored.is_terminating());
+    let is_same = now
+        .as_ref()
+        .is_some_and(|it| it.stored.uid() == candidate.version.record.uid);
+    match (
+        &candidate.change,
+        now,
+        &candidate.objects.before,
+        &candidate.objects.after,
+    ) {
+        (ChangeType::Deleted, ..) => !is_same,
+        // Comparing a Secret's versions would let its writer test guesses of an earlier value.
+        (ChangeType::Updated, Some(now), Some(before), Some(after)) if key.resource != SECRETS => {
+            let first = (good >= scene.reader.records.horizon(&key.resource).max(1))
+                .then(|| scene.earlier(good).get(key))
+                .flatten();
+            let lasting = differences(
+                scene,
+                key,
+                &first.unwrap_or_else(|| scene.reader.decode(before.clone())),
+                &now,
+            );
+            let replaced = scene
+                .earlier(onset)
+                .get(key)
+                .map(|it| differences(scene, key, &after.to_value(), &it))
+                .unwrap_or_default();
+            let stands = |line: &FieldChange| {
+                lasting
+                    .iter()
+                    .any(|it| fields::overlap(fields::path(it), fields::path(line)))
+                    && replaced
+                        .iter()
+                        .all(|it| fields::path(it) != fields::path(line))
+            };
+            candidate
+                .other_lines
+                .extend(candidate.lines.extract_if(.., |it| !stands(it)));
+            !candidate.lines.is_empty()
+        }
+        // A pod keeps what a webhook did to it.
+        _ => is_same || candidate.dependency.relation == Some(Relation::MutatedBy),
+    }
+}

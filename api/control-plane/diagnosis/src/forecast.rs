@@ -1,0 +1,134 @@
+//! For a plan: the health after a change less the health before, and the fate of one replacement pod of each workload that it affects.
+
+use std::collections::BTreeSet;
+
+use eventstore::Key;
+
+use crate::graph::{self, Relation};
+use crate::health::{Defect, defects, pods};
+use crate::object::Decoded;
+use crate::records::Sandbox;
+use crate::resources::{BUDGETS, NODES, WORKLOADS};
+use crate::scene::Scene;
+use crate::stage::Stage;
+use crate::status;
+use crate::{survey, trial};
+
+/// The objects that a change would leave with a new fault, each with its description. `written` has the objects of the change itself,
+/// and an empty namespace stands for the cluster. None if a sandbox reached a bound.
+pub fn new_faults(
+    scene: Scene,
+    sandboxes: [&dyn Sandbox; 2],
+    namespaces: &BTreeSet<&str>,
+    written: &BTreeSet<Key>,
+) -> Option<Vec<(Key, String)>> {
+    let views = sandboxes.map(Sandbox::state);
+    let [before, after] = views.each_ref().map(|it| scene.with(it));
+    let (mut found, mut affected) = (Vec::new(), Vec::new());
+    for object in namespaces
+        .iter()
+        .flat_map(|it| survey::subjects(after, it))
+        .filter(|it| it.resource() != NODES)
+    {
+        let (old, mut new) = (before.get(object.key()), faults(after, &object));
+        if !new.is_empty() {
+            let known = old.as_ref().map(|it| faults(before, it));
+            new.retain(|it| {
+                known
+                    .as_ref()
+                    .map_or(!it.is_doubtful, |known| !known.contains(it))
+            });
+            new.dedup();
+        }
+        let is_replaceable = WORKLOADS.contains(&object.resource())
+            && !pods::is_batch(&object)
+            && !status::is_at_rest(&object);
+        if new.is_empty()
+            && is_replaceable
+            && old.is_some_and(|old| {
+                is_affected(before, &old, written) || is_affected(after, &object, written)
+            })
+        {
+            affected.push(object.key().clone());
+        }
+        found.extend(new.into_iter().map(|it| (object.key().clone(), it.text)));
+    }
+    let failing = replacements(scene, sandboxes[1], &affected)?;
+    let known = if failing.is_empty() {
+        Vec::new()
+    } else {
+        replacements(scene, sandboxes[0], &affected)?
+    };
+    for (key, defect) in failing {
+        if !known
+            .iter()
+            .any(|(own, it)| *own == key && it.is_like(&defect))
+        {
+            let fate = if defect.stage == Stage::Admission {
+                "be refused"
+            } else {
+                "stay pending"
+            };
+            found.push((key, format!("its next pod would {fate}: {}", defect.text)));
+        }
+    }
+    scene.reader.has_time().then_some(found)
+}
+
+fn faults(scene: Scene, object: &Decoded) -> Vec<Defect> {
+    let mut found = defects::of(scene, object, Stage::ALL);
+    // A budget that only lacks healthy pods repeats what the plan says of those.
+    if object.resource() == BUDGETS
+        && status::symptom(BUDGETS, object).is_some()
+        && status::number(&object["status"]["desiredHealthy"])
+            >= status::number(&object["status"]["expectedPods"])
+    {
+        found.push(Defect::new(
+            Stage::Status,
+            "it allows no disruption, even with all its pods healthy".to_owned(),
+        ));
+    }
+    found
+}
+
+/// Whether the change wrote the workload, or something that decides on its next pod.
+fn is_affected(scene: Scene, workload: &Decoded, written: &BTreeSet<Key>) -> bool {
+    let has_cluster_scope = written.iter().any(|it| it.namespace.is_empty());
+    let stages: &[Stage] = if has_cluster_scope {
+        &[Stage::Admission, Stage::Scheduling]
+    } else {
+        &[Stage::Admission]
+    };
+    let leads_there = |key: &Key| {
+        scene.get(key).is_some_and(|it| {
+            graph::edges(scene, &it, stages)
+                .iter()
+                .any(|it| written.contains(&it.to))
+        })
+    };
+    written.contains(workload.key())
+        || graph::edges(scene, workload, stages).iter().any(|it| {
+            written.contains(&it.to)
+                || (matches!(it.relation, Relation::GovernedBy | Relation::Uses)
+                    && leads_there(&it.to))
+        })
+}
+
+fn replacements(
+    scene: Scene,
+    sandbox: &dyn Sandbox,
+    workloads: &[Key],
+) -> Option<Vec<(Key, Defect)>> {
+    let mut sandbox = sandbox.fork();
+    let view = trial::replace_pods(scene, &mut *sandbox, workloads).then(|| sandbox.state())?;
+    let scene = scene.with(&view);
+    let defect = |key: &Key| {
+        Some((
+            key.clone(),
+            trial::of_pods(scene, &*sandbox, &scene.get(key)?)
+                .into_iter()
+                .next()?,
+        ))
+    };
+    Some(workloads.iter().filter_map(defect).collect())
+}

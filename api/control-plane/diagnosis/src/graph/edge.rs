@@ -1,0 +1,136 @@
+//! One dependency of an object.
+
+use eventstore::Key;
+use serde_json::Value;
+
+use crate::stage::{Stage, Stages};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Relation {
+    Uses,
+    Reads,
+    RunsAs,
+    Selects,
+    Scales,
+    RunsOn,
+    CouldRunOn,
+    Calls,
+    ServedBy,
+    OperatedBy,
+    Owns,
+    OwnedBy,
+    GovernedBy,
+    GrantedBy,
+    AdmittedBy,
+    MutatedBy,
+    PreemptedBy,
+}
+
+/// Whether the target's fault explains the holder's.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Spread {
+    /// By Kubernetes' own rules.
+    Certain,
+    /// It depends on what a program does.
+    Inferred,
+    /// Only the target's changes matter.
+    Never,
+}
+
+impl Relation {
+    pub fn text(self) -> &'static str {
+        match self {
+            Self::Uses => "uses",
+            Self::Reads => "reads",
+            Self::RunsAs => "runs as",
+            Self::Selects => "selects",
+            Self::Scales => "scales",
+            Self::RunsOn => "runs on",
+            Self::CouldRunOn => "could run on",
+            Self::Calls => "has the address of",
+            Self::ServedBy => "is served by",
+            Self::OperatedBy => "is operated by",
+            Self::Owns => "owns",
+            Self::OwnedBy => "is owned by",
+            Self::GovernedBy => "is governed by",
+            Self::GrantedBy => "has rights from",
+            Self::AdmittedBy => "is admitted by",
+            Self::MutatedBy => "was mutated by",
+            Self::PreemptedBy => "was preempted by",
+        }
+    }
+
+    /// The stages that matter at the target, given those at the holder.
+    pub fn onward(self, stages: Stages) -> Stages {
+        match self {
+            Self::Calls | Self::ServedBy | Self::OperatedBy | Self::Owns => {
+                &[Stage::Runtime, Stage::Status]
+            }
+            _ => stages,
+        }
+    }
+}
+
+/// What must hold of the target for the edge to resolve. All but the first need it to exist.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Need {
+    Nothing,
+    Existence,
+    /// A Service's port, by number or by name; or null.
+    Port(Value),
+    /// A Service with a ready endpoint.
+    Endpoint,
+    /// A webhook whose Service has one.
+    Backend(Key),
+    /// Containers that declare the holder's target ports.
+    TargetPorts,
+    /// Containers that request what the holder's metrics measure.
+    Requests,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub struct Edge {
+    pub to: Key,
+    pub relation: Relation,
+    pub need: Need,
+    /// Where the holder fails if the need is not met.
+    pub stage: Stage,
+    /// The keys that are read of a ConfigMap or a Secret. Empty for all.
+    pub keys: Vec<String>,
+}
+
+impl Edge {
+    pub fn new(relation: Relation, to: Key) -> Self {
+        Self {
+            to,
+            relation,
+            need: Need::Nothing,
+            stage: Stage::Status,
+            keys: Vec::new(),
+        }
+    }
+
+    #[must_use]
+    pub fn needing(self, need: Need, stage: Stage) -> Self {
+        Self {
+            need,
+            stage,
+            ..self
+        }
+    }
+
+    /// For a holder that fails at these stages.
+    pub fn spread(&self, stages: Stages) -> Spread {
+        use Relation as R;
+        match self.relation {
+            R::Selects | R::RunsOn => Spread::Certain,
+            R::Calls | R::OperatedBy | R::Owns | R::CouldRunOn | R::Scales => Spread::Inferred,
+            R::OwnedBy | R::GovernedBy | R::GrantedBy | R::MutatedBy | R::PreemptedBy => {
+                Spread::Never
+            }
+            _ if self.need != Need::Nothing && stages.contains(&self.stage) => Spread::Certain,
+            R::Uses | R::ServedBy => Spread::Inferred,
+            R::Reads | R::RunsAs | R::AdmittedBy => Spread::Never,
+        }
+    }
+}

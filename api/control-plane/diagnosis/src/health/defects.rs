@@ -1,0 +1,150 @@
+//! The edges of an object that do not resolve.
+
+use eventstore::Key;
+use protocol::Health;
+use serde_json::Value;
+use types::json::{entries, items, text};
+
+use super::connections;
+use super::fault::Defect;
+use crate::graph::{self, Edge, Need, Relation};
+use crate::object::{Decoded, containers, values_at};
+use crate::resources::{CLAIMS, NODES, PODS, SECRETS, has_pod_spec};
+use crate::scene::Scene;
+use crate::stage::{Stage, Stages};
+use crate::status;
+
+pub fn of(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Defect> {
+    if object.resource() == NODES {
+        return Vec::from_iter(taints(object));
+    }
+    if status::is_at_rest(object) || object.stored.is_terminating() {
+        return Vec::new();
+    }
+    let mut needs = graph::needs(scene, object, stages);
+    // A pod is admitted once.
+    needs.retain(|it| object.resource() != PODS || it.stage != Stage::Admission);
+    let defect = |edge: &Edge| {
+        Some(Defect {
+            text: unmet(scene, object, edge)?,
+            stage: edge.stage,
+            target: Some(edge.to.clone()),
+            is_doubtful: edge.relation == Relation::Calls || edge.need == Need::TargetPorts,
+        })
+    };
+    needs.iter().filter_map(defect).collect()
+}
+
+fn unmet(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<String> {
+    let to = &edge.to;
+    let kind = scene
+        .reader
+        .records
+        .catalog()
+        .by_resource(&to.resource)
+        .map_or(&*to.resource, |it| &it.kind);
+    let place = if to.namespace.is_empty() || to.namespace == holder.key().namespace {
+        String::new()
+    } else {
+        format!("{}/", to.namespace)
+    };
+    let which = match (scene.get(to), &edge.need) {
+        (None, _) => scene.lacks(to).then(|| "does not exist".to_owned()),
+        (Some(claim), _) if to.resource == CLAIMS && claim.stored.is_terminating() => {
+            Some("is being deleted".to_owned())
+        }
+        (Some(target), Need::Nothing | Need::Existence) => missing_key(scene, &target, &edge.keys),
+        (Some(service), Need::Port(port)) => connections::obstacle(scene, holder, &service, port),
+        (Some(_), Need::Endpoint) => is_down(scene, to).then(|| "has no ready endpoint".to_owned()),
+        (Some(_), Need::Backend(service)) => is_down(scene, service)
+            .then(|| format!("fails closed, and {service} has no ready endpoint")),
+        (Some(workload), Need::TargetPorts) => undeclared_port(holder, &workload),
+        (Some(workload), Need::Requests) => missing_request(scene, holder, &workload),
+    }?;
+    Some(format!(
+        "it {} the {kind} {place}{}, which {which}",
+        edge.relation.text(),
+        to.name
+    ))
+}
+
+fn is_down(scene: Scene, service: &Key) -> bool {
+    scene.lacks(service)
+        || scene
+            .get(service)
+            .and_then(|it| super::symptom(scene, &it))
+            .is_some_and(|(health, _)| health == Health::Down)
+}
+
+fn missing_key(scene: Scene, target: &Decoded, wanted: &[String]) -> Option<String> {
+    let present = match target.resource() {
+        _ if wanted.is_empty() => return None,
+        SECRETS => scene.reader.records.secret_keys(&target.stored)?,
+        _ => entries(&target["data"])
+            .chain(entries(&target["binaryData"]))
+            .map(|(key, _)| key.clone())
+            .collect(),
+    };
+    wanted
+        .iter()
+        .find(|it| !present.contains(it))
+        .map(|key| format!("has no key {key}"))
+}
+
+/// A program can listen on a port that it does not declare, so this needs a declared port that the Service leaves unused.
+fn undeclared_port(service: &Value, workload: &Decoded) -> Option<String> {
+    let declared =
+        Vec::from_iter(containers(workload.template()).flat_map(|it| items(&it["ports"])));
+    let targets = values_at(service, "spec.ports.targetPort");
+    let serves =
+        |port: &Value, target: &Value| port["containerPort"] == *target || port["name"] == *target;
+    let missing = targets
+        .iter()
+        .find(|target| !declared.iter().any(|port| serves(port, target)))?;
+    let has_unused = declared
+        .iter()
+        .any(|port| !targets.iter().any(|target| serves(port, target)));
+    (has_unused || missing.is_string())
+        .then(|| format!("does not declare the target port {missing}"))
+}
+
+/// By its newest pod, because admission may add requests.
+fn missing_request(scene: Scene, autoscaler: &Value, workload: &Decoded) -> Option<String> {
+    let pod = has_pod_spec(workload.resource()).then(|| scene.pods(workload).pop())??;
+    let metrics = ["spec.metrics.resource", "spec.metrics.containerResource"]
+        .into_iter()
+        .flat_map(|path| values_at(autoscaler, path));
+    metrics
+        .filter(|it| it["target"]["type"] == "Utilization")
+        .find_map(|metric| {
+            let name = text(&metric["name"]);
+            let lacks = |it: &Value| {
+                ["requests", "limits"]
+                    .iter()
+                    .all(|list| it["resources"][list][name].is_null())
+            };
+            let mut measured = items(&pod["spec"]["containers"]).iter().filter(|it| {
+                metric
+                    .get("container")
+                    .is_none_or(|only| *only == it["name"])
+            });
+            let container = measured.find(|it| lacks(it) && lacks(&pod["spec"]))?;
+            Some(format!(
+                "requests no {name} for its container {}",
+                text(&container["name"])
+            ))
+        })
+}
+
+fn taints(node: &Value) -> Option<Defect> {
+    let taints = items(&node["spec"]["taints"]).iter().filter(|it| {
+        it["effect"] != "PreferNoSchedule" && !text(&it["key"]).starts_with("node.kubernetes.io/")
+    });
+    let taints =
+        Vec::from_iter(taints.map(|it| format!("{}:{}", text(&it["key"]), text(&it["effect"]))))
+            .join(", ");
+    (!taints.is_empty()).then(|| Defect {
+        is_doubtful: true,
+        ..Defect::new(Stage::Status, format!("the node has the taints {taints}"))
+    })
+}

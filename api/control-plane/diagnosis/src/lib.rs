@@ -1,0 +1,34 @@
+//! Finds what is wrong in a cluster and which change is behind it. It does no I/O, and reads through [`Records`].
+//!
+//! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
+//! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], and `case` words the answer.
+//! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan. See docs/reference/diagnosis.md.
+
+mod candidates;
+mod case;
+mod caveats;
+mod fields;
+pub mod forecast;
+mod graph;
+mod health;
+mod impact;
+mod object;
+mod onset;
+mod rank;
+mod reader;
+mod records;
+pub mod resources;
+mod scene;
+mod stage;
+pub mod status;
+pub mod survey;
+mod trial;
+mod verdict;
+mod walk;
+mod workloads;
+
+pub use case::Case;
+pub use health::Run;
+pub use reader::Reader;
+pub use records::{Records, Refusal, Replacement, Sandbox};
+pub use scene::Scene;

@@ -1,0 +1,332 @@
+//! When a fault began, and what had worked before it.
+
+use std::sync::Arc;
+
+use eventstore::{Envelope, Key, Time};
+use protocol::{Health, HealthSpan, Point};
+use restore_rules::Version;
+use types::json::text;
+
+use crate::graph::{self, Relation};
+use crate::health::pods::{self, RECOVERY_MS};
+use crate::health::{self, Defect, Fault, Source, defects};
+use crate::object::Decoded;
+use crate::resources::{PODS, has_pod_spec};
+use crate::scene::Scene;
+use crate::status;
+
+/// A container without a probe is ready until it crashes. Its first run has worked if it lasted this long.
+const FIRST_RUN_MS: i64 = 10_000;
+/// A change that has worked is a suspect only for this long.
+pub const RECENT_MS: i64 = 3_600_000;
+/// Of the versions of one object: about a day of a crash loop.
+const MAX_BYTES: usize = 4 << 20;
+/// The earlier states in which a defect is looked for.
+const MAX_STATES: usize = 32;
+
+#[derive(Clone, Default)]
+pub struct Onset {
+    /// The first event with the fault, as far as the search went.
+    pub first: Option<Arc<Envelope>>,
+    /// The search ended at a bound or at the horizon.
+    pub or_earlier: bool,
+    /// The last revision without the fault. None if the object has never worked, or if that is not known.
+    pub good: Option<u64>,
+    /// The changes up to this revision have worked: a pod was created then, and ran.
+    pub tested: Option<u64>,
+}
+
+pub fn point(event: &Envelope) -> Point {
+    Point {
+        revision: event.last,
+        time: event.time.milli(),
+    }
+}
+
+impl Onset {
+    pub fn revision(&self, scene: Scene) -> u64 {
+        self.first.as_ref().map_or(scene.at, |it| it.last)
+    }
+
+    pub fn time(&self, scene: Scene) -> Time {
+        self.first.as_ref().map_or(scene.time, |it| it.time)
+    }
+
+    pub fn at(event: Arc<Envelope>) -> Self {
+        let before = Some(event.first - 1);
+        Self {
+            first: Some(event),
+            or_earlier: false,
+            good: before,
+            tested: before,
+        }
+    }
+
+    pub fn of(scene: Scene, object: &Decoded, fault: &Fault) -> Self {
+        match &fault.source {
+            Source::Deletion => scene
+                .reader
+                .deletion(object.key(), scene.at)
+                .map(|it| Self::at(it.event))
+                .unwrap_or_default(),
+            Source::Defect(defect) => of_defect(scene, object, defect),
+            Source::Status if has_pod_spec(object.resource()) => of_pods(scene, object, fault),
+            Source::Status => health::reporter(scene, object)
+                .map(|it| of_status(scene, &it))
+                .unwrap_or_default(),
+        }
+    }
+}
+
+/// Back to the object's creation.
+fn versions<'a>(scene: Scene<'a>, key: &'a Key) -> impl Iterator<Item = (Version, Decoded)> + 'a {
+    let (mut bytes, mut is_done) = (0, false);
+    scene
+        .reader
+        .changes(key, 0, scene.at)
+        .map_while(move |version| {
+            let object =
+                (!is_done && bytes < MAX_BYTES).then(|| scene.reader.after(&version))??;
+            (bytes, is_done) = (
+                bytes + object.stored.bytes.len(),
+                version.record.before == 0,
+            );
+            Some((version, object))
+        })
+}
+
+fn of_pods(scene: Scene, object: &Decoded, fault: &Fault) -> Onset {
+    let mut onset = if pods::is_batch(object) {
+        Onset::default()
+    } else {
+        of_status(scene, object)
+    };
+    if onset.first.is_none()
+        && let Some(failing) = fault.pod.clone().or_else(|| scene.creators(object).pop())
+    {
+        let own = of_status(scene, &failing);
+        onset = Onset {
+            good: own.good.or(onset.good),
+            tested: own.tested.or(onset.tested),
+            ..own
+        };
+    }
+    let top = scene.top(object);
+    if onset.tested.is_none() && pods::is_batch(&top) {
+        onset.tested = Time::parse(text(&top["status"]["lastSuccessfulTime"]))
+            .map(|it| scene.reader.records.revision_at(it));
+        onset.good = onset.tested;
+    } else if onset.tested.is_none() && top.key() != object.key() {
+        let of_owner = of_status(scene.earlier(onset.revision(scene)), &top);
+        (onset.good, onset.tested) = (of_owner.good, of_owner.tested);
+    }
+    onset
+}
+
+fn of_status(scene: Scene, object: &Decoded) -> Onset {
+    let mut onset = Onset {
+        or_earlier: true,
+        ..Onset::default()
+    };
+    let mut end = (scene.at, scene.time);
+    for (Version { event, record }, version) in versions(scene, object.key()) {
+        let (then, is_bad) = (
+            scene.earlier(event.last),
+            status::symptom(object.resource(), &version).is_some(),
+        );
+        // Between two failing templates, a rollout has a moment without an unavailable pod.
+        let is_bad = is_bad || (onset.first.is_some() && is_between_templates(&version));
+        let mut ready = if is_bad || !has_pod_spec(object.resource()) {
+            Vec::new()
+        } else {
+            then.pods(&version)
+        };
+        ready.retain(|pod| status::symptom(PODS, pod).is_none());
+        if is_bad || ready.iter().any(|pod| is_between_crashes(scene, pod, end)) {
+            if onset.good.is_some() {
+                break;
+            }
+            if is_bad {
+                end = (event.last, event.time);
+            }
+            (onset.or_earlier, onset.first) = (record.before > 0, Some(event));
+            continue;
+        }
+        onset.or_earlier = false;
+        onset.good.get_or_insert(event.last);
+        if !has_pod_spec(object.resource()) {
+            // A status follows its cause with a delay, so all of the last healthy period is in doubt.
+            onset.tested = Some(if record.before == 0 {
+                event.first - 1
+            } else {
+                event.last
+            });
+            if onset.time(scene).since_ms(event.time) > RECENT_MS {
+                break;
+            }
+        } else if let Some(pod) = ready.last() {
+            onset.good = Some(event.last);
+            let by_time = || scene.reader.records.revision_at(pod.stored.stamps.created);
+            onset.tested = Some(
+                scene
+                    .reader
+                    .creation(pod, event.last)
+                    .map_or_else(by_time, |it| it.event.last),
+            );
+            break;
+        }
+    }
+    onset
+}
+
+fn is_between_templates(object: &Decoded) -> bool {
+    let count = |field: &str| status::number(&object["status"][field]);
+    object.resource() == crate::resources::DEPLOYMENTS
+        && object["spec"]["paused"] != true
+        && count("updatedReplicas") < count("replicas")
+}
+
+/// Whether a ready pod's run was too short to count. `end` is the next moment with a symptom, or the present.
+fn is_between_crashes(scene: Scene, pod: &Decoded, (end, time): (u64, Time)) -> bool {
+    let restarts = pods::restarts(pod);
+    let needed_ms = if restarts > 0 {
+        RECOVERY_MS
+    } else {
+        FIRST_RUN_MS
+    };
+    if pods::started(pod).is_none_or(|start| time.since_ms(start) >= needed_ms) {
+        return false;
+    }
+    match scene
+        .earlier(end)
+        .get(pod.key())
+        .filter(|it| end < scene.at && !it.stored.is_terminating())
+    {
+        Some(later) => {
+            pods::restarts(&later) > restarts
+                || types::json::items(&later["status"]["containerStatuses"])
+                    .iter()
+                    .any(|it| it["state"]["running"].is_null())
+        }
+        None => restarts > 0,
+    }
+}
+
+/// Looks for the defect just before each edit of the objects concerned, newest first.
+fn of_defect(scene: Scene, object: &Decoded, defect: &Defect) -> Onset {
+    let mut keys = vec![object.key().clone()];
+    keys.extend(defect.target.clone());
+    let before = scene.earlier(
+        scene
+            .reader
+            .records
+            .revision_at(scene.time.plus_ms(-RECENT_MS))
+            .max(
+                scene
+                    .reader
+                    .creation(object, scene.at)
+                    .map_or(0, |it| it.event.last),
+            ),
+    );
+    for scene in [scene, before] {
+        let mut holders = vec![object.clone()];
+        holders.extend(defect.target.as_ref().and_then(|it| scene.get(it)));
+        for relation in [Relation::ServedBy, Relation::Selects] {
+            let next = holders
+                .iter()
+                .flat_map(|it| graph::needs(scene, it, defect.stage.alone()))
+                .filter(|it| it.relation == relation);
+            holders.extend(Vec::from_iter(next.filter_map(|it| {
+                keys.push(it.to.clone());
+                scene.get(&it.to)
+            })));
+        }
+        keys.extend(
+            holders
+                .iter()
+                .filter_map(|it| Some(health::reporter(scene, it)?.key().clone())),
+        );
+        if defect.is_doubtful {
+            keys.extend(
+                holders
+                    .iter()
+                    .flat_map(|it| graph::edges(scene, it, defect.stage.alone()))
+                    .map(|it| it.to),
+            );
+        }
+    }
+    keys.sort();
+    keys.dedup();
+    let edits = |key| {
+        scene
+            .reader
+            .changes(key, 0, scene.at)
+            .filter(|it| it.event.intent != eventstore::Intent::Status)
+            .take(MAX_STATES)
+    };
+    let events = std::collections::BTreeMap::from_iter(
+        keys.iter()
+            .flat_map(edits)
+            .map(|it| (it.event.last, it.event)),
+    );
+    let mut onset = Onset {
+        or_earlier: true,
+        ..Onset::default()
+    };
+    for event in events.into_values().rev().take(MAX_STATES) {
+        let then = scene.earlier(event.first - 1);
+        let Some(earlier) = then.get(object.key()) else {
+            return Onset {
+                first: Some(event),
+                or_earlier: !then.lacks(object.key()),
+                ..onset
+            };
+        };
+        if !defects::of(then, &earlier, crate::stage::Stage::ALL)
+            .iter()
+            .any(|it| it.is_like(defect))
+        {
+            let onset = Onset::at(event.clone());
+            // A controller's write follows the change that led to it.
+            return if event.actor.is_user() {
+                onset
+            } else {
+                Onset {
+                    tested: Some(before.at.min(then.at)),
+                    ..onset
+                }
+            };
+        }
+        onset.first = Some(event);
+    }
+    onset
+}
+
+/// The last period in which a healthy object was not, apart from its first start.
+pub fn last_outage(scene: Scene, object: &Decoded) -> Option<HealthSpan> {
+    let reporter = health::reporter(scene, object)?;
+    let (mut outage, mut later) = (None::<HealthSpan>, None);
+    for (version, object) in versions(scene, reporter.key()) {
+        let (from, to) = (point(&version.event), later.replace(point(&version.event)));
+        match (status::symptom(object.resource(), &object), &mut outage) {
+            (None, None) => {}
+            (None, Some(_)) => break,
+            (Some(_), _) if version.record.before == 0 => return None,
+            (Some((health, symptom)), found @ None) => {
+                *found = Some(HealthSpan {
+                    health,
+                    symptom,
+                    from,
+                    to,
+                })
+            }
+            (Some((health, symptom)), Some(span)) => {
+                span.from = from;
+                if health == Health::Down {
+                    (span.health, span.symptom) = (health, symptom);
+                }
+            }
+        }
+    }
+    outage
+}

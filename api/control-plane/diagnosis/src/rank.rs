@@ -1,0 +1,249 @@
+//! Orders the candidates of a path, and says what links each to the fault. The order is a heuristic, and makes no change a cause.
+
+use protocol::{ChangeType, FieldChange};
+
+use crate::candidates::{self, Candidate, Timing};
+use crate::fields;
+use crate::graph::Relation;
+use crate::scene::Scene;
+use crate::stage::Stage;
+use crate::walk::Hop;
+
+/// A shorter name or value is in a text by chance.
+const MIN_WORD_BYTES: usize = 3;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Finding {
+    Untried,
+    /// A sandbox has the fault without the change too.
+    Remains,
+    /// Without it, a sandbox does not have the fault of this hop.
+    Cures(usize),
+    /// Without it, this obstacle to a connection goes. Whether the program needs that connection is not known.
+    Reconnects(String),
+    /// The node's report names its value.
+    Reported,
+    /// It is the deletion that the fault consists of.
+    Deleted,
+}
+
+pub struct Lead {
+    pub candidate: Candidate,
+    /// The hop whose dependency it changed.
+    pub hop: usize,
+    /// It was in place while the next hop still worked.
+    pub is_bystander: bool,
+    /// It is the last change before the onset, and needed no restart to take effect.
+    is_last: bool,
+    pub finding: Finding,
+    pub caveats: Vec<String>,
+}
+
+/// The candidates of every hop with a fault. A change belongs to the deepest hop that it precedes.
+pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
+    let (mut leads, mut deeper) = (Vec::<Lead>::new(), None::<&Hop>);
+    for (at, hop) in path
+        .iter()
+        .enumerate()
+        .rev()
+        .filter(|(_, it)| it.fault.is_some())
+    {
+        let found = candidates::of(scene, hop);
+        let last = found
+            .iter()
+            .filter(|it| it.timing == Timing::Untested)
+            .map(|it| it.event.last)
+            .max();
+        let pod = hop.fault.as_ref().and_then(|it| it.pod.as_ref());
+        for candidate in found {
+            let revision = candidate.version.record.revision;
+            if leads
+                .iter()
+                .any(|it| it.candidate.version.record.revision == revision)
+            {
+                continue;
+            }
+            let is_last = Some(candidate.event.last) == last
+                && (candidate.is_own()
+                    || pod.is_none_or(|it| it.stored.stamps.created < candidate.event.time));
+            let is_bystander = deeper.is_some_and(|it| revision < it.onset.revision(scene));
+            leads.push(Lead {
+                candidate,
+                hop: at,
+                is_bystander,
+                is_last,
+                finding: Finding::Untried,
+                caveats: Vec::new(),
+            });
+        }
+        deeper = Some(hop);
+    }
+    sort(&mut leads, path, "");
+    leads
+}
+
+/// `log` is what the failing containers have written.
+pub fn sort(leads: &mut [Lead], path: &[Hop], log: &str) {
+    leads.sort_by_cached_key(|it| {
+        std::cmp::Reverse((
+            it.is_confirmed(),
+            it.score(path, log),
+            it.candidate.event.last,
+        ))
+    });
+}
+
+impl Lead {
+    pub fn is_confirmed(&self) -> bool {
+        !matches!(self.finding, Finding::Untried | Finding::Remains)
+    }
+
+    fn score(&self, path: &[Hop], log: &str) -> i32 {
+        let Candidate {
+            lines,
+            dependency,
+            change,
+            timing,
+            denial,
+            ..
+        } = &self.candidate;
+        let all = |test: fn(&FieldChange) -> bool| !lines.is_empty() && lines.iter().all(test);
+        let is_birth =
+            *change == ChangeType::Created && *self.candidate.key() == path[self.hop].key;
+        let points = [
+            (30, self.hop + 1 == path.len() && !is_birth),
+            (25, self.named(path, log).is_some() || denial.is_some()),
+            (20, *timing == Timing::Untested),
+            (15, dependency.is_refuser || self.fits(path)),
+            (
+                10,
+                *change == ChangeType::Deleted || lines.iter().any(|it| it.to.is_null()),
+            ),
+            (
+                8,
+                self.candidate.is_own() || dependency.relation == Some(Relation::MutatedBy),
+            ),
+            (6, self.is_last),
+            (-3, dependency.is_remote),
+            (
+                -5,
+                all(|it| it.from.is_null() && fields::name(it).is_some()),
+            ),
+            (-10, self.finding == Finding::Remains),
+            (
+                -15,
+                dependency.account.is_some() && denial.is_none() && !dependency.is_refuser,
+            ),
+            (-15, all(|it| it.path == "spec.replicas" && it.to != 0)),
+            (-20, self.is_bystander),
+        ];
+        points
+            .iter()
+            .filter(|(_, applies)| *applies)
+            .map(|(points, _)| points)
+            .sum()
+    }
+
+    /// A name or a value of the change that the report or the log has.
+    pub fn named(&self, path: &[Hop], log: &str) -> Option<&str> {
+        let reason = path[self.hop]
+            .fault
+            .as_ref()
+            .and_then(|it| it.reason.as_deref())
+            .unwrap_or_default();
+        let words = self
+            .candidate
+            .lines
+            .iter()
+            .flat_map(|it| [fields::name(it), it.to.as_str(), it.from.as_str()])
+            .flatten();
+        words
+            .filter(|it| it.len() >= MIN_WORD_BYTES)
+            .find(|it| has_word(reason, it) || has_word(log, it))
+    }
+
+    /// Whether it set what the report is about, such as the limit before an OOM kill.
+    fn fits(&self, path: &[Hop]) -> bool {
+        let field = path[self.hop]
+            .fault
+            .as_ref()
+            .and_then(|it| it.field.as_deref())
+            .filter(|_| !self.candidate.dependency.is_remote);
+        field.is_some_and(|field| {
+            self.candidate
+                .lines
+                .iter()
+                .any(|it| it.path.contains(field) || it.to.get(field).is_some())
+        })
+    }
+
+    pub fn evidence(&self, path: &[Hop], log: &str) -> String {
+        let (candidate, hop) = (&self.candidate, &path[self.hop]);
+        let stage = hop.fault.as_ref().map(|it| it.stage);
+        match &self.finding {
+            Finding::Cures(0) => return "without it, the fault goes away in a sandbox".to_owned(),
+            Finding::Cures(at) => {
+                return format!(
+                    "without it, the fault of {} goes away in a sandbox",
+                    path[*at].key
+                );
+            }
+            Finding::Reconnects(obstacle) => {
+                return format!("{obstacle}; without this change, that goes away in a sandbox");
+            }
+            Finding::Reported if stage == Some(Stage::Image) => {
+                return "it set the image that the node cannot get".to_owned();
+            }
+            Finding::Reported => {
+                return "it set the port at which the node's probe fails".to_owned();
+            }
+            Finding::Deleted => return format!("it deleted {}", hop.key),
+            Finding::Untried | Finding::Remains => {}
+        }
+        let link = match (
+            &candidate.denial,
+            self.named(path, log),
+            candidate.dependency.relation,
+        ) {
+            (Some(denial), ..) => {
+                format!("since then the API answers the service account with {denial}")
+            }
+            (_, Some(word), _) => format!("the report or the log names {word:?}"),
+            _ if candidate.dependency.is_refuser => "the refusal comes from this object".to_owned(),
+            _ if self.fits(path) => {
+                "it set the limit or the probe that the report is about".to_owned()
+            }
+            (.., Some(Relation::MutatedBy)) => "it configured what has mutated the pods".to_owned(),
+            (.., Some(Relation::PreemptedBy)) => "its pods have preempted one of these".to_owned(),
+            _ if candidate.timing == Timing::Tested => {
+                "it came shortly before, but the object worked for a time afterwards".to_owned()
+            }
+            _ if candidate.is_own() && stage == Some(Stage::Scheduling) => {
+                "it changed what the pod needs of a node".to_owned()
+            }
+            _ if hop.onset.tested.is_none() => {
+                "it came before the symptom, and no earlier good state is known".to_owned()
+            }
+            _ => "it differs between the last good state and the start of the symptom".to_owned(),
+        };
+        if self.finding == Finding::Remains {
+            link + "; in a sandbox, undoing it alone is not enough"
+        } else {
+            link
+        }
+    }
+}
+
+/// Whether `word` is in `text`, and not as a part of a longer name.
+pub fn has_word(text: &str, word: &str) -> bool {
+    let continues = |c: char| c.is_alphanumeric() || "-_".contains(c);
+    text.match_indices(word).any(|(at, _)| {
+        let after = &text[at + word.len()..];
+        let is_inside = (word.starts_with(continues) && text[..at].ends_with(continues))
+            || after
+                .strip_prefix('.')
+                .unwrap_or(after)
+                .starts_with(continues);
+        !is_inside
+    })
+}

@@ -1,0 +1,197 @@
+//! Reads history for one answer, and notes what it could not see. A read that fails gives nothing, and fails the answer at its end.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use eventstore::{Key, Object};
+use protocol::{Unseen, UnseenReason};
+use restore_rules::{Read, Version};
+use types::error::StatusError;
+
+use crate::object::Decoded;
+use crate::records::Records;
+
+/// Of one object in one search.
+const MAX_CHANGES: usize = 2_000;
+/// The cache starts again at this size of the stored objects.
+const MAX_CACHED_BYTES: usize = 16 << 20;
+const MAX_UNSEEN: usize = 20;
+
+pub struct Reader<'a> {
+    pub(crate) records: &'a dyn Records,
+    unseen: RefCell<BTreeSet<(String, String)>>,
+    failure: RefCell<Option<StatusError>>,
+    cache: RefCell<Cache>,
+}
+
+#[derive(Default)]
+struct Cache {
+    objects: BTreeMap<u64, Decoded>,
+    lists: BTreeMap<(Key, u64), Vec<Arc<Object>>>,
+    bytes: usize,
+}
+
+impl Cache {
+    fn charge(&mut self, bytes: usize) {
+        if self.bytes > MAX_CACHED_BYTES {
+            *self = Self::default();
+        }
+        self.bytes += bytes;
+    }
+}
+
+impl<'a> Reader<'a> {
+    pub fn new(records: &'a dyn Records) -> Self {
+        Self {
+            records,
+            unseen: RefCell::default(),
+            failure: RefCell::default(),
+            cache: RefCell::default(),
+        }
+    }
+
+    /// What was left out since the last call.
+    pub fn take_unseen(&self) -> Read<Vec<Unseen>> {
+        let unseen = self.unseen.take().into_iter().map(|(reason, what)| Unseen {
+            reason: reason.as_str().into(),
+            what,
+        });
+        self.failure
+            .take()
+            .map_or_else(|| Ok(unseen.collect()), Err)
+    }
+
+    pub(crate) fn miss(&self, reason: &UnseenReason, what: impl Into<String>) {
+        let mut unseen = self.unseen.borrow_mut();
+        let what = if unseen.len() < MAX_UNSEEN {
+            what.into()
+        } else {
+            "other objects".to_owned()
+        };
+        unseen.insert((reason.to_string(), what));
+    }
+
+    pub(crate) fn has_time(&self) -> bool {
+        let is_late = self.records.is_out_of_time();
+        if is_late {
+            self.miss(&UnseenReason::Limit, "what was left when the time ran out");
+        }
+        !is_late
+    }
+
+    pub(crate) fn sees(&self, key: &Key, at: u64) -> bool {
+        let sees = self.records.sees(key, at);
+        if !sees {
+            self.miss(&UnseenReason::Rights, &*key.resource);
+        }
+        sees
+    }
+
+    pub(crate) fn retained<T>(&self, key: &Key, read: Read<T>) -> Option<T> {
+        match read {
+            Ok(value) => return Some(value),
+            Err(error) if error.code == 410 => self.miss_pruned(key),
+            Err(error) if error.code == 413 => {
+                self.miss(&UnseenReason::Limit, format!("more {}", key.resource))
+            }
+            Err(error) => *self.failure.borrow_mut() = Some(error),
+        }
+        None
+    }
+
+    pub(crate) fn miss_pruned(&self, key: &Key) {
+        self.miss(
+            &UnseenReason::Pruned,
+            format!(
+                "changes before revision {}",
+                self.records.horizon(&key.resource)
+            ),
+        );
+    }
+
+    pub(crate) fn decode(&self, stored: Arc<Object>) -> Decoded {
+        let mut cache = self.cache.borrow_mut();
+        // Sandboxes give one revision to different objects.
+        let is_same = |it: &&Decoded| Arc::ptr_eq(&it.stored, &stored) || it.stored == stored;
+        if let Some(known) = cache.objects.get(&stored.revision()).filter(is_same) {
+            return known.clone();
+        }
+        cache.charge(stored.bytes.len());
+        let decoded = Decoded::new(stored);
+        cache
+            .objects
+            .insert(decoded.stored.revision(), decoded.clone());
+        decoded
+    }
+
+    pub(crate) fn past_list(&self, prefix: &Key, at: u64, limit: usize) -> Vec<Arc<Object>> {
+        let (mut cache, place) = (self.cache.borrow_mut(), (prefix.clone(), at));
+        if let Some(known) = cache.lists.get(&place) {
+            return known.clone();
+        }
+        let Some(listed) = self.retained(prefix, self.records.list(prefix, at, limit)) else {
+            return Vec::new();
+        };
+        cache.charge(listed.iter().map(|it| it.bytes.len()).sum());
+        cache.lists.insert(place, listed.clone());
+        listed
+    }
+
+    /// The changes of a key above the revision `after` and up to `to`, newest first.
+    pub(crate) fn changes<'s>(
+        &'s self,
+        key: &'s Key,
+        after: u64,
+        mut to: u64,
+    ) -> impl Iterator<Item = Version> + 's {
+        let from = (after + 1).max(self.records.horizon(&key.resource));
+        let (mut batch, mut count) = (VecDeque::new(), 0);
+        let sees = move |at| key.hidden() || self.sees(key, at);
+        std::iter::from_fn(move || {
+            if batch.is_empty() && from <= to && sees(to) && self.has_time() {
+                for event in self
+                    .retained(key, self.records.events(key, from..=to))?
+                    .into_iter()
+                    .map(Arc::new)
+                {
+                    let records = event
+                        .happened
+                        .changes()
+                        .iter()
+                        .rev()
+                        .filter(|it| it.key == *key);
+                    batch.extend(records.map(|it| Version {
+                        event: event.clone(),
+                        record: it.clone(),
+                    }));
+                    to = event.first - 1;
+                }
+            }
+            count += 1;
+            if count > MAX_CHANGES {
+                self.miss(&UnseenReason::Limit, format!("earlier changes of {key}"));
+                return None;
+            }
+            batch.pop_front().filter(|it| sees(it.record.revision))
+        })
+    }
+
+    pub(crate) fn creation(&self, object: &Decoded, at: u64) -> Option<Version> {
+        self.changes(object.key(), 0, at)
+            .find(|it| it.record.before == 0)
+    }
+
+    /// The start of the deletion of an object that is terminating or gone.
+    pub(crate) fn deletion(&self, key: &Key, at: u64) -> Option<Version> {
+        self.changes(key, 0, at)
+            .take_while(|it| !it.is_alive())
+            .last()
+    }
+
+    /// The object as a change left it.
+    pub(crate) fn after(&self, version: &Version) -> Option<Decoded> {
+        let change = self.retained(&version.record.key, self.records.change(&version.record))?;
+        change.after.map(Decoded::new)
+    }
+}

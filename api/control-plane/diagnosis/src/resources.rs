@@ -1,0 +1,47 @@
+//! The names of the resources that the rules know.
+
+pub use types::pod::references::{CLAIMS, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS};
+
+pub const PODS: &str = "pods";
+pub const NODES: &str = "nodes";
+pub const NAMESPACES: &str = "namespaces";
+pub const SERVICES: &str = "services";
+/// They stand for the health of the Service of the same name.
+pub const ENDPOINTS: &str = "endpoints";
+pub const VOLUMES: &str = "persistentvolumes";
+pub const STORAGE_CLASSES: &str = "storage.k8s.io/storageclasses";
+pub const DEPLOYMENTS: &str = "apps/deployments";
+pub const REPLICA_SETS: &str = "apps/replicasets";
+pub const DAEMON_SETS: &str = "apps/daemonsets";
+pub const STATEFUL_SETS: &str = "apps/statefulsets";
+pub const JOBS: &str = "batch/jobs";
+pub const CRON_JOBS: &str = "batch/cronjobs";
+pub const AUTOSCALERS: &str = "autoscaling/horizontalpodautoscalers";
+pub const BUDGETS: &str = "policy/poddisruptionbudgets";
+pub const INGRESSES: &str = "networking.k8s.io/ingresses";
+pub const NETWORK_POLICIES: &str = "networking.k8s.io/networkpolicies";
+pub const API_SERVICES: &str = "apiregistration.k8s.io/apiservices";
+pub const ROLE_BINDINGS: &str = "rbac.authorization.k8s.io/rolebindings";
+pub const CLUSTER_ROLE_BINDINGS: &str = "rbac.authorization.k8s.io/clusterrolebindings";
+pub const MUTATING_WEBHOOKS: &str = "admissionregistration.k8s.io/mutatingwebhookconfigurations";
+pub const VALIDATING_WEBHOOKS: &str =
+    "admissionregistration.k8s.io/validatingwebhookconfigurations";
+pub const WEBHOOKS: [&str; 2] = [MUTATING_WEBHOOKS, VALIDATING_WEBHOOKS];
+pub const WORKLOADS: [&str; 7] = [
+    DAEMON_SETS,
+    DEPLOYMENTS,
+    REPLICA_SETS,
+    STATEFUL_SETS,
+    CRON_JOBS,
+    JOBS,
+    "replicationcontrollers",
+];
+
+/// A workload or a pod.
+pub fn has_pod_spec(resource: &str) -> bool {
+    resource == PODS || WORKLOADS.contains(&resource)
+}
+
+pub fn cluster_dns() -> eventstore::Key {
+    eventstore::Key::new(SERVICES, "kube-system", "kube-dns")
+}

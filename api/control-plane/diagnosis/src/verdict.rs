@@ -1,0 +1,260 @@
+//! Tests candidates. A change is a cause only if a sandbox shows the fault with it and not without it, or if the node's report names the
+//! value that it set.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use eventstore::Key;
+use protocol::{ChangeType, UnseenReason};
+use restore_rules::desired::with_body;
+use serde_json::Value;
+
+use crate::candidates::{Candidate, Timing};
+use crate::health::{Defect, Fault, Source, defects};
+use crate::object::{containers, template};
+use crate::rank::{Finding, Lead, has_word};
+use crate::records::{Replacement, Sandbox};
+use crate::resources::{SECRETS, has_pod_spec};
+use crate::scene::Scene;
+use crate::stage::Stage;
+use crate::trial;
+use crate::walk::Hop;
+
+/// Before the onset, and again after it.
+const MAX_TRIALS: usize = 12;
+
+/// Gives a copy of the diagnosed moment, if one can be had.
+pub type Sandboxes<'a> = &'a dyn Fn() -> Option<Box<dyn Sandbox>>;
+
+struct Trials<'a> {
+    scene: Scene<'a>,
+    path: &'a [Hop],
+    sandboxes: Sandboxes<'a>,
+    /// By hop: what a sandbox shows without any inversion.
+    baselines: BTreeMap<usize, Option<Vec<Defect>>>,
+}
+
+/// `leads` has the likeliest first. Later changes are tried only if no earlier one can be responsible, as when two outages overlap.
+pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes) {
+    let mut trials = Trials {
+        scene,
+        path,
+        sandboxes,
+        baselines: BTreeMap::new(),
+    };
+    for timing in [Timing::Untested, Timing::Tested, Timing::Later] {
+        let open = Vec::from_iter(
+            (0..leads.len())
+                .filter(|at| leads[*at].candidate.timing == timing && !leads[*at].is_bystander),
+        );
+        for (count, at) in open.iter().copied().enumerate() {
+            let (lead, event) = (&leads[at], leads[at].candidate.event.last);
+            let rivals = Vec::from_iter(
+                open.iter()
+                    .filter(|at| leads[**at].hop == lead.hop)
+                    .map(|at| &leads[*at].candidate)
+                    .filter(|it| it.event.last != event && !it.is_restart()),
+            );
+            let together = Vec::from_iter(
+                leads
+                    .iter()
+                    .map(|it| &it.candidate)
+                    .filter(|it| it.event.last == event),
+            );
+            let finding = match timing != Timing::Tested
+                && is_reported(&path[lead.hop], &lead.candidate, &rivals)
+            {
+                true => Finding::Reported,
+                false => trials
+                    .invert(lead, &together, count < MAX_TRIALS)
+                    .unwrap_or(Finding::Untried),
+            };
+            leads[at].finding = finding;
+        }
+        let is_open = |it: &Lead| {
+            it.candidate.timing == Timing::Untested
+                && it.finding == Finding::Untried
+                && !it.is_bystander
+                && !it.candidate.is_restart()
+                && it.candidate.change != ChangeType::Created
+        };
+        if leads.iter().any(|it| it.is_confirmed() || is_open(it)) {
+            return;
+        }
+    }
+}
+
+impl Trials<'_> {
+    /// None if a sandbox cannot tell.
+    fn invert(
+        &mut self,
+        lead: &Lead,
+        together: &[&Candidate],
+        is_allowed: bool,
+    ) -> Option<Finding> {
+        let (scene, candidate) = (self.scene, &lead.candidate);
+        // Whether an object comes or goes is judged by what depends on it.
+        let is_whole =
+            candidate.change != ChangeType::Updated && *candidate.key() == self.path[lead.hop].key;
+        let at = match is_whole {
+            // The inverse of a cascade has more objects than a path shows.
+            true if lead.hop == 0
+                || candidate.event.last != candidate.version.event.last
+                || self.path[lead.hop].is_inferred =>
+            {
+                return (candidate.change == ChangeType::Deleted
+                    && self.path[lead.hop].is_deleted()
+                    && lead.hop + 1 == self.path.len())
+                .then_some(Finding::Deleted);
+            }
+            true => lead.hop - 1,
+            false => lead.hop,
+        };
+        let (fault, object) = self.path[at]
+            .fault
+            .as_ref()
+            .zip(self.path[at].object.as_ref())?;
+        let subject = if has_pod_spec(object.resource()) {
+            scene.top(object)
+        } else {
+            object.clone()
+        };
+        if !self.baselines.contains_key(&at) {
+            let needs_controllers = matches!(
+                fault.stage,
+                Stage::Admission | Stage::Scheduling | Stage::Status
+            );
+            let can_show = needs_controllers
+                || defects::of(scene, &subject, fault.stage.alone())
+                    .iter()
+                    .any(|it| is_about(fault, it));
+            self.baselines
+                .insert(at, can_show.then(|| self.run(&[], subject.key())).flatten());
+        }
+        let before = self.baselines[&at]
+            .as_ref()
+            .filter(|all| all.iter().any(|it| is_about(fault, it)))?;
+        if !is_allowed {
+            scene
+                .reader
+                .miss(&UnseenReason::Limit, "trials of the less likely changes");
+            return None;
+        }
+        let inverse: BTreeMap<_, _> = together
+            .iter()
+            .map(|it| inverse(scene, it))
+            .collect::<Option<_>>()?;
+        let after = self.run(&Vec::from_iter(inverse), subject.key())?;
+        // A new fault at an earlier stage would only hide this one.
+        let remains = after.iter().any(|it| {
+            is_about(fault, it)
+                || (it.stage <= fault.stage && !before.iter().any(|known| known.is_like(it)))
+        });
+        match (remains, fault.stage) {
+            (true, Stage::Runtime) => None,
+            (true, _) => Some(Finding::Remains),
+            (false, Stage::Runtime) => before
+                .iter()
+                .find(|it| is_about(fault, it))
+                .map(|it| Finding::Reconnects(it.text.clone())),
+            (false, _) => Some(Finding::Cures(at)),
+        }
+    }
+
+    fn run(&self, inverse: &[Replacement], subject: &Key) -> Option<Vec<Defect>> {
+        let finished = (self.sandboxes)().and_then(|mut sandbox| {
+            (sandbox.advance(inverse, &[])
+                && trial::replace_pods(self.scene, &mut *sandbox, std::slice::from_ref(subject)))
+            .then_some(sandbox)
+        });
+        if finished.is_none() {
+            self.scene
+                .reader
+                .miss(&UnseenReason::Limit, "a trial in a sandbox");
+        }
+        trial::defects(self.scene, &*finished?, subject)
+    }
+}
+
+fn is_about(fault: &Fault, defect: &Defect) -> bool {
+    match (&fault.source, fault.stage) {
+        (Source::Defect(known), _) => known.is_like(defect),
+        (_, Stage::Runtime) => defect.stage == Stage::Connection,
+        (_, stage) => {
+            defect.stage == stage
+                && !defect.is_doubtful
+                && (fault.refused_by.is_none() || fault.refused_by == defect.target)
+        }
+    }
+}
+
+fn inverse(scene: Scene, candidate: &Candidate) -> Option<Replacement> {
+    let (key, objects) = (candidate.key(), &candidate.objects);
+    let object = match &candidate.change {
+        ChangeType::Created => None,
+        // Its values are sealed together, so only its last change can be taken out alone.
+        ChangeType::Updated if key.resource == SECRETS => (scene.get(key)?.stored.revision()
+            == objects.revision)
+            .then(|| objects.before.clone())?,
+        ChangeType::Updated => {
+            let (now, kind) = (
+                scene.get(key)?.stored,
+                scene.reader.records.catalog().by_resource(&key.resource)?,
+            );
+            let mut value = now.to_value();
+            restore_rules::revert::replay(
+                kind,
+                &objects.after.as_ref()?.to_value(),
+                &objects.before.as_ref()?.to_value(),
+                &mut value,
+            );
+            if let Some(generation) = value["metadata"]["generation"].as_i64() {
+                value["metadata"]["generation"] = generation.saturating_add(1).into();
+            }
+            Some(Arc::new(with_body(&now, &value).ok()?))
+        }
+        _ => objects.before.clone(),
+    };
+    Some((key.clone(), object))
+}
+
+/// Whether the node names an image that it cannot get, or the port of a failing probe, and this change set that value. The node
+/// would say the same after a rival change of the credentials or of the program.
+fn is_reported(hop: &Hop, candidate: &Candidate, rivals: &[&Candidate]) -> bool {
+    let Some(Fault {
+        stage,
+        reason: Some(reason),
+        field,
+        ..
+    }) = hop.fault.as_ref().filter(|_| candidate.is_own())
+    else {
+        return false;
+    };
+    let sets_image = |it: &&Candidate| {
+        it.is_own()
+            && it.lines.iter().all(|line| {
+                !line.path.contains("imagePull") && !line.path.contains("serviceAccount")
+            })
+    };
+    let value_of = |container: &Value| match (stage, field) {
+        (Stage::Image, _) if rivals.iter().all(sets_image) => {
+            container["image"].as_str().map(str::to_owned)
+        }
+        (Stage::Runtime, Some(probe))
+            if rivals.is_empty() && candidate.change == ChangeType::Updated =>
+        {
+            ["httpGet", "tcpSocket", "grpc"]
+                .iter()
+                .find_map(|it| container[probe][it]["port"].as_i64())
+                .map(|port| format!(":{port}"))
+        }
+        _ => None,
+    };
+    let [before, after] = [&candidate.objects.before, &candidate.objects.after].map(|side| {
+        let object = side.as_ref().map(|it| it.to_value()).unwrap_or_default();
+        Vec::from_iter(containers(template(&object)).filter_map(value_of))
+    });
+    after
+        .iter()
+        .any(|it| !before.contains(it) && has_word(reason, it))
+}

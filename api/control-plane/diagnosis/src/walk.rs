@@ -1,0 +1,292 @@
+//! Follows a fault along the graph to the dependency that failed first.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use eventstore::Key;
+use protocol::{Health, UnseenReason};
+
+use crate::graph::{self, Edge, Relation, Spread};
+use crate::health::{self, Fault, Source, defects};
+use crate::object::Decoded;
+use crate::onset::Onset;
+use crate::resources::{CLAIMS, NODES, has_pod_spec};
+use crate::scene::Scene;
+use crate::stage::{Stage, Stages};
+
+/// The objects that one walk visits.
+pub const MAX_OBJECTS: usize = 300;
+const MAX_HOPS: usize = 24;
+/// Probes can report a dependency's failure this much later than its client's.
+const LAG_MS: i64 = 60_000;
+/// A doubtful defect counts for this long.
+const DOUBT_MS: i64 = 86_400_000;
+
+/// One object on a path.
+#[derive(Clone)]
+pub struct Hop {
+    pub key: Key,
+    /// None if it is gone.
+    pub object: Option<Decoded>,
+    pub fault: Option<Fault>,
+    pub onset: Onset,
+    /// From the hop before.
+    pub relation: Option<Relation>,
+    pub is_inferred: bool,
+}
+
+impl Hop {
+    pub fn of(scene: Scene, key: &Key) -> Self {
+        let object = scene.get(key);
+        let deleted = |text: &str| {
+            Some((
+                Fault::new((Health::Down, text.to_owned()), Source::Deletion),
+                Onset::at(scene.reader.deletion(key, scene.at)?.event),
+            ))
+        };
+        let found = match &object {
+            None if scene.lacks(key) => deleted("it was deleted"),
+            None => None,
+            Some(claim) if key.resource == CLAIMS && claim.stored.is_terminating() => {
+                deleted("it is being deleted")
+            }
+            Some(object) => examine(scene, object),
+        };
+        let (fault, onset) = found.unzip();
+        Self {
+            key: key.clone(),
+            object,
+            fault,
+            onset: onset.unwrap_or_default(),
+            relation: None,
+            is_inferred: false,
+        }
+    }
+
+    /// A workload whose pods report nothing may fail anywhere.
+    pub fn stages(&self) -> Stages {
+        match &self.fault {
+            Some(fault) if fault.stage == Stage::Status && has_pod_spec(&self.key.resource) => {
+                Stage::ALL
+            }
+            Some(fault) => fault.stage.alone(),
+            None => &[Stage::Runtime, Stage::Status],
+        }
+    }
+
+    pub fn is_down(&self) -> bool {
+        self.fault
+            .as_ref()
+            .is_some_and(|it| it.health == Health::Down)
+    }
+
+    pub fn is_deleted(&self) -> bool {
+        self.fault
+            .as_ref()
+            .is_some_and(|it| it.source == Source::Deletion)
+    }
+}
+
+fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
+    if let Some(mut fault) = health::reported(scene, object) {
+        if fault.stage == Stage::Status
+            && let Some(defect) = defects::of(scene, object, Stage::ALL)
+                .into_iter()
+                .find(|it| !it.is_doubtful)
+        {
+            fault.reason =
+                Some(fault.reason.map(|it| it + "; ").unwrap_or_default() + &defect.text);
+        }
+        let onset = Onset::of(scene, object, &fault);
+        return Some((fault, onset));
+    }
+    defects::of(scene, object, Stage::ALL)
+        .into_iter()
+        .find_map(|defect| {
+            let health = if has_pod_spec(object.resource()) || object.resource() == NODES {
+                Health::Degraded
+            } else {
+                Health::Down
+            };
+            let fault = Fault {
+                stage: defect.stage,
+                ..Fault::new(
+                    (health, defect.text.clone()),
+                    Source::Defect(defect.clone()),
+                )
+            };
+            let onset = Onset::of(scene, object, &fault);
+            let is_new = onset.good.is_some() && scene.time.since_ms(onset.time(scene)) < DOUBT_MS;
+            (is_new || !defect.is_doubtful).then_some((fault, onset))
+        })
+}
+
+/// Remembers each object's health, for many walks in one scene.
+pub struct Walker<'a> {
+    scene: Scene<'a>,
+    known: BTreeMap<Key, Hop>,
+    visited: BTreeSet<Key>,
+}
+
+impl<'a> Walker<'a> {
+    pub fn new(scene: Scene<'a>) -> Self {
+        Self {
+            scene,
+            known: BTreeMap::new(),
+            visited: BTreeSet::new(),
+        }
+    }
+
+    pub fn hop(&mut self, key: &Key) -> Hop {
+        if self.known.len() > MAX_OBJECTS {
+            self.known.clear();
+        }
+        self.known
+            .entry(key.clone())
+            .or_insert_with(|| Hop::of(self.scene, key))
+            .clone()
+    }
+
+    /// From `start` to the root.
+    pub fn path(&mut self, start: Hop) -> Vec<Hop> {
+        self.visited = [start.key.clone()].into();
+        let rest = self.beyond(&start, &start, 1);
+        [start].into_iter().chain(rest).collect()
+    }
+
+    /// `victim` is the last hop with a fault, which the rest must explain.
+    fn beyond(&mut self, from: &Hop, victim: &Hop, depth: usize) -> Vec<Hop> {
+        let (scene, mut paths) = (self.scene, Vec::new());
+        for (edge, spread) in leads(scene, from) {
+            if self.visited.len() >= MAX_OBJECTS || depth >= MAX_HOPS || !scene.reader.has_time() {
+                scene
+                    .reader
+                    .miss(&UnseenReason::Limit, "more distant dependencies");
+                break;
+            }
+            if !self.visited.insert(edge.to.clone()) {
+                continue;
+            }
+            let is_inferred = spread == Spread::Inferred || from.fault.is_none();
+            let mut next = Hop {
+                relation: Some(edge.relation),
+                is_inferred,
+                ..self.hop(&edge.to)
+            };
+            let is_reported = next
+                .fault
+                .as_ref()
+                .is_some_and(|it| it.source == Source::Status);
+            let is_enough = next.is_down()
+                || (!is_inferred
+                    && !from.is_down()
+                    && is_reported
+                    && edge.relation == Relation::Selects);
+            if !is_enough
+                || next
+                    .object
+                    .as_ref()
+                    .is_some_and(|it| health::is_idle(scene, it))
+            {
+                (next.fault, next.onset) = (
+                    None,
+                    Onset {
+                        good: victim.onset.good,
+                        ..Onset::default()
+                    },
+                );
+                // A Service's own fault is not explained by what its healthy pods call.
+                if edge.relation == Relation::Selects && from.fault.is_some()
+                    || edge.relation == Relation::Scales
+                {
+                    continue;
+                }
+            }
+            let rest = self.beyond(
+                &next,
+                if next.fault.is_some() { &next } else { victim },
+                depth + 1,
+            );
+            let path = Vec::from_iter([next].into_iter().chain(rest));
+            let fits = match path[0].fault {
+                None => path.len() > 1,
+                Some(_) => !is_inferred || is_in_time(scene, victim, &path),
+            };
+            paths.extend(fits.then_some(path));
+        }
+        let order = |path: &Vec<Hop>| {
+            (
+                path[0].is_inferred || path[0].fault.is_none(),
+                path.iter().map(|it| it.onset.revision(scene)).min(),
+            )
+        };
+        paths.into_iter().min_by_key(order).unwrap_or_default()
+    }
+}
+
+/// The edges along which a fault can have come: the present ones, and former ones whose targets are gone.
+fn leads(scene: Scene, hop: &Hop) -> Vec<(Edge, Spread)> {
+    let Some(object) = hop
+        .object
+        .as_ref()
+        .filter(|it| !hop.is_deleted() || graph::is_custom(scene, it.resource()))
+    else {
+        return Vec::new();
+    };
+    let (stages, fault) = (hop.stages(), hop.fault.as_ref());
+    let mut edges = graph::edges(scene, object, stages);
+    if let Some(good) = hop.onset.good {
+        edges.extend(
+            graph::edges(scene.earlier(good), object, stages)
+                .into_iter()
+                .filter(|it| it.spread(stages) != Spread::Never && scene.lacks(&it.to)),
+        );
+    }
+    let only = fault.and_then(|it| match &it.source {
+        Source::Defect(defect) => defect.target.as_ref(),
+        _ => it.refused_by.as_ref(),
+    });
+    edges.retain(|it| only.is_none_or(|only| *only == it.to));
+    let spread = |edge: &Edge| {
+        if only.is_some() && edge.relation == Relation::AdmittedBy {
+            Spread::Certain
+        } else {
+            edge.spread(stages)
+        }
+    };
+    edges
+        .into_iter()
+        .map(|it| {
+            let spread = spread(&it);
+            (it, spread)
+        })
+        .filter(|(_, spread)| *spread != Spread::Never)
+        .collect()
+}
+
+/// A dependency explains nothing if its client has started and worked without it, or failed well before it.
+fn is_in_time(scene: Scene, victim: &Hop, path: &[Hop]) -> bool {
+    let Some(fault) = &victim.fault else {
+        return true;
+    };
+    let began = path
+        .iter()
+        .map(|it| &it.onset)
+        .min_by_key(|it| it.revision(scene))
+        .unwrap_or(&victim.onset);
+    let was_needed =
+        has_pod_spec(&victim.key.resource) || path[0].relation == Some(Relation::Calls);
+    let is_old = was_needed
+        && fault.stage != Stage::Start
+        && victim
+            .onset
+            .tested
+            .is_some_and(|it| path[0].onset.revision(scene) < it);
+    let had_worked = fault
+        .pod
+        .as_ref()
+        .zip(victim.onset.good)
+        .is_none_or(|(pod, good)| scene.earlier(good).get(pod.key()).is_some());
+    !is_old
+        && (began.revision(scene) <= victim.onset.revision(scene)
+            || (had_worked && began.time(scene).since_ms(victim.onset.time(scene)) <= LAG_MS))
+}

@@ -1,0 +1,221 @@
+//! The tools, as a table of commands and the only flags that a caller can give them.
+
+use anyhow::{Context, Result, bail, ensure};
+use rmcp::model::{self, JsonObject, ToolAnnotations};
+use serde_json::{Value, json};
+
+pub struct Tool {
+    pub name: &'static str,
+    description: &'static str,
+    /// With its fixed flags.
+    command: &'static [&'static str],
+    parameters: &'static [Parameter],
+    required: &'static [&'static str],
+}
+
+/// Its name, its JSON type, how it is passed, and its description.
+struct Parameter(&'static str, &'static str, Passed, &'static str);
+
+enum Passed {
+    Flag,
+    Argument,
+    Input,
+}
+
+pub struct Invocation {
+    pub command: &'static str,
+    pub arguments: Vec<String>,
+    pub input: String,
+}
+
+const fn text(name: &'static str, description: &'static str) -> Parameter {
+    Parameter(name, "string", Passed::Flag, description)
+}
+
+const OBJECT: Parameter = Parameter(
+    "object",
+    "string",
+    Passed::Argument,
+    "An object such as deployment/web",
+);
+const KIND_OR_OBJECT: Parameter = Parameter(
+    "object",
+    "string",
+    Passed::Argument,
+    "A kind such as pods, or an object such as deployment/web",
+);
+const NAMESPACE: Parameter = text("namespace", "The default is the kubeconfig's");
+const ALL: Parameter = Parameter(
+    "all_namespaces",
+    "boolean",
+    Passed::Flag,
+    "The whole cluster",
+);
+const AT: Parameter = text(
+    "at",
+    "A revision, an RFC 3339 time, or an age such as 10m. The default is now",
+);
+const SINCE: Parameter = text("since", "The first revision or time, or an age such as 10m");
+const UNTIL: Parameter = text("until", "The last revision or time");
+const USER: Parameter = text("user", "Only this user's changes");
+
+pub const TOOLS: &[Tool] = &[
+    Tool {
+        name: "why",
+        description: "Follows a fault to what failed first, and names the change behind it. Without an object, it starts from all that is unhealthy.",
+        command: &["why"],
+        parameters: &[OBJECT, NAMESPACE, ALL, AT],
+        required: &[],
+    },
+    Tool {
+        name: "history",
+        description: "Lists who changed what, and when.",
+        command: &["history", "--wide"],
+        parameters: &[
+            KIND_OR_OBJECT,
+            NAMESPACE,
+            ALL,
+            SINCE,
+            UNTIL,
+            USER,
+            text("field", "Only changes of this field, such as spec.replicas"),
+            Parameter(
+                "limit",
+                "integer",
+                Passed::Flag,
+                "Only this many of the newest changes",
+            ),
+        ],
+        required: &[],
+    },
+    Tool {
+        name: "diff",
+        description: "Shows how objects differ between two moments.",
+        command: &["diff"],
+        parameters: &[
+            KIND_OR_OBJECT,
+            NAMESPACE,
+            ALL,
+            text("from", "The earlier revision, time or age"),
+            text("to", "The later one. The default is now"),
+        ],
+        required: &["from"],
+    },
+    Tool {
+        name: "blame",
+        description: "Shows who set each field of an object.",
+        command: &["blame"],
+        parameters: &[OBJECT, NAMESPACE, AT],
+        required: &["object"],
+    },
+    Tool {
+        name: "get",
+        description: "Shows objects as they are, or as they were at a past moment.",
+        command: &["get", "--output=json"],
+        parameters: &[
+            KIND_OR_OBJECT,
+            NAMESPACE,
+            ALL,
+            AT,
+            text("selector", "Only objects with these labels"),
+        ],
+        required: &["object"],
+    },
+    Tool {
+        name: "plan",
+        description: "Shows what a change would do, by making it in a copy of the cluster.",
+        command: &["plan"],
+        parameters: &[
+            Parameter(
+                "manifests",
+                "string",
+                Passed::Input,
+                "YAML or JSON to apply",
+            ),
+            text("delete", "An object to delete, such as service/web"),
+            text("drain", "A node to drain"),
+            NAMESPACE,
+            AT,
+        ],
+        required: &[],
+    },
+    Tool {
+        name: "undo_dry_run",
+        description: "Shows what the undo of one revision, or of the changes since a moment, would do.",
+        command: &["undo", "--dry-run"],
+        parameters: &[
+            Parameter(
+                "revision",
+                "integer",
+                Passed::Argument,
+                "The change to undo",
+            ),
+            SINCE,
+            UNTIL,
+            USER,
+            NAMESPACE,
+        ],
+        required: &[],
+    },
+];
+
+impl Tool {
+    pub fn describe(&self) -> model::Tool {
+        let properties = self
+            .parameters
+            .iter()
+            .map(|Parameter(name, kind, _, description)| {
+                (*name, json!({"type": kind, "description": description}))
+            });
+        let schema = json!({"type": "object", "properties": Value::from_iter(properties), "required": self.required, "additionalProperties": false});
+        model::Tool::new(self.name, self.description, model::object(schema))
+            .annotate(ToolAnnotations::new().read_only(true))
+    }
+
+    /// A value is attached to its flag or follows `--`, so that none can be read as another flag.
+    pub fn invocation(&self, given: &JsonObject) -> Result<Invocation> {
+        let mut arguments = Vec::from_iter(self.command[1..].iter().map(ToString::to_string));
+        let (mut last, mut input) = (vec!["--".to_owned()], String::new());
+        for (name, value) in given.iter().filter(|(_, value)| !value.is_null()) {
+            let Parameter(_, kind, passed, _) = self
+                .parameters
+                .iter()
+                .find(|it| it.0 == name)
+                .with_context(|| format!("{} has no parameter {name:?}", self.name))?;
+            let flag = format!("--{}", name.replace('_', "-"));
+            let value = match (value, *kind) {
+                (Value::Bool(is_set), "boolean") => {
+                    arguments.extend(is_set.then_some(flag));
+                    continue;
+                }
+                (Value::String(text), "string" | "integer") => text.clone(),
+                (Value::Number(number), "string" | "integer") => number.to_string(),
+                _ => bail!("{name} must have the type {kind}"),
+            };
+            match passed {
+                Passed::Flag => arguments.push(format!("{flag}={value}")),
+                Passed::Argument => last.push(value),
+                Passed::Input => {
+                    arguments.push("--filename=-".to_owned());
+                    input = without_policies(&value)?;
+                }
+            }
+        }
+        Ok(Invocation {
+            command: self.command[0],
+            arguments: [arguments, last].concat(),
+            input,
+        })
+    }
+}
+
+fn without_policies(manifests: &str) -> Result<String> {
+    let documents: Vec<Value> =
+        encoding::yaml::file::read_all(manifests.as_bytes()).context("invalid manifests")?;
+    let manifests = Vec::from_iter(documents.iter().map(Value::to_string)).join("\n---\n");
+    ensure!(
+        !manifests.contains("AdmissionPolicy"),
+        "admission policies cannot be planned here, because their messages can quote Secrets; use 'reckon plan'"
+    );
+    Ok(manifests)
+}

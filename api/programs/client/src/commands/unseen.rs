@@ -1,0 +1,49 @@
+//! Words what an answer of history could not see.
+
+use protocol::{Unseen, UnseenReason};
+
+use crate::output;
+
+/// For the pages of one answer.
+pub fn add(known: &mut Vec<Unseen>, more: Vec<Unseen>) {
+    for one in more {
+        if !known.contains(&one) {
+            known.push(one);
+        }
+    }
+}
+
+/// One sentence for each reason.
+pub fn sentences(unseen: &[Unseen]) -> Vec<String> {
+    let sentence = |same: &[Unseen]| {
+        let why = match &same[0].reason {
+            UnseenReason::Rights => "for lack of rights",
+            UnseenReason::Limit => "because of a limit",
+            UnseenReason::Gap => "because of a gap in the recording",
+            UnseenReason::Pruned => "because of pruning",
+            UnseenReason::Other(reason) => reason,
+        };
+        format!(
+            "Not seen, {why}: {}.",
+            Vec::from_iter(same.iter().map(|it| &*it.what)).join(", ")
+        )
+    };
+    unseen
+        .chunk_by(|one, next| one.reason == next.reason)
+        .map(sentence)
+        .collect()
+}
+
+pub fn print(unseen: &[Unseen]) {
+    sentences(unseen)
+        .iter()
+        .for_each(|it| output::eprint_line(&output::escape(it)));
+}
+
+/// A document that a command puts together from pages. The field is absent if all was seen.
+pub fn into_json(mut answer: serde_json::Value, unseen: &[Unseen]) -> serde_json::Value {
+    if !unseen.is_empty() {
+        answer["unseen"] = serde_json::json!(unseen);
+    }
+    answer
+}
