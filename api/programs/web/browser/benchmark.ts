@@ -109,12 +109,13 @@ async function timeCommands(cluster: Cluster) {
   const [why, cause] = ["why deployment/app-1 -n team-1", /Insufficient cpu.*10m → 500/s];
   await expect.poll(() => cluster.reckon(...why.split(" "))).toMatch(cause);
   const at = cluster.revision();
-  time("why (target 200)", why, cause);
+  time("why (target 300)", why, cause);
+  time("why -A (target 2000)", "why -A", cause);
   cluster.kubectl("-n team-1 rollout undo deployment/app-1");
   await waitForPods(cluster);
-  time("why --at (target 200)", `${why} --at ${at}`, cause);
+  time("why --at (target 300)", `${why} --at ${at}`, cause);
   const [pod] = cluster.kubectl("-n team-1 get pods -l app=app-1 -o name").split("\n");
-  time("why for a pod, with its scores (target 200)", `why ${pod} -n team-1`, /TOTAL/);
+  time("why for a pod, with its scores (target 300)", `why ${pod} -n team-1`, /TOTAL/);
   console.table(rows);
 }
 

@@ -26,7 +26,8 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   await outage.click();
   const diagnosis = page.getByRole("complementary", { name: "Diagnosis" });
   await expect(diagnosis).toContainText(/2 of 4 pods are available.*Insufficient cpu.*carol.*500m → 500/);
-  await expect(diagnosis.getByRole("region", { name: "Cause" })).toHaveCount(0);
+  await expect(diagnosis.getByRole("region", { name: "Cause" })).toContainText("carol");
+  await expect(diagnosis).not.toContainText("bob");
   await diagnosis.getByRole("link", { name: /^Undo/ }).first().click();
   cluster.kubectl(`uncordon ${node}`);
   await confirm(page, "Undo");
@@ -38,9 +39,32 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   await outage.click();
   await diagnosis.getByRole("heading").getByRole("link").click();
   await openTab(page, "Why");
-  await expect(page.getByRole("region", { name: "Suspect" }).first()).toContainText("carol");
+  await expect(page.getByRole("region", { name: "Cause" })).toContainText("carol");
   await page.goto(page.url().replace(/\bat=[^&]*/, ""));
   await expect(page.getByRole("region", { name: "Diagnosis" })).toContainText("No symptom");
+});
+
+test("the overview opens on the path from a symptom to its change", async ({ page, cluster }) => {
+  cluster.apply([namespace("dock"), deployment("dock", "api", 1)], "alice");
+  cluster.kubectl("-n dock expose deployment api --port 80");
+  cluster.kubectl("-n dock rollout status deployment/api");
+  cluster.kubectl(`-n dock ${as("carol")} create quota none --hard pods=0`);
+  cluster.kubectl("-n dock delete pods --all");
+  cluster.kubectl("-n dock wait deployment/api --for condition=ReplicaFailure");
+  const { url } = await cluster.console();
+  await page.goto(url("overview?ns=dock"));
+  const wrong = page.getByRole("region", { name: "What is wrong now" });
+  await expect(wrong.getByRole("listitem")).toHaveText([
+    /no endpoints.*exceeded quota/,
+    /selects.*api.*0 of 1/,
+    /Cause.*carol.*Undo/,
+  ]);
+
+  cluster.kubectl(`-n dock ${as("bob")} scale deployment api --replicas 3`);
+  cluster.kubectl(`${as("dora")} delete namespace dock`);
+  await page.goto(url("history?ns=dock&resource=apps/deployments"));
+  await expect(page.getByRole("row", { name: /bob/ })).toContainText("spec.replicas: 1 → 3");
+  await expect(page.getByRole("row", { name: /deleted/ })).toContainText(/dora via \d+/);
 });
 
 withAgent("a deleted pod shows its last exit and its log", async ({ page, cluster }) => {

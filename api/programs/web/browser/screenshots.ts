@@ -32,10 +32,16 @@ withArchive("an incident", async ({ page, cluster }) => {
   await act("alice", "rollout restart deployment/mailer");
   await act("bob", "scale deployment/payments --replicas 5");
   await sleep(3000);
+  cluster.kubectl("-n shop expose deployment mailer --port 25");
+  cluster.kubectl("-n shop create serviceaccount mailer");
+  await act("alice", "set serviceaccount deployment/mailer mailer");
+  await sleep(3000);
   const before = cluster.revision();
   await act("carol", `patch deployment web -p ${badRollout("web")}`);
   const bad = JSON.parse(cluster.kubectl("get --raw /reckon/v1/changes?user=carol")).items[0].revision;
   await act("carol", "delete configmap prices");
+  await act("bob", "delete serviceaccount mailer");
+  await act("alice", "delete pods -l app=mailer");
   await act("bob", "scale deployment/search --replicas 20");
   await sleep(3000);
 

@@ -68,3 +68,13 @@ export function visible(text: string): string {
   const escaped = (character: string) => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
   return text.replace(/(?![\n\t])[\p{Cc}\p{Bidi_Control}]/gu, escaped);
 }
+
+const VALUE_CHARS_MAX = 120;
+
+function shortValue(value: unknown): string {
+  const text = typeof value === "string" ? value : value === null ? "(none)" : JSON.stringify(value);
+  return text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text;
+}
+
+export const fieldText = ({ path, from, to }: { path: string; from: unknown; to: unknown }) =>
+  visible(`${path}: ${shortValue(from)} → ${shortValue(to)}`);

@@ -3,7 +3,7 @@
 import { useMemo } from "react";
 import { keyText } from "../api/kinds";
 import type { Change } from "../api/types";
-import { clock, count, visible } from "../format";
+import { clock, count, fieldText, visible } from "../format";
 import { setParams, useParams } from "../state/location";
 import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
@@ -11,10 +11,12 @@ import { type Column, DataTable } from "./table";
 
 function summary({ change, diff, happened, access }: Change): string {
   if (access?.count === 1) return visible(access.detail);
-  const paths = (diff ?? [])
-    .map(({ path }) => path)
-    .filter((path) => !/^metadata\.(resourceVersion|managedFields|generation)/.test(path));
-  return visible(change === "updated" && paths.length > 0 ? paths.join(", ") : (change ?? happened));
+  const lines = (diff ?? []).filter(
+    ({ path }) => !/^metadata\.(resourceVersion|managedFields|generation)|last-applied-configuration/.test(path),
+  );
+  // The row is narrow, and the values matter most.
+  const short = lines.map((line) => fieldText({ ...line, path: line.path.replace(/^spec\.template\.spec\./, "…") }));
+  return change === "updated" && lines.length > 0 ? short.join("; ") : visible(change ?? happened);
 }
 
 type Row = Change & { others: number };
@@ -52,7 +54,16 @@ const COLUMNS: Column<Row>[] = [
       ),
   },
   { title: "Time (UTC)", value: (change) => clock(change.time) },
-  { title: "By", value: (change) => actorText(change.actor), cell: (change) => <ActorName actor={change.actor} /> },
+  {
+    title: "By",
+    value: ({ actor, deletedBy }) => actorText(deletedBy?.actor ?? actor),
+    cell: ({ actor, deletedBy }) => (
+      <>
+        <ActorName actor={deletedBy?.actor ?? actor} />
+        {deletedBy && <small title={`Carried out by ${actorText(actor)}`}> via {deletedBy.revision}</small>}
+      </>
+    ),
+  },
   { title: "Namespace", value: (change) => change.key?.namespace ?? "" },
   {
     title: "Object",

@@ -1,79 +1,117 @@
-// The first lines of `reckon why`: the symptom, and the changes behind it.
+// The first lines of `reckon why`, as a path from the symptom to the change behind it.
 
-import type { Culprit, Diagnosis } from "../api/types";
-import { clock, duration, visible } from "../format";
+import type { Link as Change, Culprit, Diagnosis, PathStep } from "../api/types";
+import { clock, duration, fieldText, visible } from "../format";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
+import { NotSeen } from "./unseen";
 
 const FIELDS_MAX = 3;
-const VALUE_CHARS_MAX = 120;
 
 export function DiagnosisFacts({ of }: { of: Diagnosis }) {
-  const { symptom, since, reason, pod, log, noLog, causes, lastOutage } = of;
-  if (!symptom) {
-    return (
-      <p>
-        <Badge text="No symptom" tone="good" />{" "}
-        {lastOutage?.to &&
-          `It was last ${lastOutage.health} at ${clock(lastOutage.from.time)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
-      </p>
-    );
-  }
+  const { symptom, noLog, causes, lastOutage, path = [] } = of;
   return (
     <div className="diagnosis">
-      <dl className="facts">
-        <dt>Symptom</dt>
-        <dd>
-          <strong>{visible(symptom)}</strong>
-        </dd>
-        {since && (
-          <>
-            <dt>Since</dt>
-            <dd>
-              {clock(since.time)} UTC{of.sinceOrEarlier && " or earlier"}
-            </dd>
-          </>
-        )}
-        {pod && (
-          <>
-            <dt>Pod</dt>
-            <dd>
-              <ObjectLink of={pod}>{pod.name}</ObjectLink>
-            </dd>
-          </>
-        )}
-        {reason && (
-          <>
-            <dt>Reason</dt>
-            <dd>{visible(reason)}</dd>
-          </>
-        )}
-        {(log.length > 0 || noLog) && (
-          <>
-            <dt>Log</dt>
-            <dd>{noLog ? <span className="muted">{visible(noLog)}</span> : <pre>{visible(log.join("\n"))}</pre>}</dd>
-          </>
-        )}
-      </dl>
-      {causes.map((cause) => (
-        <Cause key={cause.change.revision} {...cause} />
-      ))}
-      {causes.length === 0 && <p>No change was found that explains it.</p>}
-      {of.partial && (
-        <p className="muted">
-          Not all that it depends on was searched: you may not read it, or its history is pruned or too long.
-        </p>
+      <ol className="path" aria-label="From the symptom to the change">
+        <li className={symptom ? "failing" : undefined}>
+          {symptom ? (
+            <Report {...of} />
+          ) : (
+            <p>
+              <Badge text="No symptom" tone="good" />{" "}
+              {lastOutage?.to &&
+                `It was last ${lastOutage.health} at ${clock(lastOutage.from.time)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
+            </p>
+          )}
+          {noLog && <p className="muted">No log: {visible(noLog)}</p>}
+        </li>
+        {path.slice(1).map(({ key, ...step }) => (
+          <li
+            key={Object.values(key).join("/")}
+            className={`${step.symptom ? "failing" : ""} ${step.inferred ? "inferred" : ""}`}
+          >
+            <p>
+              <span className="muted">{step.relation}</span> <ObjectLink of={key} />
+            </p>
+            <Report {...step} />
+          </li>
+        ))}
+        {causes.map((cause) => (
+          <li key={cause.change.revision} className={cause.certainty === "recorded" ? "act" : "act inferred"}>
+            <Cause {...cause} />
+          </li>
+        ))}
+      </ol>
+      {symptom && causes.length === 0 && (
+        <p>No change was found that explains it{of.partial && ", in the part that was seen"}.</p>
       )}
+      <Changes title="Restarts that brought it to light" of={of.triggers} />
+      <Changes title="Changed after it began" of={of.later} />
+      <Changes title="Recent changes of what it depends on" of={of.recent} />
+      <NotSeen of={of.unseen} />
     </div>
   );
 }
 
-function short(value: unknown): string {
-  const text = typeof value === "string" ? value : value === null ? "(none)" : JSON.stringify(value);
-  return text.length > VALUE_CHARS_MAX ? `${text.slice(0, VALUE_CHARS_MAX)}…` : text;
+type Reported = Pick<PathStep, "symptom" | "since" | "pod" | "reason" | "log"> & { sinceOrEarlier?: boolean };
+
+function Report({ symptom, since, sinceOrEarlier, pod, reason, log }: Reported) {
+  return (
+    <>
+      {symptom && (
+        <p>
+          <strong>{visible(symptom)}</strong>{" "}
+          {since && (
+            <span className="muted">
+              since {clock(since.time)} UTC{sinceOrEarlier && " or earlier"}
+            </span>
+          )}
+        </p>
+      )}
+      {reason && (
+        <p>
+          {pod && <ObjectLink of={pod}>{pod.name}</ObjectLink>} {visible(reason)}
+        </p>
+      )}
+      {log.length > 0 && <pre>{visible(log.join("\n"))}</pre>}
+    </>
+  );
 }
 
-function Cause({ certainty, evidence, change, undo }: Culprit) {
+function Fields({ of }: { of: Change }) {
+  return (
+    <>
+      <p>
+        {of.key ? <ObjectLink of={of.key} /> : visible(of.happened)} {of.change}
+      </p>
+      {of.diff?.slice(0, FIELDS_MAX).map((line) => (
+        <pre key={line.keyedPath ?? line.path}>{fieldText(line)}</pre>
+      ))}
+    </>
+  );
+}
+
+function Changes({ title, of = [] }: { title: string; of?: Change[] }) {
+  return (
+    of.length > 0 && (
+      <details>
+        <summary>
+          {title} ({of.length})
+        </summary>
+        {of.map((change) => (
+          <section key={change.revision}>
+            <p>
+              <ActorName actor={change.actor} /> at {clock(change.time)}
+            </p>
+            <Fields of={change} />
+          </section>
+        ))}
+      </details>
+    )
+  );
+}
+
+function Cause({ certainty, evidence, change, undo, caveats }: Culprit) {
   const title = certainty === "recorded" ? "Cause" : "Suspect";
   return (
     <section aria-label={title}>
@@ -81,11 +119,11 @@ function Cause({ certainty, evidence, change, undo }: Culprit) {
         <Badge text={title} tone={certainty === "recorded" ? "bad" : "warn"} /> <ActorName actor={change.actor} /> at{" "}
         {clock(change.time)}: {visible(evidence)}
       </p>
-      <p>
-        {change.key ? <ObjectLink of={change.key} /> : visible(change.happened)} {change.change}
-      </p>
-      {change.diff?.slice(0, FIELDS_MAX).map(({ path, from, to }) => (
-        <pre key={path}>{visible(`${path}: ${short(from)} → ${short(to)}`)}</pre>
+      <Fields of={change} />
+      {caveats?.map((caveat) => (
+        <p className="banner" key={caveat}>
+          An undo may not be enough: {visible(caveat)}.
+        </p>
       ))}
       {undo && (
         <div className="actions">

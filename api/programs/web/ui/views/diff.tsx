@@ -10,6 +10,7 @@ import { CheckField, KindField, TextField } from "../components/fields";
 import { ChangeBadge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Loaded, Notice } from "../components/states";
+import { NotSeen } from "../components/unseen";
 import { momentText } from "../format";
 import { setParams, useParams } from "../state/location";
 import { PRESENT } from "../state/range";
@@ -66,14 +67,26 @@ function Differences({ from }: { from: string }) {
       {({ pages }) => {
         const items = pages.flatMap((page) => page.items);
         const [earlier = 0, later = 0] = [pages[0]?.from, pages[0]?.to];
+        const unseen = pages[0]?.unseen;
         if (items.length === 0) {
-          return <Notice title={isSearching ? "Comparing…" : `Nothing differs between revisions ${earlier} and ${later}`} />;
+          return (
+            <Notice
+              title={
+                isSearching
+                  ? "Comparing…"
+                  : `Nothing differs between revisions ${earlier} and ${later}${unseen ? ", in the part that was seen" : ""}`
+              }
+            >
+              <NotSeen of={unseen} />
+            </Notice>
+          );
         }
         return (
           <div className="stack">
             {items.map((item) => (
               <Item key={Object.values(item.key).join("/")} item={item} from={earlier} to={later} isAlone={items.length === 1} />
             ))}
+            <NotSeen of={unseen} />
             {hasNextPage && (
               <button type="button" onClick={() => fetchNextPage()}>
                 Show more

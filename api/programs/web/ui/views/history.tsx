@@ -8,11 +8,12 @@ import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
 import { CheckField, KindField, SelectField, TextField } from "../components/fields";
 import { Loaded } from "../components/states";
+import { NotSeen } from "../components/unseen";
 import { count, momentText } from "../format";
 import { useParams } from "../state/location";
 
 const PAGE = 100;
-const VERBS = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue"].map(
+const VERBS = ["create", "update", "patch", "delete", "read", "exec", "attach", "portforward", "issue", "denied"].map(
   (verb): [string, string] => [verb, verb],
 );
 
@@ -47,13 +48,24 @@ export function Search({ filter }: { filter: Query }) {
     ...caching(!at),
   });
   const changes = useMemo(() => query.data?.pages.flatMap((page) => page.items) ?? [], [query.data]);
+  const { unseen, horizon } = query.data?.pages[0] ?? {};
   const folded = query.data?.pages.reduce((sum, { folded }) => sum + folded.other + folded.statusUpdates, 0);
   return (
     <div className="with-panel">
       <Loaded query={query} what="history">
         {() => (
           <>
-            <ChangeTable changes={changes} empty={query.hasNextPage ? "No changes match so far" : "No changes match"} />
+            <ChangeTable
+              changes={changes}
+              empty={
+                query.hasNextPage
+                  ? "No changes match so far"
+                  : unseen?.length || horizon
+                    ? "Nothing matches in the part that was seen"
+                    : "No changes match"
+              }
+            />
+            <NotSeen of={unseen} />
             <p className="more">
               {count(changes.length, "change")} until {momentText(at)}
               {!!folded && `; folded: ${count(folded, "routine change")} by controllers`}

@@ -1,4 +1,4 @@
-// The overview: the servers and the backup now, and the nodes, workloads and latest acts at the slider's moment.
+// The overview: what is wrong, the servers and the backup now, and the nodes, workloads and latest acts at the slider's moment.
 
 import { useQuery } from "@tanstack/react-query";
 import { isUnwell, nodeHealth } from "../api/health";
@@ -9,6 +9,7 @@ import type { MemberList, Status } from "../api/types";
 import { useWorkloads } from "../api/workloads";
 import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
+import { WhatIsWrong } from "../components/faults";
 import { Badge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Loaded } from "../components/states";
@@ -30,6 +31,7 @@ export function Overview() {
             {warning}
           </p>
         ))}
+        <WhatIsWrong />
         <div className="cards">
           <WorkloadsCard />
           <NodesCard />
