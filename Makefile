@@ -154,7 +154,7 @@ build-tests: sudo packages-build target
 	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run --locked --no-run && wait $$!
 
 tools: sudo packages-build packages-run packages-test packages-browser
-	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
+	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
 	@api/tests/console install
 
 lint: packages-build packages-test target

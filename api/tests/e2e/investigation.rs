@@ -36,3 +36,33 @@ fn full_a_hundred_random_plans_come_true() {
         .env("RECKON_UP", "--servers 1 --agents 0 --simulated-nodes 4");
     assert!(command.status().unwrap().success());
 }
+
+#[test]
+#[ignore = "system"]
+fn why_follows_faults_into_add_ons() {
+    passes("investigation/add-ons", &[reckon()]);
+}
+
+#[test]
+#[ignore = "system"]
+fn programs_can_apply_follow_and_investigate() {
+    if let Some(python) = prerequisites::program("python-mcp") {
+        passes("investigation/automation", &[reckon(), &python]);
+    }
+}
+
+/// The Python of the Kubernetes client has PyYAML.
+#[test]
+#[ignore = "long"]
+fn full_why_and_plan_reach_their_scores_on_published_faults() {
+    if let Some(python) = prerequisites::program("python-client") {
+        let script = format!("{TESTS}/investigation/diagnosis/run.py");
+        assert!(
+            std::process::Command::new(python)
+                .args([&script, reckon(), "--no-undo"])
+                .status()
+                .unwrap()
+                .success()
+        );
+    }
+}

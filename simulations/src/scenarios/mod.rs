@@ -8,6 +8,7 @@ mod early_ack;
 mod failed_reads;
 mod first_round;
 mod forwarded;
+mod generated_faults;
 mod high_latency;
 mod interrupted_snapshot;
 mod isolated_follower;
