@@ -17,6 +17,8 @@ use crate::status;
 
 /// A container without a probe is ready until it crashes. Its first run has worked if it lasted this long.
 const FIRST_RUN_MS: i64 = 10_000;
+/// A later run that ends otherwise than by a crash has worked if it lasted this long.
+const SETTLED_MS: i64 = 60_000;
 /// A change that has worked is a suspect only for this long.
 pub const RECENT_MS: i64 = 3_600_000;
 /// Of the versions of one object: about a day of a crash loop.
@@ -152,6 +154,17 @@ fn of_status(scene: Scene, object: &Decoded) -> Onset {
             (onset.or_earlier, onset.first) = (record.before > 0, Some(event));
             continue;
         }
+        // A workload's status lags behind its pods.
+        if ready.is_empty()
+            && status::number(&version["status"]["availableReplicas"]) > 0
+            && scene
+                .reader
+                .records
+                .sees(&version.sibling(PODS, ""), event.last)
+            && has_pod_spec(object.resource())
+        {
+            continue;
+        }
         onset.or_earlier = false;
         onset.good.get_or_insert(event.last);
         if !has_pod_spec(object.resource()) {
@@ -194,22 +207,24 @@ fn is_between_crashes(scene: Scene, pod: &Decoded, (end, time): (u64, Time)) -> 
     } else {
         FIRST_RUN_MS
     };
-    if pods::started(pod).is_none_or(|start| time.since_ms(start) >= needed_ms) {
+    let ran_ms = pods::started(pod).map_or(i64::MAX, |start| time.since_ms(start));
+    if ran_ms >= needed_ms {
         return false;
     }
-    match scene
-        .earlier(end)
-        .get(pod.key())
-        .filter(|it| end < scene.at && !it.stored.is_terminating())
-    {
-        Some(later) => {
-            pods::restarts(&later) > restarts
-                || types::json::items(&later["status"]["containerStatuses"])
-                    .iter()
-                    .any(|it| it["state"]["running"].is_null())
-        }
-        None => restarts > 0,
-    }
+    let versions = scene
+        .reader
+        .changes(pod.key(), pod.stored.revision(), end)
+        .filter(|it| it.record.uid == pod.stored.uid());
+    let last = versions
+        .filter(Version::is_alive)
+        .find_map(|it| scene.reader.after(&it))
+        .unwrap_or_else(|| pod.clone());
+    let has_exited = pods::restarts(&last) > restarts
+        || types::json::items(&last["status"]["containerStatuses"])
+            .iter()
+            .any(|it| it["state"]["running"].is_null());
+    // A short run after a restart proves nothing, and neither does one that still lasts.
+    has_exited || (restarts > 0 && (end == scene.at || ran_ms < SETTLED_MS))
 }
 
 /// Looks for the defect just before each edit of the objects concerned, newest first.
