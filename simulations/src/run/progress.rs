@@ -81,6 +81,16 @@ impl Simulation {
                 .parts
                 .as_ref()
                 .and_then(|parts| parts.replica.node().low_disk_reason());
+            // A server that joins with a full disk gets no entry, and so has nothing to serve and is not promoted.
+            if !writes
+                && refusal.is_some()
+                && server
+                    .parts
+                    .as_ref()
+                    .is_some_and(|parts| parts.replica.view().revision == 0)
+            {
+                continue;
+            }
             let lacks_snapshot = refusal.is_some_and(|why| why.starts_with("a snapshot"));
             let name = format!("progress-{}", self.started.elapsed().as_micros());
             let object = writes.then(|| config_map(&name, ""));
