@@ -88,6 +88,46 @@ impl Stage {
         self.settle().await;
     }
 
+    async fn inject(&mut self, guilty: &Value, edit: &Edit) {
+        match edit {
+            Edit::Apply(objects) => self.submit("culprit", "apply", objects).await,
+            Edit::Patch(patch) => {
+                self.send("culprit", Method::PATCH, &path_of(guilty), patch)
+                    .await
+            }
+            Edit::Delete => {
+                self.send("culprit", Method::DELETE, &path_of(guilty), &Value::Null)
+                    .await
+            }
+        };
+        self.application.spared = guilty.clone();
+    }
+
+    async fn replace_pods(&self, victim: &str) {
+        let restart = json!({"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}});
+        match self.rng.below(2) {
+            0 => {
+                self.send(
+                    "restarter",
+                    Method::PATCH,
+                    &path_of(&application::named("Deployment", victim)),
+                    &restart,
+                )
+                .await
+            }
+            _ => {
+                self.send(
+                    "restarter",
+                    Method::DELETE,
+                    &format!("/api/v1/namespaces/shop/pods?labelSelector=app%3D{victim}"),
+                    &Value::Null,
+                )
+                .await
+            }
+        };
+        self.settle().await;
+    }
+
     async fn is_healthy(&self, tier: &str) -> bool {
         let deployment = self
             .send(
@@ -145,47 +185,11 @@ async fn run(seed: u64, score: &mut Score) {
         stage.is_healthy(front).await,
         "seed {seed}: the application never worked"
     );
-    match &edit {
-        Edit::Apply(objects) => stage.submit("culprit", "apply", objects).await,
-        Edit::Patch(patch) => {
-            stage
-                .send("culprit", Method::PATCH, &path_of(&guilty), patch)
-                .await
-        }
-        Edit::Delete => {
-            stage
-                .send("culprit", Method::DELETE, &path_of(&guilty), &Value::Null)
-                .await
-        }
-    };
-    stage.application.spared = guilty.clone();
+    stage.inject(&guilty, &edit).await;
     // The node reports only afterwards, so this one lies between the fault and most symptoms.
     stage.harmless_change(None, false).await;
     if stage.is_healthy(front).await && stage.is_healthy(victim).await {
-        let restart = json!({"spec": {"template": {"metadata": {"annotations": {"kubectl.kubernetes.io/restartedAt": "now"}}}}});
-        match stage.rng.below(2) {
-            0 => {
-                stage
-                    .send(
-                        "restarter",
-                        Method::PATCH,
-                        &path_of(&application::named("Deployment", victim)),
-                        &restart,
-                    )
-                    .await
-            }
-            _ => {
-                stage
-                    .send(
-                        "restarter",
-                        Method::DELETE,
-                        &format!("/api/v1/namespaces/shop/pods?labelSelector=app%3D{victim}"),
-                        &Value::Null,
-                    )
-                    .await
-            }
-        };
-        stage.settle().await;
+        stage.replace_pods(victim).await;
     }
     for count in 0..4 {
         stage
