@@ -217,7 +217,10 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
                 keys,
             };
             found.insert(to.clone(), next.clone());
-            queue.push_back((to, next));
+            // The other workloads of its Service are no dependencies.
+            if relation != Relation::SelectedBy {
+                queue.push_back((to, next));
+            }
         }
     }
     found

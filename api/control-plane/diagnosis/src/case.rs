@@ -9,7 +9,7 @@ use types::error::shortened;
 
 use crate::candidates::{self, Candidate, Timing};
 use crate::health::{Run, pods};
-use crate::onset::{self, Onset, point};
+use crate::onset::{self, Onset};
 use crate::rank::{self, Finding, Lead};
 use crate::records::Records;
 use crate::resources::{NODES, PODS};
@@ -255,7 +255,7 @@ pub(crate) fn step(hop: &Hop) -> PathStep {
         relation: hop.relation.map(|it| it.text().to_owned()),
         inferred: hop.is_inferred,
         symptom: fault.map(|it| shortened(it.symptom.clone())),
-        since: hop.onset.first.as_deref().map(point),
+        since: hop.onset.first.as_deref().map(protocol::Point::of),
         pod: fault.and_then(|it| Some(it.pod.as_ref()?.key().into())),
         reason: fault.and_then(|it| it.reason.clone()).map(shortened),
         log: Vec::new(),

@@ -80,6 +80,7 @@ impl<'a> Impact<'a> {
             open.extend(
                 edges
                     .flatten()
+                    .filter(|it| it.relation != graph::Relation::SelectedBy)
                     .map(|it| it.to)
                     .filter(|it| seen.insert(it.clone())),
             );

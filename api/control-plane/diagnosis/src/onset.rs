@@ -38,13 +38,6 @@ pub struct Onset {
     pub tested: Option<u64>,
 }
 
-pub fn point(event: &Envelope) -> Point {
-    Point {
-        revision: event.last,
-        time: event.time.milli(),
-    }
-}
-
 impl Onset {
     pub fn revision(&self, scene: Scene) -> u64 {
         self.first.as_ref().map_or(scene.at, |it| it.last)
@@ -322,7 +315,10 @@ pub fn last_outage(scene: Scene, object: &Decoded) -> Option<HealthSpan> {
     let reporter = health::reporter(scene, object)?;
     let (mut outage, mut later) = (None::<HealthSpan>, None);
     for (version, object) in versions(scene, reporter.key()) {
-        let (from, to) = (point(&version.event), later.replace(point(&version.event)));
+        let (from, to) = (
+            Point::of(&version.event),
+            later.replace(Point::of(&version.event)),
+        );
         match (status::symptom(object.resource(), &object), &mut outage) {
             (None, None) => {}
             (None, Some(_)) => break,

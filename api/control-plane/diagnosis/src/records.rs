@@ -30,8 +30,8 @@ pub trait Records {
     fn denials(&self, account: &Key) -> Option<Key>;
     /// What a controller waits for at present, if that is a fault.
     fn wait(&self, key: &Key) -> Option<String>;
-    /// False for a resource that a mirror does not record.
-    fn is_recorded(&self, resource: &str) -> bool;
+    /// False for an object or a collection that a mirror does not record.
+    fn is_recorded(&self, key: &Key) -> bool;
 
     /// An empty name stands for the whole collection.
     fn sees(&self, key: &Key, at: u64) -> bool;

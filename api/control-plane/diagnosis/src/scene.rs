@@ -51,8 +51,8 @@ impl<'a> Scene<'a> {
             Some(view) => view.get(key).cloned(),
             None => reader.retained(key, reader.records.object(key, self.at))?,
         };
-        if stored.is_none() && !reader.records.is_recorded(&key.resource) {
-            reader.miss(&UnseenReason::Gap, &*key.resource);
+        if stored.is_none() && !reader.records.is_recorded(key) {
+            reader.miss(&UnseenReason::Scope, &*key.resource);
             return None;
         }
         Some(stored.map(|it| reader.decode(it)))
@@ -109,6 +109,9 @@ impl<'a> Scene<'a> {
             }
             None => reader.past_list(prefix, self.at, limit),
         };
+        if !reader.records.is_recorded(prefix) {
+            reader.miss(&UnseenReason::Scope, &**resource);
+        }
         if found.len() == limit {
             reader.miss(
                 &UnseenReason::Limit,

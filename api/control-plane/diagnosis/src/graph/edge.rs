@@ -11,6 +11,7 @@ pub enum Relation {
     Reads,
     RunsAs,
     Selects,
+    SelectedBy,
     Scales,
     RunsOn,
     CouldRunOn,
@@ -44,6 +45,7 @@ impl Relation {
             Self::Reads => "reads",
             Self::RunsAs => "runs as",
             Self::Selects => "selects",
+            Self::SelectedBy => "is selected by",
             Self::Scales => "scales",
             Self::RunsOn => "runs on",
             Self::CouldRunOn => "could run on",
@@ -125,9 +127,12 @@ impl Edge {
         match self.relation {
             R::Selects | R::RunsOn => Spread::Certain,
             R::Calls | R::OperatedBy | R::Owns | R::CouldRunOn | R::Scales => Spread::Inferred,
-            R::OwnedBy | R::GovernedBy | R::GrantedBy | R::MutatedBy | R::PreemptedBy => {
-                Spread::Never
-            }
+            R::OwnedBy
+            | R::SelectedBy
+            | R::GovernedBy
+            | R::GrantedBy
+            | R::MutatedBy
+            | R::PreemptedBy => Spread::Never,
             _ if self.need != Need::Nothing && stages.contains(&self.stage) => Spread::Certain,
             R::Uses | R::ServedBy => Spread::Inferred,
             R::Reads | R::RunsAs | R::AdmittedBy => Spread::Never,

@@ -71,6 +71,7 @@ const INFLUENCES: &[Row] = &[
         selectors::autoscalers,
     ),
     (Pods, &[Runtime], addresses::name_server),
+    (Pods, &[Status], selectors::selectors),
     (Pods, &[Node], facts::node),
     (Pods, &[Scheduling], selectors::nodes),
     (Pods, &[Scheduling, Image, Start, Runtime], facts::mutators),

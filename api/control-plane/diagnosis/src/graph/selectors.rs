@@ -9,7 +9,7 @@ use types::toleration::Toleration;
 
 use super::edge::{Edge, Need, Relation};
 use crate::object::Decoded;
-use crate::resources::{AUTOSCALERS, NETWORK_POLICIES, NODES, SERVICES};
+use crate::resources::{AUTOSCALERS, BUDGETS, NETWORK_POLICIES, NODES, SERVICES};
 use crate::scene::Scene;
 use crate::stage::Stage;
 
@@ -59,6 +59,24 @@ pub fn selected(scene: Scene, object: &Decoded) -> Vec<Edge> {
         .map(|it| {
             Edge::new(Relation::Selects, it.key().clone()).needing(need.clone(), Stage::Status)
         })
+        .collect()
+}
+
+/// The Services and the disruption budgets of a workload.
+pub fn selectors(scene: Scene, workload: &Decoded) -> Vec<Edge> {
+    let selects = |it: &Decoded| {
+        let test = if it.resource() == SERVICES {
+            has_labels
+        } else {
+            matches
+        };
+        !it["spec"]["selector"].is_null() && test(&it["spec"]["selector"], workload.template())
+    };
+    let all = [SERVICES, BUDGETS]
+        .into_iter()
+        .flat_map(|it| scene.list(it, &workload.key().namespace));
+    all.filter(selects)
+        .map(|it| Edge::new(Relation::SelectedBy, it.key().clone()))
         .collect()
 }
 

@@ -56,7 +56,7 @@ pub struct Args {
 
 /// A search, with its object and moments resolved.
 pub struct Search<'a> {
-    client: &'a Client,
+    pub client: &'a Client,
     /// The object, if the search names one in one namespace.
     pub object: Option<Target>,
     /// None for all namespaces.

@@ -4,7 +4,7 @@ use std::io::ErrorKind;
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
-use protocol::ChangePage;
+use protocol::Revision;
 use serde::{Deserialize, Serialize};
 
 use crate::commands::search::Search;
@@ -18,15 +18,22 @@ pub struct Cursor<'a> {
 struct Position {
     /// The continue token.
     next: String,
+    /// None for a server before 0.4.
+    cluster: Option<uuid::Uuid>,
 }
 
 impl<'a> Cursor<'a> {
     pub async fn open(file: Option<&'a Path>, search: &Search<'_>) -> Result<Self> {
-        let fresh = Self {
+        let mut fresh = Self {
             file,
             position: Position::default(),
         };
         let Some(path) = file else { return Ok(fresh) };
+        let newest: Revision = search
+            .client
+            .read("/reckon/v1/revision?cluster=true")
+            .await?;
+        fresh.position.cluster = newest.id;
         let failed = || format!("failed to read the cursor file {}", path.display());
         let position: Position = match std::fs::read(path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(fresh),
@@ -39,12 +46,17 @@ impl<'a> Cursor<'a> {
             .unwrap_or_default()
             .parse()
             .with_context(failed)?;
-        let newest: ChangePage = search
-            .page("newest", 1, Some(&format!("{0}-{0}", i64::MAX)))
-            .await?;
+        ensure!(
+            position
+                .cluster
+                .zip(newest.id)
+                .is_none_or(|(known, id)| known == id),
+            "{} is the cursor of another cluster, or of this one before a recovery; delete it, and start with --since",
+            path.display()
+        );
         ensure!(
             next <= newest.revision + 1,
-            "{} is at revision {next}, and the cluster only at {}; it is another cluster's cursor",
+            "{} is at revision {next}, and the cluster only at {}; delete it, and start with --since",
             path.display(),
             newest.revision
         );
