@@ -18,12 +18,18 @@ use tower::{BoxError, ServiceExt};
 const LOCAL: &str = "localhost,127.0.0.0/8,::1,169.254.0.0/16,fe80::/10,.svc,.cluster.local";
 
 static CLUSTER_RANGES: OnceLock<String> = OnceLock::new();
+static FORBIDDEN: OnceLock<()> = OnceLock::new();
 
 pub type Connector = BoxCloneSyncService<Uri, TokioIo<TcpStream>, BoxError>;
 
 /// Names the CIDRs of Services and pods. Only the first call has an effect.
 pub fn set_cluster_ranges(ranges: &[&str]) {
     CLUSTER_RANGES.get_or_init(|| ranges.join(","));
+}
+
+/// From now on every [`dial`] of this process fails.
+pub fn forbid_calls() {
+    FORBIDDEN.get_or_init(|| ());
 }
 
 /// The value of a proxy variable, whose name may also be in lower case.
@@ -90,6 +96,9 @@ pub fn connector(
 
 /// Connects to the host of `url`. An `https` URL goes through `HTTPS_PROXY`, unless it is among the [`exceptions`].
 pub async fn dial(url: &Uri) -> Result<Box<dyn Connection>, String> {
+    if FORBIDDEN.get().is_some() {
+        return Err("a rehearsal makes no outbound calls".to_owned());
+    }
     let is_https = url.scheme_str() == Some("https");
     let proxy = variable("HTTPS_PROXY").filter(|_| is_https && !is_excepted(url, &exceptions()));
     // No error quotes the variable, which may hold a password.

@@ -35,7 +35,7 @@ impl Connection {
             .with_timeout(self.overrides.timeout()))
     }
 
-    /// The chosen context alone, for kube-rs' own client.
+    /// The chosen context alone.
     pub fn config(&self) -> Result<kube::Config> {
         crate::kubeconfig::resolve(&self.kubeconfig()?, self.context.as_deref())
     }
@@ -57,6 +57,7 @@ impl Connection {
         }
         self.overrides
             .apply(&mut kubeconfig, self.context.as_deref())?;
+        crate::rest::transport::apply_proxy_variables(&mut kubeconfig);
         Ok(kubeconfig)
     }
 

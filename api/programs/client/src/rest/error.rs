@@ -74,6 +74,14 @@ impl RequestError {
         )
     }
 
+    /// The HTTP status, if the server refused the request.
+    pub fn code(&self) -> Option<u16> {
+        match self {
+            Self::Rejected { code, .. } => Some(code.as_u16()),
+            _ => None,
+        }
+    }
+
     /// Whether the request named a revision that the cluster has not reached.
     pub fn is_future_revision(&self) -> bool {
         matches!(self, Self::Rejected { cause: Some(cause), .. } if cause == "ResourceVersionTooLarge")

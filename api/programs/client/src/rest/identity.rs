@@ -75,17 +75,16 @@ fn prepare(user: &mut User) -> Result<()> {
     if user.client_certificate.is_some() || user.client_certificate_data.is_some() {
         user.exec = None;
     }
-    // kube-rs would send the file's last newline.
+    // kube-rs reads the file again when a pod's token rotates, but would send its last newline.
     if let Some(path) = user.token_file.take().filter(|_| user.token.is_none()) {
         let token = std::fs::read_to_string(&path)
             .with_context(|| format!("failed to read {path}, which the kubeconfig refers to"))?;
-        user.token = Some(
-            token
-                .trim_start_matches('\u{feff}')
-                .trim()
-                .to_owned()
-                .into(),
-        );
+        match token.trim_start_matches('\u{feff}').trim() {
+            trimmed if trimmed == token && HeaderValue::from_str(trimmed).is_ok() => {
+                user.token_file = Some(path)
+            }
+            trimmed => user.token = Some(trimmed.to_owned().into()),
+        }
     }
     // kube-rs would panic.
     let fields = serde_json::to_value(&*user)?;

@@ -7,7 +7,9 @@ mod error;
 mod identity;
 mod lines;
 pub mod members;
+mod not_reckon;
 mod server;
+pub mod transport;
 mod warnings;
 
 use anyhow::{Context, Result};

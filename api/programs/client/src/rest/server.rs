@@ -2,37 +2,33 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use bytes::Bytes;
 use eventstore::json::MAX_DEPTH;
-use http::header::{ACCEPT, CONTENT_TYPE, USER_AGENT};
+use http::header::{ACCEPT, CONTENT_TYPE};
 use http::{Method, Request, Response};
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
-use hyper_util::client::legacy;
-use hyper_util::rt::TokioExecutor;
+
 use kube::Config;
-use outbound::proxy::{self, Connector};
+
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 
 use super::error::RequestError;
 use super::identity::Identity;
+use super::transport::{Transport, TransportError};
 
 /// The time allowed until the response headers arrive.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 /// The limit for a buffered response. The largest object is 3 MiB, and a long history is many times that.
 const MAX_RESPONSE_BYTES: usize = 256 << 20;
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub struct Server {
     pub name: String,
-    url: String,
     pub(super) timeout: Duration,
-    identity: Identity,
-    http: legacy::Client<HttpsConnector<Connector>, Full<Bytes>>,
+    transport: Transport,
 }
 
 impl Server {
@@ -42,38 +38,15 @@ impl Server {
         if config.cluster_url.scheme_str() != Some("https") {
             bail!("the server URL {url} in the kubeconfig must use https");
         }
-        let proxy_url = config.proxy_url.as_ref().map(ToString::to_string);
-        let tcp = proxy::connector(
-            &config.cluster_url,
-            proxy_url.as_deref(),
-            Some(CONNECT_TIMEOUT),
-        )
-        .context("proxy-url in the kubeconfig must start with http:// or socks5://")?;
-        let builder = HttpsConnectorBuilder::new()
-            .with_tls_config(identity.tls.clone())
-            .https_only();
-        let builder = match &config.tls_server_name {
-            Some(name) => {
-                builder.with_server_name_resolver(hyper_rustls::FixedServerNameResolver::new(
-                    rustls_pki_types::ServerName::try_from(name.clone())
-                        .context("invalid tls-server-name in the kubeconfig")?,
-                ))
-            }
-            None => builder,
-        };
-        let http = legacy::Client::builder(TokioExecutor::new())
-            .build(builder.enable_all_versions().wrap_connector(tcp));
         Ok(Self {
             name: name.to_string(),
             timeout: RESPONSE_TIMEOUT,
-            url,
-            identity: identity.clone(),
-            http,
+            transport: Transport::new(config, identity, true)?,
         })
     }
 
     pub fn url(&self) -> &str {
-        &self.url
+        self.transport.url()
     }
 
     pub(super) async fn bytes(&self, path: &str) -> Result<Bytes, RequestError> {
@@ -147,32 +120,65 @@ impl Server {
         accept: &str,
         body: Bytes,
     ) -> Result<Response<Incoming>, RequestError> {
-        let mut request = Request::builder()
-            .method(&method)
-            .uri(format!("{}{path}", self.url))
-            .header(USER_AGENT, concat!("reckon/", env!("CARGO_PKG_VERSION")))
-            .header(ACCEPT, accept);
-        if method == Method::POST {
-            request = request.header(CONTENT_TYPE, "application/json");
+        let answer = self.attempt(method, path, accept, body).await;
+        if let Err(RequestError::Rejected { code, .. }) = &answer
+            && matches!(code.as_u16(), 403 | 404)
+            && (path.starts_with(protocol::routes::PREFIX) || path.starts_with("/at/"))
+            && let Some(message) = Box::pin(super::not_reckon::describe(self)).await
+        {
+            return Err(RequestError::Rejected {
+                code: http::StatusCode::NOT_IMPLEMENTED,
+                reason: "NotReckon".to_owned(),
+                message,
+                cause: None,
+            });
         }
-        let identity = self.identity.headers().await;
-        let identity = identity.map_err(|error| self.unreachable(false, error))?;
-        for (name, value) in &identity {
-            request = request.header(name, value);
-        }
-        let request = request
-            .body(Full::new(body))
-            .map_err(|error| self.unreachable(false, error))?;
-        let answer = match tokio::time::timeout(self.timeout, self.http.request(request)).await {
-            Ok(Ok(answer)) => answer,
-            Ok(Err(error)) => {
-                return Err(self.unreachable(!error.is_connect(), RootCause(&error)));
-            }
-            Err(_) => {
-                let waited = format!("timed out after {} s", self.timeout.as_secs());
-                return Err(self.unreachable(true, waited));
-            }
+        answer
+    }
+
+    /// One request to the Kubernetes API. A `PATCH` is a JSON patch, and a null body is none.
+    pub async fn call(
+        &self,
+        method: Method,
+        path: &str,
+        body: &Value,
+    ) -> Result<Value, RequestError> {
+        let body = if body.is_null() {
+            Bytes::new()
+        } else {
+            body.to_string().into()
         };
+        let answer = self
+            .body(self.attempt(method, path, "application/json", body).await?)
+            .await?;
+        eventstore::json::parse(&answer, MAX_DEPTH).map_err(|error| self.invalid_response(error))
+    }
+
+    async fn attempt(
+        &self,
+        method: Method,
+        path: &str,
+        accept: &str,
+        body: Bytes,
+    ) -> Result<Response<Incoming>, RequestError> {
+        let head = Request::builder().method(&method).header(ACCEPT, accept);
+        let head = match method {
+            Method::PATCH => head.header(CONTENT_TYPE, "application/json-patch+json"),
+            Method::POST | Method::DELETE => head.header(CONTENT_TYPE, "application/json"),
+            _ => head,
+        };
+        let answer =
+            match tokio::time::timeout(self.timeout, self.transport.send(head, path, body)).await {
+                Ok(Ok(answer)) => answer,
+                Ok(Err(TransportError::Credentials(why) | TransportError::Connect(why))) => {
+                    return Err(self.unreachable(false, why));
+                }
+                Ok(Err(TransportError::Exchange(why))) => return Err(self.unreachable(true, why)),
+                Err(_) => {
+                    let waited = format!("timed out after {} s", self.timeout.as_secs());
+                    return Err(self.unreachable(true, waited));
+                }
+            };
         super::warnings::print(answer.headers());
         if answer.status().is_success() {
             return Ok(answer);
@@ -196,7 +202,7 @@ impl Server {
     pub fn unreachable(&self, connected: bool, reason: impl ToString) -> RequestError {
         RequestError::Unreachable {
             server: self.name.clone(),
-            url: self.url.clone(),
+            url: self.url().to_owned(),
             reason: reason.to_string(),
             connected,
         }
@@ -207,25 +213,5 @@ impl Server {
             server: self.name.clone(),
             reason: reason.to_string(),
         }
-    }
-}
-
-/// Displays an error's root cause, because hyper itself only reports "client error (Connect)".
-struct RootCause<'a>(&'a (dyn std::error::Error + 'static));
-
-impl std::fmt::Display for RootCause<'_> {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let mut last = self.0;
-        while let Some(source) = last.source() {
-            last = source;
-        }
-        // rustls describes a closed connection at length, with a link to its manual.
-        let ended = last
-            .downcast_ref::<std::io::Error>()
-            .is_some_and(|error| error.kind() == std::io::ErrorKind::UnexpectedEof);
-        if ended {
-            return f.write_str("connection closed by the server");
-        }
-        std::fmt::Display::fmt(last, f)
     }
 }
