@@ -13,6 +13,27 @@ pub struct Point {
     pub revision: u64,
     /// In RFC 3339.
     pub time: String,
+    /// In a mirror, if the revision was recorded late: when the source made its change.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_time: Option<crate::SourceTime>,
+}
+
+impl Point {
+    /// The last revision of an event.
+    pub fn of(event: &eventstore::Envelope) -> Self {
+        Self {
+            revision: event.last,
+            time: event.time.milli(),
+            source_time: crate::SourceTime::of(event),
+        }
+    }
+
+    /// For people.
+    pub fn when(&self) -> String {
+        self.source_time
+            .as_ref()
+            .map_or_else(|| self.time.clone(), ToString::to_string)
+    }
 }
 
 /// The health of an object at a moment.

@@ -137,6 +137,9 @@ pub struct LogEvent {
     /// In a mirror: the `resourceVersion` of the change in the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_version: Option<String>,
+    /// In a mirror, if the change was recorded late: when the source made it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_time: Option<crate::SourceTime>,
     /// The kubectl command that made the request.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub command: Option<ClientCommand>,
@@ -252,4 +255,13 @@ pub struct Mutation {
     /// The number of further changed fields.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub omitted_paths: Option<u64>,
+}
+
+impl LogEvent {
+    /// When it happened, for people.
+    pub fn when(&self) -> String {
+        self.source_time
+            .as_ref()
+            .map_or_else(|| self.time.clone(), ToString::to_string)
+    }
 }

@@ -219,6 +219,13 @@ pub struct Revision {
     /// The cluster's name, for people, if it was asked for.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<String>,
+    /// With `cluster`: its id, which a recovery or a fork changes. Absent before 0.4.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[schemars(with = "Option<String>")]
+    pub id: Option<uuid::Uuid>,
+    /// With `cluster`, in a mirror: its gaps, without their reasons and without those of single objects.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gaps: Option<Vec<crate::MirrorGap>>,
 }
 
 /// A resource that is or was served.

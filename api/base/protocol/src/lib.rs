@@ -59,7 +59,7 @@ pub use replay::*;
 pub use restore::*;
 pub use retention::*;
 pub use retention_policy::*;
-pub use shell::shell_quote;
+pub use shell::{is_invisible, shell_quote};
 pub use status::*;
 pub use unseen::*;
 pub use upgrade::*;

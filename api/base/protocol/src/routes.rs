@@ -119,6 +119,7 @@ pub const ROUTES: &[Route] = &[
     route("DELETE", "holds/{name}", "Release a hold", &[Json(of::<ReleasedHold>)]),
     route("POST", "clock", "Set the cluster's time to the servers' wall clocks", &[Json(of::<ClockCorrection>)]).body(of::<ClockRequest>),
     route("POST", "source-audit", "Give a mirror an audit.k8s.io/v1 EventList of its source", &[Json(of::<AuditReceipt>)]).body(of::<AuditBatch>),
+    route("POST", "source-admission", "Tell a mirror of a write that its source is admitting", &[Json(of::<crate::AdmissionReview>)]).body(of::<crate::AdmissionReview>),
     route("GET", "status", "Get this server's state", &[Json(of::<Status>)]),
     route("GET", "verify", "Check this server's digests", &[Lines(of::<VerifyLine>)]).query(&[
         optional("after", Number, "A checkpoint's revision. Only later events are checked."),

@@ -11,6 +11,7 @@ open_enum! {
         Rights = "rights",
         Limit = "limit",
         Gap = "gap",
+        Scope = "scope",
         Pruned = "pruned",
     }
 }

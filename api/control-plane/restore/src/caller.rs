@@ -11,6 +11,10 @@ pub const SECRET_NEEDS_RIGHT: &str =
 
 pub trait Caller {
     fn is_administrator(&self) -> bool;
+    /// False for an object that a mirror leaves out.
+    fn is_recorded(&self, _: &Key) -> bool {
+        true
+    }
 
     fn sees(&self, key: &Key) -> bool;
 

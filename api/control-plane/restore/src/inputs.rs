@@ -32,6 +32,8 @@ pub struct Inputs<'a> {
     /// The changes after this revision are later than `past`. 0 for another cluster's objects.
     pub since: u64,
     pub is_upload: bool,
+    /// The source validates and allocates, and has objects that the mirror does not record.
+    pub is_mirror: bool,
     /// Whether objects can get their uids back and lose their deletion timestamps. That needs level 8, and a mirror's source cannot do it.
     pub sets_stamps: bool,
     /// The past objects that were merged from several versions, and never stored in that form.
@@ -49,6 +51,11 @@ pub struct Inputs<'a> {
 }
 
 impl Inputs<'_> {
+    /// Whether an absent object may exist in a mirror's source, because no such object is recorded.
+    pub fn is_unrecorded(&self, key: &Key) -> bool {
+        self.is_mirror && !self.caller.is_recorded(key)
+    }
+
     /// Whether the user gave the object's name. An undo names none.
     pub fn is_named(&self, key: &Key) -> bool {
         self.request.undo.is_none() && self.scope.names_object(key)

@@ -18,6 +18,7 @@ mod history;
 mod inputs;
 mod late_cleanup;
 mod live_state;
+pub mod manifest;
 mod moment;
 pub mod needs;
 mod order;

@@ -165,6 +165,7 @@ impl Run {
             moment: &goal.past,
             since: goal.since,
             is_upload: goal.source.is_some(),
+            is_mirror: goal.is_mirror,
             sets_stamps: self.sets_stamps,
             merged: none,
             settled: none,

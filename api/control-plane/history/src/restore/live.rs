@@ -16,7 +16,8 @@ use restore_rules::report::Report;
 use restore_rules::step::{Action, Note, Plan, Step};
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 
-use super::{manifests, quota, request, resume};
+use super::manifests::Mirrored;
+use super::{quota, request, resume};
 use crate::audit::viewer::Viewer;
 use admission::write::Origin;
 use apiserver::filters::mirror::{self, Point};
@@ -62,14 +63,41 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let namespace = body.namespace.as_deref().unwrap_or_default();
     rights.check_namespace(namespace).await?;
     let view = now(call).await?;
+    if let Some(release) = body
+        .undo
+        .as_ref()
+        .and_then(|it| it.release.as_ref())
+        .filter(|_| call.registry().is_mirror())
+    {
+        loop {
+            let answer = super::helm::refer_to_helm(&view, &rights.viewer, namespace, release);
+            if !rights.viewer.confirm().await {
+                break answer?;
+            }
+        }
+    }
     let goal = goal::of(call, &rights, &mut body, is_upload, &view).await?;
     let mut mirrored = None;
     if call.registry().is_mirror() {
         let then = Point::parse(&body.at)
             .filter(|_| !is_upload)
             .unwrap_or(Point::Revision(goal.since));
-        mirror::warn(call, None, &[[then; 2], [Point::Now; 2]]);
-        (body.dry_run, mirrored) = (true, Some(now(call).await?));
+        let scope = eventstore::Key::new("", body.namespace.as_deref().unwrap_or_default(), "");
+        mirror::warn(call, &scope, &[[then; 2], [Point::Now; 2]]);
+        if body.undo.is_none() {
+            for resource in body
+                .include
+                .iter()
+                .map(|it| &*it.resource)
+                .chain(body.include.is_empty().then_some(""))
+            {
+                mirror::check_scope(
+                    call,
+                    &eventstore::Key::new(resource, scope.namespace.clone(), ""),
+                )?;
+            }
+        }
+        (body.dry_run, mirrored) = (true, Some(Mirrored::new(now(call).await?)));
     }
     let resumed = body.id.filter(|_| !body.dry_run);
     let mut request = call.request();
@@ -82,7 +110,7 @@ pub(crate) async fn serve(call: &RequestContext, is_upload: bool) -> Result<Repl
     let own = call.with(call.request());
     let mut restore = Restore {
         sink: match &mirrored {
-            Some(view) => Sink::DryRun(Box::new(copy_state(view.clone())), call.request()),
+            Some(it) => Sink::DryRun(Box::new(copy_state(it.before.clone())), call.request()),
             None if body.dry_run => {
                 Sink::DryRun(Box::new(copy_state(now(call).await?)), call.request())
             }
@@ -136,8 +164,7 @@ struct Restore {
     rights: Rights,
     run: Run,
     sink: Sink,
-    /// In a mirror: the state that the dry run began with.
-    mirrored: Option<View>,
+    mirrored: Option<Mirrored>,
 
     wait: Wait,
 
@@ -186,14 +213,8 @@ impl Restore {
             .map(|note| self.wait.timed_out(note))
             .collect();
         let manifests = match (&self.mirrored, &self.sink) {
-            (Some(before), Sink::DryRun(after, _)) => Some(blocking(|| {
-                manifests::of(
-                    &self.call,
-                    &self.rights.viewer,
-                    [before, after.view()],
-                    &self.run.restored,
-                    &mut last.warnings,
-                )
+            (Some(mirrored), Sink::DryRun(after, _)) => Some(blocking(|| {
+                mirrored.manifests(&self.call, &self.rights.viewer, after.view(), &mut last)
             })?),
             _ => None,
         };
@@ -384,6 +405,7 @@ impl Restore {
                     self.revisions.extend(revision);
                     self.report.extend(&event);
                     created.extend(event.iter().filter_map(Step::chosen_uid));
+                    self.mirrored.iter_mut().for_each(|it| it.record(&event));
                     self.run.record(event);
                     self.send_progress(steps.len() + waiting).await;
                 }

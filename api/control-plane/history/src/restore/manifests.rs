@@ -1,269 +1,216 @@
-//! Turns the outcome of a mirror's dry run into manifests for `kubectl apply` and a list of deletions.
-//!
-//! kubectl removes a field only if the last manifest that it applied had it. So an object that must lose a field is listed twice:
-//! as it is, and as it should be. Both have only the parts that change or that kubectl already manages, so that the user's next apply
-//! removes nothing that others own, such as an autoscaler's count.
+//! Turns the outcome of a mirror's dry run into writes for its source: as steps for `--apply-to`, and as manifests for kubectl.
 
-use crate::audit::viewer::Viewer;
-use admission::write::claims::is_claim;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use apiserver::registry::mirror::{Gap, OPEN_GAPS, Origin};
 use apiserver::request::RequestContext;
 use eventstore::{Key, Object, View};
-use protocol::Manifests;
+use protocol::{Manifests, ObjectPatch, SourcePlan, SourceStep};
+use restore_rules::dependents::Dependents;
 use restore_rules::desired::desired_state;
-use restore_rules::step::{Note, Restored};
+use restore_rules::step::{Action, Note, Plan, Step};
 use restore_rules::volumes::{CLAIMS, VOLUMES};
+use restore_rules::{Moment, manifest};
 use serde_json::Value;
-use std::collections::BTreeSet;
-use std::sync::Arc;
+use types::definition::DEFINITIONS;
 use types::error::StatusError;
-use types::json::{ensure_map, entries, take_from, text};
 
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
-const JOB_UID_LABELS: [&str; 2] = ["controller-uid", "batch.kubernetes.io/controller-uid"];
+use crate::audit::viewer::Viewer;
+
 /// Of the objects before they are reduced to their changes.
 const MAX_BYTES: usize = 32 << 20;
 
-pub(super) fn of(
-    call: &RequestContext,
-    viewer: &Viewer,
-    [before, after]: [&View; 2],
-    restored: &Restored,
-    warnings: &mut Vec<Note>,
-) -> Result<Manifests, StatusError> {
-    let mut manifests = Manifests::default();
-    let mut warn = |key: &Key, why: &str| {
-        warnings.push(Note {
-            key: key.clone(),
-            why: why.to_owned(),
-        })
-    };
-    let is_shown = |key: &Key| !key.hidden() && !is_claim(key) && viewer.sees(key);
-    for old in restored
-        .keys()
-        .filter(|key| is_shown(key))
-        .filter_map(|key| before.get(key))
-    {
-        let new = after.get(&old.key).filter(|new| !new.is_terminating());
-        if new.is_none_or(|new| new.uid() != old.uid()) {
-            manifests.delete.push((&old.key).into());
-            manifests.replaces |= new.is_some();
-            if matches!(&*old.key.resource, CLAIMS | VOLUMES | "namespaces") {
-                warn(
-                    &old.key,
-                    "deleting it can delete the data of volumes; first check that their reclaim policy is Retain",
-                );
-            }
-        }
-    }
-    let is_written = |it: &&Arc<Object>| {
-        it.revision() > before.revision
-            && !it.is_terminating()
-            && is_shown(&it.key)
-            && !viewer.masks(&it.key)
-    };
-    let mut written = Vec::from_iter(after.objects().filter(is_written));
-    if written.iter().map(|it| it.bytes.len()).sum::<usize>() > MAX_BYTES {
-        return Err(StatusError::bad_request(format!(
-            "the manifests would exceed {} MiB; restore one namespace or kind at a time",
-            MAX_BYTES >> 20
-        )));
-    }
-    written.sort_by_key(|it| (it.key.resource != "namespaces", it.revision()));
-    let current = |new: &Object| before.get(&new.key).filter(|old| old.uid() == new.uid());
-    let invented = BTreeSet::from_iter(
-        written
-            .iter()
-            .filter(|it| current(it).is_none())
-            .map(|it| it.uid().to_string()),
-    );
-    let open = |object| {
-        call.registry()
-            .secrets()
-            .open(object)
-            .map(|it| it.to_value())
-    };
-    for &new in &written {
-        let mut target = open(new)?;
-        if current(new).is_none() && comes_with_its_namespace(&new.key, &target) {
-            continue;
-        }
-        if forget_uids(&mut target, &invented) {
-            warn(
-                &new.key,
-                "it lacks its owner, whose new uid is not known yet; it gets one only if that owner's controller adopts orphans",
-            );
-        }
-        manifests.apply.extend(documents(
-            current(new).map(open).transpose()?.as_ref(),
-            &target,
-        ));
-    }
-    call.registry().access_log().read(
-        &call.request().actor,
-        written.iter().map(|it| &it.key),
-        "restore",
-    );
-    Ok(manifests)
+/// A mirror's dry run.
+pub(super) struct Mirrored {
+    /// The state that it began with.
+    pub before: View,
+    origin: Origin,
+    /// Its steps so far, each with whether it leaves dependents.
+    order: Vec<(Key, Action, bool)>,
 }
 
-/// kubectl would race with the controller that creates it.
+impl Mirrored {
+    pub fn new(before: View) -> Self {
+        Self {
+            origin: Origin::of(&before).unwrap_or_default(),
+            before,
+            order: Vec::new(),
+        }
+    }
+
+    pub fn record(&mut self, event: &[Step]) {
+        self.order.extend(
+            event
+                .iter()
+                .map(|it| (it.key.clone(), it.action, it.orphans)),
+        );
+    }
+
+    pub fn manifests(
+        &self,
+        call: &RequestContext,
+        viewer: &Viewer,
+        after: &View,
+        notes: &mut Plan,
+    ) -> Result<Manifests, StatusError> {
+        let steps = self.steps(call, viewer, after, notes)?;
+        let keys = Vec::from_iter(steps.iter().map(|it| Key::from(&it.key)));
+        call.registry()
+            .access_log()
+            .read(&call.request().actor, &keys, "restore");
+        let namespaces = keys
+            .iter()
+            .filter_map(|it| self.before.get(&eventstore::namespace_of(it)?));
+        let mut namespaces = BTreeMap::from_iter(
+            namespaces.map(|it| (it.key.name.to_string(), it.uid().to_string())),
+        );
+        namespaces.extend(
+            (!self.origin.id.is_empty())
+                .then(|| ("kube-system".to_owned(), self.origin.id.clone())),
+        );
+        let plan = SourcePlan {
+            url: self.origin.url.clone(),
+            namespaces,
+            steps,
+        };
+        let (mut manifests, uids) = (Manifests::default(), plan.new_uids());
+        for (step, key) in plan.steps.iter().zip(&keys) {
+            if step.wanted.is_null() {
+                manifests.delete.push(step.key.clone());
+                continue;
+            }
+            manifests.replaces |= step.recorded.is_null() && self.before.get(key).is_some();
+            let (documents, patch) = manifest::of(
+                call.catalog.by_resource(&key.resource),
+                &step.recorded,
+                &uids.resolve(&step.wanted),
+            );
+            manifests.apply.extend(documents);
+            manifests.patches.extend(patch.map(|patch| ObjectPatch {
+                key: step.key.clone(),
+                patch,
+            }));
+            notes
+                .warnings
+                .extend(super::helm::warning(key, &step.recorded));
+        }
+        Ok(Manifests {
+            source: Some(plan),
+            ..manifests
+        })
+    }
+
+    fn steps(
+        &self,
+        call: &RequestContext,
+        viewer: &Viewer,
+        after: &View,
+        notes: &mut Plan,
+    ) -> Result<Vec<SourceStep>, StatusError> {
+        let (mut steps, mut deleted, mut written, mut bytes) =
+            (Vec::new(), BTreeSet::new(), BTreeSet::new(), 0);
+        let mut open = |object: &Arc<Object>| {
+            bytes += object.bytes.len();
+            if bytes > 2 * MAX_BYTES {
+                return Err(StatusError::bad_request(format!(
+                    "the manifests would exceed {} MiB; restore one namespace or kind at a time",
+                    MAX_BYTES >> 20
+                )));
+            }
+            let value = call.registry().secrets().open(object)?.to_value();
+            Ok(manifest::named(
+                desired_state(&value),
+                &value,
+                &["uid", "managedFields"],
+            ))
+        };
+        let (mut dependents, now) = (Dependents::default(), Moment::now(self.before.clone()));
+        for (key, action, orphans) in &self.order {
+            if !viewer.sees(key) || viewer.masks(key) {
+                notes.is_incomplete = true;
+                continue;
+            }
+            let (old, new) = (
+                self.before.get(key),
+                after.get(key).filter(|it| !it.is_terminating()),
+            );
+            let kept = old.filter(|old| new.is_some_and(|new| new.uid() == old.uid()));
+            let step = SourceStep {
+                key: key.into(),
+                ..SourceStep::default()
+            };
+            if let Some(old) =
+                old.filter(|_| kept.is_none() && *action != Action::Update && deleted.insert(key))
+            {
+                if !old.is_terminating() && self.has_unknown_contents(key) {
+                    notes.skipped.push(Note::new(key, "it is not deleted, because the mirror does not know all that would go with it"));
+                    continue;
+                }
+                let below = if *orphans {
+                    Vec::new()
+                } else {
+                    dependents.of(&call.catalog, &now, old, true)?
+                };
+                let claims = below
+                    .iter()
+                    .map(|it| &it.object.key)
+                    .chain([key])
+                    .filter(|it| it.resource == CLAIMS && viewer.sees(it));
+                steps.push(SourceStep {
+                    recorded: open(old)?,
+                    orphans: *orphans,
+                    claims: claims.map(Into::into).collect(),
+                    ..step.clone()
+                });
+                if key.resource == VOLUMES {
+                    notes.warnings.push(Note::new(
+                        key,
+                        "deleting it can delete its data, unless its reclaim policy is Retain",
+                    ));
+                }
+            }
+            if let Some(new) =
+                new.filter(|_| (kept.is_some() || *action == Action::Create) && written.insert(key))
+            {
+                let (recorded, wanted) = (
+                    kept.map(&mut open).transpose()?.unwrap_or_default(),
+                    open(new)?,
+                );
+                if kept.is_none() && self.has_unknown_contents(key) {
+                    notes.skipped.push(Note::new(
+                        key,
+                        "it returns without the contents that the mirror has not recorded",
+                    ));
+                }
+                if kept.is_some() || !comes_with_its_namespace(key, &wanted) {
+                    steps.push(SourceStep {
+                        recorded,
+                        wanted,
+                        ..step
+                    });
+                }
+            }
+        }
+        Ok(steps)
+    }
+
+    fn has_unknown_contents(&self, key: &Key) -> bool {
+        let contents = match (&*key.resource, key.name.split_once('.')) {
+            ("namespaces", _) => Key::new("", key.name.clone(), ""),
+            (DEFINITIONS, Some((plural, group))) => Key::new(format!("{group}/{plural}"), "", ""),
+            _ => return false,
+        };
+        !self.origin.scope.missing(&contents).is_empty()
+            || Gap::stored(&self.before, OPEN_GAPS).any(|(_, gap)| gap.overlaps(&contents))
+    }
+}
+
+/// A write would race with the controller that creates it.
 fn comes_with_its_namespace(key: &Key, object: &Value) -> bool {
     match (&*key.resource, &*key.name) {
         ("configmaps", "kube-root-ca.crt") => true,
         ("serviceaccounts", "default") => desired_state(object) == desired_state(&Value::Null),
         _ => false,
-    }
-}
-
-/// Removes the uids that the dry run made up, because the source will choose others. True if an owner was among them.
-fn forget_uids(object: &mut Value, invented: &BTreeSet<String>) -> bool {
-    let is_invented = |uid: &Value| invented.contains(text(uid));
-    if object["kind"] == "Job"
-        && entries(&object["spec"]["selector"]["matchLabels"]).any(|(_, uid)| is_invented(uid))
-    {
-        remove(object, "/spec", "selector");
-        for label in JOB_UID_LABELS {
-            remove(object, "/metadata/labels", label);
-            remove(object, "/spec/template/metadata/labels", label);
-        }
-    }
-    if is_invented(&object["spec"]["claimRef"]["uid"]) {
-        remove(object, "/spec/claimRef", "uid");
-        remove(object, "/spec/claimRef", "resourceVersion");
-    }
-    let Some(Value::Array(owners)) = object.pointer_mut("/metadata/ownerReferences") else {
-        return false;
-    };
-    owners
-        .extract_if(.., |owner| is_invented(&owner["uid"]))
-        .count()
-        > 0
-}
-
-fn remove(object: &mut Value, pointer: &str, field: &str) {
-    if let Some(Value::Object(fields)) = object.pointer_mut(pointer) {
-        fields.shift_remove(field);
-    }
-}
-
-fn documents(current: Option<&Value>, target: &Value) -> Vec<Value> {
-    let desired = |object: &Value| {
-        let mut desired = desired_state(object);
-        remove(&mut desired, "/metadata/annotations", LAST_APPLIED);
-        desired
-    };
-    let named = |mut document: Value| {
-        for field in ["apiVersion", "kind"] {
-            take_from(target, &mut document, field);
-        }
-        ensure_map(&mut document["metadata"]);
-        for field in ["name", "namespace"] {
-            take_from(&target["metadata"], &mut document["metadata"], field);
-        }
-        document
-    };
-    let Some(current) = current else {
-        return vec![named(desired(target))];
-    };
-    let applied = serde_json::from_str(text(&current["metadata"]["annotations"][LAST_APPLIED]))
-        .unwrap_or_default();
-    let (now, then) = (desired(current), desired(target));
-    let first = loses_fields(&now, &then).then(|| reduced(&now, &then, &applied, 2));
-    let second = (now != then).then(|| reduced(&then, &now, &applied, 2));
-    first.into_iter().chain(second).map(named).collect()
-}
-
-/// Keeps the fields that `other` differs in or `applied` has. Deeper ones stay whole, because some are replaced and not merged.
-fn reduced(object: &Value, other: &Value, applied: &Value, depth: u8) -> Value {
-    if depth == 0 || !object.is_object() {
-        return object.clone();
-    }
-    let kept = entries(object)
-        .filter(|(field, value)| other[field] != **value || applied.get(field).is_some());
-    kept.map(|(field, value)| {
-        (
-            field.clone(),
-            reduced(value, &other[field], &applied[field], depth - 1),
-        )
-    })
-    .collect()
-}
-
-/// A changed list counts, because its items may be merged by any key.
-fn loses_fields(now: &Value, then: &Value) -> bool {
-    match now {
-        Value::Object(fields) => fields.iter().any(|(field, value)| {
-            then.get(field)
-                .is_none_or(|other| loses_fields(value, other))
-        }),
-        Value::Array(_) => now != then,
-        _ => false,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn an_update_names_only_what_changes_or_was_applied() {
-        for (applied, now, then, expected) in [
-            (
-                "",
-                json!({"a": 1, "b": 1}),
-                json!({"a": 1, "b": 1}),
-                json!([]),
-            ),
-            (
-                "",
-                json!({"a": 1, "b": 1}),
-                json!({"a": 2, "b": 1}),
-                json!([{"a": 2}]),
-            ),
-            (
-                r#"{"spec":{"b":0}}"#,
-                json!({"a": 1, "b": 1}),
-                json!({"a": 2, "b": 1}),
-                json!([{"a": 2, "b": 1}]),
-            ),
-            (
-                "",
-                json!({"a": 1, "b": 1}),
-                json!({"b": 1}),
-                json!([{"a": 1}, {}]),
-            ),
-            (
-                "",
-                json!({"a": [1, 2]}),
-                json!({"a": [1]}),
-                json!([{"a": [1, 2]}, {"a": [1]}]),
-            ),
-        ] {
-            let object = |spec| json!({"metadata": {"name": "a", "annotations": {LAST_APPLIED: applied}}, "spec": spec});
-            let documents = documents(Some(&object(now)), &object(then));
-            assert!(
-                documents
-                    .iter()
-                    .all(|it| it["metadata"] == json!({"name": "a"})),
-                "{documents:?}"
-            );
-            assert_eq!(
-                Value::from_iter(documents.iter().map(|it| it["spec"].clone())),
-                expected
-            );
-        }
-    }
-
-    #[test]
-    fn no_made_up_uid_reaches_the_source() {
-        let labels = json!({"controller-uid": "new"});
-        let mut job = json!({"kind": "Job", "metadata": {"ownerReferences": [{"uid": "new"}, {"uid": "real"}]},
-            "spec": {"claimRef": {"uid": "new"}, "selector": {"matchLabels": labels}, "template": {"metadata": {"labels": labels}}}});
-        assert!(forget_uids(&mut job, &["new".to_owned()].into()));
-        assert!(
-            !job.to_string().contains("new") && job.to_string().contains("real"),
-            "{job}"
-        );
     }
 }

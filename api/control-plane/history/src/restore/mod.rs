@@ -4,6 +4,7 @@
 
 pub mod backup_objects;
 mod goal;
+mod helm;
 pub mod live;
 mod manifests;
 pub mod new_cluster;

@@ -93,6 +93,11 @@ impl Rights {
 }
 
 impl Caller for Rights {
+    fn is_recorded(&self, key: &Key) -> bool {
+        apiserver::registry::mirror::Origin::of(&self.call.replica().view())
+            .is_none_or(|it| it.records(key))
+    }
+
     fn is_administrator(&self) -> bool {
         self.viewer.is_administrator()
     }

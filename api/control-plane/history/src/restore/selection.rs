@@ -59,16 +59,53 @@ pub(super) fn selector<'a>(
                     .or_else(|_| revision_of(call, "until", until, TimeBound::AtOrBefore))
             })?;
             let filter = filter(asked)?;
+            let period = [Some(since), asked.until.as_ref()].map(|it| Time::parse(it?));
+            // A mirror may have recorded a change of the period after its end.
+            let end = if call.registry().is_mirror() && period[1].is_some() {
+                u64::MAX
+            } else {
+                last
+            };
             Ok(Selector::Search {
                 user: asked.user.clone(),
-                revisions: first..=last,
-                filter: Box::new(move |version| matches(call, viewer, &filter, version)),
+                revisions: first..=end,
+                filter: Box::new(move |version| {
+                    Ok(matches(call, viewer, &filter, version)?
+                        && is_in_period(viewer, version, period, last)?)
+                }),
             })
         }
         _ => Err(StatusError::bad_request(format!(
             "an undo needs exactly one of: up to {MAX_REVISIONS} revisions, id, since with any filters, or release with the request's namespace"
         ))),
     }
+}
+
+/// By the source's time, if the change was recorded late.
+fn is_in_period(
+    viewer: &Viewer,
+    version: &Version,
+    [since, until]: [Option<Time>; 2],
+    last: u64,
+) -> Result<bool, StatusError> {
+    let revision = version.event.last;
+    let Some((earliest, latest)) = version.event.cause.facts.read().source_time else {
+        return Ok(revision <= last);
+    };
+    let holds = |start: Time, end: Time| {
+        since.is_none_or(|it| it <= start) && until.is_none_or(|it| end <= it)
+    };
+    let is_inside = holds(earliest, latest);
+    if !is_inside
+        && holds(latest, earliest)
+        && version.is_edit()
+        && viewer.sees_change(&version.record)
+    {
+        return Err(StatusError::bad_request(format!(
+            "revision {revision} was made between {earliest} and {latest}, so it may be outside the period; select by revisions"
+        )));
+    }
+    Ok(is_inside)
 }
 
 fn revision_of(

@@ -11,9 +11,31 @@ impl Planner<'_> {
     pub(super) fn prepared(&self, write: Write) -> Result<Value, Refusal> {
         self.inputs.caller.check_write(&write)?;
         let transaction = Transaction::new(self.inputs.env, self.overlay.clone());
+        let is_validated =
+            !self.inputs.is_mirror || self.may_need_replacement(&transaction, &write);
         let mut pending = transaction.begin(write)?;
-        transaction.validate(&mut pending)?;
+        if is_validated {
+            transaction.validate(&mut pending)?;
+        }
         Ok(pending.object().clone())
+    }
+
+    /// Whether another object has taken the name, and our rules accept the past values. A refusal is then about the change alone.
+    fn may_need_replacement(&self, transaction: &Transaction, write: &Write) -> bool {
+        let was = self.inputs.past.get(&write.key).ok().flatten();
+        let values = Write {
+            allow_immutable: true,
+            ..write.clone()
+        };
+        was.map(|it| it.uid()) != self.inputs.view.get(&write.key).map(|it| it.uid())
+            && transaction
+                .begin(values)
+                .is_ok_and(|mut it| transaction.validate(&mut it).is_ok())
+    }
+
+    /// Whether the write must still pass admission as the caller.
+    fn needs_check(&self) -> bool {
+        !self.inputs.caller.is_administrator() && !self.inputs.is_mirror
     }
 
     /// Passes one write through the write path, and returns its step and the overlay after it. None: it changes nothing.
@@ -23,8 +45,7 @@ impl Planner<'_> {
         write: Write,
     ) -> Result<Option<(Step, Overlay)>, Refusal> {
         self.inputs.caller.check_write(&write)?;
-        let is_administrator = self.inputs.caller.is_administrator();
-        let kept = (!is_administrator).then(|| Box::new(write.clone()));
+        let kept = self.needs_check().then(|| Box::new(write.clone()));
         let admitted = self.admit_without_rights(action, write)?;
         Ok(admitted.map(|(step, overlay)| {
             (
@@ -44,7 +65,10 @@ impl Planner<'_> {
     ) -> Result<Option<(Step, Overlay)>, Refusal> {
         let kind = write.kind.clone();
         let mut transaction = Transaction::new(self.inputs.env, self.overlay.clone());
-        let written = transaction.write(write)?;
+        let written = match self.inputs.is_mirror {
+            true => transaction.write_foreign(write)?,
+            false => transaction.write(write)?,
+        };
         if written.effect == Effect::Unchanged {
             return Ok(None);
         }
@@ -83,9 +107,9 @@ impl Planner<'_> {
         {
             return Err(refusal);
         }
-        self.plan
-            .checks
-            .extend((!self.inputs.caller.is_administrator()).then_some(create));
+        if self.needs_check() {
+            self.plan.checks.push(create);
+        }
         Ok(())
     }
 }

@@ -132,6 +132,7 @@ impl Planner<'_> {
         }
         if let Some(definition) = definition_key(kind)
             && self.overlay.get(&definition).is_none()
+            && !self.inputs.is_unrecorded(&definition)
         {
             let name = definition.name;
             self.skip(
@@ -225,6 +226,7 @@ impl Planner<'_> {
         match self.overlay.get(&namespace) {
             Some(namespace) if !namespace.is_terminating() => None,
             Some(_) => Some(NAMESPACE_TERMINATING),
+            None if self.inputs.is_unrecorded(&namespace) => None,
             None => Some("its namespace does not exist; restore or create the namespace first"),
         }
     }

@@ -22,14 +22,14 @@ impl Planner<'_> {
             self.skip(&object.key, &error.message);
             return Ok(None);
         }
-        if object.key.resource == SECRETS
+        if (object.key.resource == SECRETS || self.inputs.is_mirror)
             && value["metadata"]["annotations"]
                 .get(STUB_ANNOTATION)
                 .is_some()
         {
             self.skip(
                 &object.key,
-                "the mirror did not record this Secret's values",
+                &format!("the mirror did not record this {}'s values", kind.kind),
             );
             return Ok(None);
         }

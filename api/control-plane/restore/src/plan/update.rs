@@ -133,6 +133,7 @@ impl Planner<'_> {
             && (old["immutable"] == true
                 || hooks.may_overwrite_replacement()
                     && !crate::finalizers::all(current).is_empty());
+        let is_frozen = is_frozen || self.inputs.is_mirror;
         // The same object has had these values before. A different one may have acted on its own, such as a selector or a command.
         let allow_immutable = !is_merged
             && !is_frozen

@@ -55,6 +55,12 @@ impl Planner<'_> {
         }
         let name = &volume.name;
         let Some(current) = self.inputs.view.get(&volume) else {
+            if self.inputs.is_unrecorded(&volume) && self.inputs.view.get(key).is_none() {
+                let why = format!(
+                    "the mirror does not record its volume {name}; if that still exists, remove the uid from its claimRef"
+                );
+                self.plan.without_data.push(Note::new(key, why));
+            }
             if let Some(was) = self.inputs.past.get(&volume)?
                 && !volumes::is_retained(
                     &self
@@ -109,6 +115,7 @@ impl Planner<'_> {
         let volume = volume_of(was)
             .filter(|_| key.resource == CLAIMS && was["status"]["phase"] == "Bound")?;
         let problem = match self.inputs.view.get(&volume) {
+            None if self.inputs.is_unrecorded(&volume) => return None,
             None => "no longer exists",
             Some(live) => {
                 let value = live.to_value();

@@ -323,7 +323,7 @@ impl Inverter<'_> {
             );
             return Ok(current.clone());
         }
-        let mut result = now.clone();
+        let (mut result, known) = (now.clone(), self.notes.conflicts.len());
         for Conflict { path, values } in revert(kind, &old, &new, &mut result)
             .into_iter()
             .take(MAX_FIELDS)
@@ -344,6 +344,9 @@ impl Inverter<'_> {
             take_from(&old["metadata"], &mut result["metadata"], "managedFields");
         } else {
             self.merged.insert(key.clone());
+            if self.notes.conflicts.len() == known {
+                kinds::patch::ownership::shift(&mut result, &new, &old);
+            }
         }
         with_body(current, &result).map(Arc::new)
     }

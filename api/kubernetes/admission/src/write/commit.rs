@@ -151,6 +151,9 @@ impl Pending {
         cluster: &Overlay,
         old: Option<&Value>,
     ) -> Result<(), Refusal> {
+        if self.is_foreign {
+            return Ok(());
+        }
         let allocator = claims::Allocator {
             env,
             cluster,

@@ -33,6 +33,8 @@ pub struct Pending {
     pub(super) options: RequestOptions,
     pub(super) skips_review: bool,
     pub(super) has_stray_version: bool,
+    /// Another cluster validates the object, and allocates for it.
+    pub(super) is_foreign: bool,
     /// What policies and webhooks have changed, in order.
     pub(super) mutations: Vec<Mutation>,
 }
@@ -180,6 +182,7 @@ impl Pending {
             skips_review: write.skips_review,
             has_stray_version: write.has_stray_version,
             mutations: Vec::new(),
+            is_foreign: false,
         })
     }
 

@@ -57,6 +57,15 @@ impl<'a> Transaction<'a> {
         self.commit(pending)
     }
 
+    /// Takes the object as it is, for a dry run of a write that another cluster will judge.
+    pub fn write_foreign(&mut self, write: Write) -> Result<Written, Refusal> {
+        let pending = Pending {
+            is_foreign: true,
+            ..self.begin(write)?
+        };
+        self.commit(pending)
+    }
+
     pub fn begin(&self, write: Write) -> Result<Pending, Refusal> {
         let current = self.current(&write).cloned();
         Pending::begin(self.env, &self.cluster, write, current.as_ref())
@@ -72,7 +81,9 @@ impl<'a> Transaction<'a> {
     }
 
     pub fn commit(&mut self, mut pending: Pending) -> Result<Written, Refusal> {
-        pending.run_validating_plugins(self.env, &self.cluster, true)?;
+        if !pending.is_foreign {
+            pending.run_validating_plugins(self.env, &self.cluster, true)?;
+        }
         let effect = pending.commit(self.env, &self.cluster)?;
         if effect != Effect::Unchanged {
             pending.guard_configuration(self.env);

@@ -9,6 +9,7 @@ pub mod fields;
 pub mod json;
 pub mod managed;
 pub mod merge;
+pub mod ownership;
 mod prune;
 #[cfg(test)]
 mod recorded;

@@ -13,6 +13,7 @@ use crate::signal::shutdown_signal;
 
 mod confirm;
 mod manifests;
+mod source;
 mod stream;
 mod summary;
 pub mod targets;
@@ -51,6 +52,9 @@ pub struct Flags {
     /// Also delete newer objects whose deletion runs another program's finalizer, which may delete things outside the cluster
     #[arg(long)]
     run_finalizers: bool,
+    /// On a mirror: make the changes in its source, as the user of this kubeconfig's current context
+    #[arg(long, value_name = "KUBECONFIG")]
+    apply_to: Option<std::path::PathBuf>,
 }
 
 impl Flags {
@@ -85,6 +89,9 @@ pub async fn run(
                 .await?
                 .0,
         );
+    }
+    if let Some(kubeconfig) = &flags.apply_to {
+        return source::run(client, request, kubeconfig, flags, format).await;
     }
     let must_ask = !flags.yes && !request.dry_run && confirm::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);

@@ -58,7 +58,7 @@ pub async fn plan(client: &Client, request: &mut RestoreRequest) -> Result<bool>
 }
 
 /// The first dry run without a question. The answers are added to `request`.
-async fn answered(
+pub async fn answered(
     client: &Client,
     request: &mut RestoreRequest,
 ) -> Result<protocol::Received<RestoreResult>> {
@@ -109,7 +109,7 @@ fn deleted(plan: &RestoreResult) -> Vec<String> {
 }
 
 /// Reads on a thread of its own, so that Ctrl-C is noticed meanwhile.
-async fn ask(question: &str) -> Result<bool> {
+pub async fn ask(question: &str) -> Result<bool> {
     write!(stderr(), "{question} [y/N] ").context("failed to write to the terminal")?;
     let (sender, receiver) = tokio::sync::oneshot::channel();
     std::thread::spawn(move || {

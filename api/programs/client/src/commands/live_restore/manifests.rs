@@ -1,7 +1,7 @@
 //! The result of a restore or an undo on a mirror: YAML for `kubectl apply` on standard output, and the other steps on standard error.
 
 use anyhow::{Result, ensure};
-use protocol::{Key, Manifests, RestoreResult};
+use protocol::{Key, Manifests, RestoreResult, SourcePlan};
 
 use crate::output::{self, eprint_line, escape, shell_quote};
 
@@ -15,33 +15,31 @@ pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) 
         "the manifests hold the values of Secrets: add --show-secrets, or --exclude secrets"
     );
     let mut steps =
-        vec!["Nothing was changed, because a mirror never writes to its source.".to_owned()];
+        vec!["Nothing was changed, because a mirror never writes to its source. To make the changes there, add --apply-to KUBECONFIG.".to_owned()];
     steps.push(match manifests.apply.is_empty() {
         true => "There are no manifests to apply.".to_owned(),
-        false => {
-            "Apply the manifests there with 'kubectl apply -f', without --server-side.".to_owned()
-        }
+        false => "Or apply the manifests there with 'kubectl apply -f', without --server-side."
+            .to_owned(),
     });
     steps.extend(
         (!manifests.delete.is_empty()).then(|| "Then delete these objects there:".to_owned()),
     );
-    steps.extend(manifests.delete.iter().map(deletion));
+    steps.extend(manifests.delete.iter().map(|key| kubectl("delete", key)));
     steps.extend(manifests.replaces.then(|| {
         "Then apply the manifests again, because some can only replace a deleted object.".to_owned()
     }));
-    for (label, notes) in [
-        ("conflict", &result.conflicts),
-        ("skipped", &result.left),
-        ("warning", &result.warnings),
-        ("left alone", &result.live_state),
-    ] {
-        steps.extend(
-            notes
-                .iter()
-                .map(|note| format!("{label}: {}: {}", note.key, note.why)),
-        );
-    }
-    steps.extend(super::text::advice(result));
+    steps.extend((!manifests.patches.is_empty()).then(|| {
+        "Then give these fields back to their writers, or the next apply deletes them:".to_owned()
+    }));
+    steps.extend(manifests.patches.iter().map(|it| {
+        format!(
+            "{} --type merge -p {}",
+            kubectl("patch", &it.key),
+            shell_quote(&it.patch.to_string())
+        )
+    }));
+    steps.extend(manifests.source.iter().flat_map(warnings));
+    steps.extend(notes(result));
     for object in &manifests.apply {
         output::write(&format!("---\n{}", output::yaml(object)?))?;
     }
@@ -49,7 +47,47 @@ pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) 
     Ok(())
 }
 
-fn deletion(key: &Key) -> String {
+/// What kubectl does not take care of.
+fn warnings(plan: &SourcePlan) -> Vec<String> {
+    let (uids, mut lines) = (plan.new_uids(), Vec::new());
+    for step in &plan.steps {
+        let mut warn = |why| {
+            lines.push(format!(
+                "warning: {}: {why}",
+                eventstore::Key::from(&step.key)
+            ))
+        };
+        if !step.claims.is_empty() {
+            warn(
+                "deleting it can delete the data of volumes; first check that their reclaim policy is Retain",
+            );
+        }
+        if uids.resolve(&step.wanted)["metadata"] != step.wanted["metadata"] {
+            warn(
+                "it lacks its owner, whose new uid is not known yet; it gets one only if that owner's controller adopts orphans",
+            );
+        }
+    }
+    lines
+}
+
+pub fn notes(result: &RestoreResult) -> Vec<String> {
+    let lists = [
+        ("conflict", &result.conflicts),
+        ("skipped", &result.left),
+        ("differs", &result.differences),
+        ("warning", &result.warnings),
+        ("left alone", &result.live_state),
+    ];
+    let notes = lists.into_iter().flat_map(|(label, notes)| {
+        notes
+            .iter()
+            .map(move |note| format!("{label}: {}: {}", note.key, note.why))
+    });
+    notes.chain(super::text::advice(result)).collect()
+}
+
+fn kubectl(verb: &str, key: &Key) -> String {
     let resource = key
         .resource
         .split_once('/')
@@ -58,7 +96,7 @@ fn deletion(key: &Key) -> String {
         });
     let object = shell_quote(&format!("{resource}/{}", key.name));
     match key.namespace.as_str() {
-        "" => format!("  kubectl delete {object}"),
-        namespace => format!("  kubectl delete -n {} {object}", shell_quote(namespace)),
+        "" => format!("  kubectl {verb} {object}"),
+        namespace => format!("  kubectl {verb} -n {} {object}", shell_quote(namespace)),
     }
 }

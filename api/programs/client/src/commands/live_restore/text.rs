@@ -118,7 +118,7 @@ pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<Strin
     ))
 }
 
-fn is_stopped(request: &RestoreRequest, answer: &RestoreResult) -> bool {
+pub fn is_stopped(request: &RestoreRequest, answer: &RestoreResult) -> bool {
     !answer.conflicts.is_empty()
         && request
             .undo
