@@ -70,7 +70,7 @@ user() {
         users: [{$name, user: {"client-certificate": "\($pki)/\($name).crt", "client-key": "\($pki)/\($name).key"}}]}' >"/etc/kubernetes/$1.conf"
 }
 
-start_kubernetes() {
+prepare_machines() {
     start_server
     prepare_kubelet
     terminate server
@@ -82,6 +82,10 @@ start_kubernetes() {
     mkdir -p /etc/kubernetes/{manifests,pki/etcd}
     ip -batch - <<<$'address add 10.0.1.1/32 dev uplink\nroute add 10.96.0.0/12 via 198.51.100.2'
     sysctl --quiet net.ipv4.ip_forward=1
+}
+
+start_kubernetes() {
+    prepare_machines
     certificate ca /CN=kubernetes
     certificate front-proxy-ca /CN=front-proxy-ca
     certificate sa /CN=tokens
@@ -110,11 +114,11 @@ start_kubernetes() {
     expect 'the controllers run' '^default$' field serviceaccount/default .metadata.name -n kube-system
 }
 
-# start_kubelet IMAGE
+# start_kubelet IMAGE [FLAG…]
 start_kubelet() {
     local node=$repository/api/tests/ecosystem/kubelet-node
     "${on_node[@]}" "$node" run "reckon-kubelet-$$" "$(dirname "$(command -v kubelet)")" "$dir/kubelet" "$dir/model" /etc/kubernetes/proxy.conf "$1" \
-        --kubeconfig /etc/kubernetes/kubelet.conf --client-ca-file "$pki/ca.crt" --node-ip 198.51.100.2 &>"$dir/kubelet.log" &
+        --kubeconfig /etc/kubernetes/kubelet.conf --client-ca-file "$pki/ca.crt" --node-ip 198.51.100.2 "${@:2}" &>"$dir/kubelet.log" &
     later "kill -KILL $!; wait $!; $node clean reckon-kubelet-$$"
     ready node/kubelet
 }

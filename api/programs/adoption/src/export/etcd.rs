@@ -76,12 +76,32 @@ impl Etcd {
         self.put(
             (0..steps).map(|_| Entry {
                 key: COUNTER_KEY.to_owned(),
-                value: String::new(),
+                value: Vec::new(),
                 expires: false,
             }),
             0,
         )
         .await?;
+        self.delete_counter().await?;
+        self.compact().await
+    }
+
+    /// Tries a write of the largest entry's size, because etcd does not tell its limit. It leaves no key.
+    pub async fn check_sizes(&self, entries: impl Iterator<Item = Entry>) -> Result<(), String> {
+        let (bytes, key) = entries
+            .map(|it| (it.key.len() + it.value.len(), it.key))
+            .max()
+            .unwrap_or_default();
+        let probe = Entry {
+            key: COUNTER_KEY.to_owned(),
+            value: vec![0; bytes],
+            expires: false,
+        };
+        self.put([probe].into_iter(), 0).await.map_err(|error| format!("etcd did not take {bytes} bytes, the size of {key} ({error}). Nothing was exported; raise its --max-request-bytes"))?;
+        self.delete_counter().await
+    }
+
+    async fn delete_counter(&self) -> Result<(), String> {
         let counter = proto::Keys {
             key: COUNTER_KEY.into(),
             ..Default::default()
@@ -89,8 +109,8 @@ impl Etcd {
         self.client()
             .delete_range(counter)
             .await
-            .map_err(failed("write to etcd"))?;
-        self.compact().await
+            .map(drop)
+            .map_err(failed("write to etcd"))
     }
 
     /// Returns the number of entries. Afterwards a watch from an earlier revision fails, and so its client lists again.
@@ -121,7 +141,7 @@ impl Etcd {
                    }| {
                 let entry = proto::Entry {
                     key: key.clone().into(),
-                    value: value.into(),
+                    value,
                     lease: if expires { lease } else { 0 },
                 };
                 self.client()

@@ -1,4 +1,5 @@
-//! The keys and values under which kube-apiserver finds objects. It reads JSON for every kind, whatever it writes.
+//! The keys and values under which kube-apiserver finds objects. Built-in kinds are protobuf, because JSON's escapes can take an
+//! object over etcd's limit.
 
 use super::revisions;
 use crate::source::{API_SERVICES, DEFINITIONS, Snapshot};
@@ -11,7 +12,7 @@ pub(super) const SCHEDULER_GROUP: &str = "kubescheduler.config.k8s.io";
 
 pub struct Entry {
     pub key: String,
-    pub value: String,
+    pub value: Vec<u8>,
     /// Kubernetes leaves it to etcd to delete old Events.
     pub expires: bool,
 }
@@ -68,17 +69,24 @@ fn path(key: &Key) -> String {
     )
 }
 
-fn encode(key: &Key, mut object: Value) -> String {
+fn encode(key: &Key, mut object: Value) -> Vec<u8> {
     ensure_map(&mut object["metadata"]).shift_remove("resourceVersion");
     if key.resource != revisions::RESOURCE {
-        return object.to_string();
+        let is_json = matches!(&*key.resource, API_SERVICES | DEFINITIONS)
+            || Catalog::builtin().by_resource(&key.resource).is_none();
+        return (!is_json)
+            .then(|| schema::protobuf::encode(&object))
+            .flatten()
+            .unwrap_or_else(|| object.to_string().into());
     }
     // Kubernetes compares these bytes with its own encoding of the template, and rolls the pods if they differ.
     object["data"].sort_all_objects();
     let escaped = ['&', '<', '>', '\u{2028}', '\u{2029}'].into_iter();
-    escaped.fold(object.to_string(), |json, letter| {
-        json.replace(letter, &format!("\\u{:04x}", u32::from(letter)))
-    })
+    escaped
+        .fold(object.to_string(), |json, letter| {
+            json.replace(letter, &format!("\\u{:04x}", u32::from(letter)))
+        })
+        .into()
 }
 
 #[cfg(test)]
@@ -90,7 +98,7 @@ mod tests {
         let revision = serde_json::json!({"metadata": {"resourceVersion": "1"}, "data": {"b": "a && b > c", "a": 1}});
         assert_eq!(
             encode(&Key::new(revisions::RESOURCE, "", "a"), revision),
-            r#"{"metadata":{},"data":{"a":1,"b":"a \u0026\u0026 b \u003e c"}}"#
+            br#"{"metadata":{},"data":{"a":1,"b":"a \u0026\u0026 b \u003e c"}}"#
         );
     }
 }

@@ -1,6 +1,9 @@
-//! Decides what the takeover of a kubeadm-style cluster carries over (`settings`), and finds what it would not (`checks`, `flags`).
+//! Decides what the takeover of a kubeadm-style cluster carries over (`settings`), and finds what it would not (`checks`, `flags`,
+//! `encryption`, `answers`).
 
+mod answers;
 mod checks;
+mod encryption;
 mod flags;
 mod report;
 mod settings;
@@ -41,6 +44,7 @@ impl Survey {
         checks::objects(&snapshot, &mut report);
         flags::carry_over(&snapshot, &mut given, &mut report);
         given.complete(&snapshot, text(&provider["issuer"]), &mut report);
+        answers::carry_anonymous(source, &mut given, &mut report).await?;
         Ok(Self {
             snapshot,
             token_keys,

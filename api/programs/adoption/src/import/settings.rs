@@ -14,6 +14,9 @@ pub struct Settings {
     pub flags: BTreeMap<String, Vec<String>>,
     /// The contents for the flags that name a file.
     pub files: BTreeMap<String, String>,
+    /// Each server listens only on the address that it advertises.
+    pub binds_own_address: bool,
+    pub port: Option<u16>,
 }
 
 impl Settings {

@@ -45,6 +45,9 @@ pub async fn run(url: &str, args: &Flags) -> Result<ExitCode> {
     let progress = Progress::start("Writing to etcd");
     raise(args, &etcd, revision, status.revision).await?;
     let snapshot = Snapshot::take(&source).await?;
+    etcd.check_sizes(export::entries(&snapshot))
+        .await
+        .map_err(Error::msg)?;
     let incomplete = |error| {
         anyhow!(
             "{error}. The export is incomplete: empty this etcd, and do not start kube-apiserver on it"

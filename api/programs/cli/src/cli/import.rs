@@ -1,11 +1,13 @@
 //! `reckon import`: checks a kubeadm-style cluster, and creates the data directory and the settings of the servers that take it over.
 
+mod rehearsal;
+
 use std::fs::{self, DirBuilder};
-use std::net::Ipv4Addr;
+
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use adoption::import::{Settings, Survey, check_writers};
 use adoption::source::{Snapshot, Source};
@@ -22,9 +24,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::progress::Progress;
 use super::recover::servers::{self, Server};
-use super::{MIGRATION_GAP, operator, read_only};
+use super::{MIGRATION_GAP, operator};
 use crate::address::{self, ranges};
-use crate::pki::{self, Pki, saved};
+use crate::pki::{self, saved};
 use crate::recovery_key;
 use crate::secret_keys::{self, KeyArgs};
 
@@ -55,7 +57,7 @@ pub struct Args {
     /// The data directory to create for the first server
     #[arg(long, value_name = "DIR", default_value = DATA_DIR)]
     data_dir: PathBuf,
-    /// The new servers, at the addresses of the kube-apiservers that they replace [default: this machine, at port 6443]
+    /// The new servers, at the addresses of the kube-apiservers that they replace [default: this machine, at the source's port]
     #[arg(long, value_name = "NAME=HOST:PORT,…", value_delimiter = ',', value_parser = super::server::member)]
     members: Vec<(String, String)>,
     /// The range for the pod CIDRs of new nodes, or 'none' [default: the source's]
@@ -156,7 +158,7 @@ impl Args {
         if names.is_empty() {
             survey.report.refuse("server-names", "--pki has no readable apiserver.crt, so the names at which clients reach the API are unknown");
         }
-        if let Err(error) = self.rehearse(&mut survey, scratch).await {
+        if let Err(error) = self.rehearse(&source, &mut survey, scratch).await {
             survey.report.refuse(
                 "rehearsal",
                 format!("failed to try the takeover on a copy: {error:#}"),
@@ -171,31 +173,6 @@ impl Args {
             );
         }
         Ok(survey)
-    }
-
-    /// Starts a read-only server on a copy, and plans what its controllers would do.
-    async fn rehearse(&self, survey: &mut Survey, directory: &Path) -> Result<()> {
-        self.write(survey, directory).await?;
-        let flags = ["cluster-cidr", "service-cidr"]
-            .iter()
-            .filter_map(|flag| Some(format!("--{flag}={}", survey.settings.get(flag)?)));
-        let server = read_only::Server {
-            socket: server::listener::bind((Ipv4Addr::LOCALHOST, 0).into())?,
-            directory,
-            pki: &Pki::open(directory, None, SystemTime::now().into())?,
-            names: Vec::new(),
-            flags: flags.chain(["--disk-reserve=0".to_owned()]).collect(),
-            delegate: None,
-            audit: Default::default(),
-        };
-        server.run(async |registry| {
-            let catalog = registry.catalogs().refreshed();
-            let unserved = survey.snapshot.custom_resources().into_iter().filter(|it| catalog.by_resource(it).is_none());
-            survey.report.refuse_for("definitions", "Reckon cannot serve these custom resources", unserved);
-            let lost = server::takeover::losses(&registry).await.map_err(Error::msg)?;
-            survey.report.refuse_for("deletions", "Reckon's controllers would delete these; let rollouts finish and nodes recover first", lost);
-            Ok(())
-        }).await
     }
 
     /// Returns the new cluster's revision.
@@ -235,7 +212,10 @@ impl Args {
                 .context("failed to determine this machine's address; set --members")?;
             members.push((
                 address::hostname()?.split('.').take(1).collect(),
-                address::with_port(&host.to_string(), address::DEFAULT_PORT)?,
+                address::with_port(
+                    &host.to_string(),
+                    settings.port.unwrap_or(address::DEFAULT_PORT),
+                )?,
             ));
         }
         let data_dir = std::path::absolute(&self.data_dir)?.display().to_string();
@@ -246,6 +226,11 @@ impl Args {
                 address::default_listener(&advertise),
             );
             listen.set_port(advertise.rsplit(':').next().unwrap_or_default().parse()?);
+            if settings.binds_own_address {
+                listen = advertise.parse().context(
+                    "the source has a --bind-address, so --members must give IP addresses",
+                )?;
+            }
             flags.insert("listen".to_owned(), vec![listen.to_string()]);
             let file_flags = settings
                 .files
