@@ -25,6 +25,9 @@ pub struct Facts {
     /// In a controller's report of a refusal: the quota, policy or other object that refused.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub refused_by: Option<crate::Key>,
+    /// In a mirror, for a change that was recorded late: the earliest and the latest time at which the source can have made it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub source_time: Option<(crate::Time, crate::Time)>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -20,6 +20,35 @@ serviceAccountAnnotations: {}
 users:
   - {kind: Group, name: "system:authenticated"}
 
+# Learns who makes each change, through an admission webhook that always allows. While the mirror is down, a write waits up to 1 s.
+admissionWebhook:
+  enabled: false
+  # Also send it writes of Secrets, with their values, which it does not keep.
+  secrets: false
+
+# Signs users in to the console. Register a public client with the redirect URI https://HOST/console/callback.
+oidc:
+  issuer: ""
+  clientId: ""
+  scopes: openid email profile
+  # The issuer's CA as PEM. Empty for the system's.
+  certificateAuthority: ""
+  # As in an AuthenticationConfiguration. Users have the rights that these names have in the cluster.
+  claimMappings:
+    username: {claim: email, prefix: ""}
+    groups: {claim: groups, prefix: "oidc:"}
+
+# A Secret of the type kubernetes.io/tls. The mirror and the Ingress show its certificate.
+tlsSecret: ""
+
+ingress:
+  # Empty for no Ingress.
+  host: ""
+  className: ""
+  # The controller must speak HTTPS to the mirror.
+  annotations:
+    nginx.ingress.kubernetes.io/backend-protocol: HTTPS
+
 resources:
   requests: {cpu: 100m, memory: 384Mi}
 nodeSelector: {}

@@ -37,7 +37,7 @@ def watch(mirror: Api, delays: list[float]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("program")
-    for name, default in [("--pods", 10_000), ("--rate", 100), ("--seconds", 900)]:
+    for name, default in [("--pods", 10_000), ("--rate", 100), ("--seconds", 1800)]:
         parser.add_argument(name, type=int, default=default)
     args = parser.parse_args()
     os.environ["MALLOC_ARENA_MAX"] = "1"

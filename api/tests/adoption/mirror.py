@@ -176,7 +176,7 @@ def lists_equal_the_source_outside_the_gaps(peer: Peer, moments: int) -> None:
         horizon = {"revision": peer.source.get(MAPS)["metadata"]["resourceVersion"]}
         urllib.request.urlopen("http://127.0.0.1:22379/v3/kv/compaction", json.dumps(horizon).encode()).close()
         peer.start_mirror(*FLAGS)
-    shows(peer.mirror, "reckon history configmap/deleted", "unknown +Found after a gap.*may be missing")
+    shows(peer.mirror, "reckon history configmap/deleted", r"Z\.\.\S+Z +admin by kubectl \(inferred\) +Found after a gap.*may be missing")
     churn.add_moments(moments)
 
     with churn.writing(), peer.apiserver_killed("--audit-webhook-config-file=reckon-mirror/audit-webhook.kubeconfig", "--audit-webhook-batch-max-wait=8s"):
@@ -254,7 +254,8 @@ def main(program: str, form: str) -> None:
         if form == "full":
             a_late_author_is_joined_and_secrets_are_sealed(peer)
             a_failed_list_is_no_deletion(peer)
-        assert '"username":"system:serviceaccount:default:default"' not in pathlib.Path("audit.log").read_text(), "the mirror tried to write"
+        own = [line for line in pathlib.Path("audit.log").read_text().splitlines() if '"username":"system:serviceaccount:default:default"' in line]
+        assert all("selfsubjectaccessreviews" in line for line in own), "the mirror tried to write"
 
 
 if __name__ == "__main__":

@@ -40,6 +40,7 @@ class Api:
         self.kubeconfig, self.warning, text = kubeconfig, "", kubeconfig.read_text()
         tls = launcher.client_tls(kubeconfig)
         self.connection = http.client.HTTPSConnection(re.findall(r"https://([\d.:]+)", text)[0], context=tls, timeout=90)
+        self.headers: dict[str, str] = {}
         self.used = 0.0
 
     def send(self, method: str, path: str, body: Json | None = None) -> Json:
@@ -47,7 +48,7 @@ class Api:
             self.connection.close()
         self.used = 0.0
         content_type = "application/merge-patch+json" if method == "PATCH" else "application/json"
-        self.connection.request(method, path, body and json.dumps(body) or None, {"Content-Type": content_type, "User-Agent": "script"})
+        self.connection.request(method, path, body and json.dumps(body) or None, {"Content-Type": content_type, "User-Agent": "script"} | self.headers)
         response = self.connection.getresponse()
         answer, self.warning, self.used = response.read(), response.getheader("Warning", ""), time.monotonic()
         if response.status >= 300:

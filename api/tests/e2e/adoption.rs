@@ -57,3 +57,33 @@ fn full_the_mirror_benchmark_reports() {
         &[],
     );
 }
+
+#[test]
+#[ignore = "system"]
+fn a_mirror_gives_back_what_a_newer_source_accepted() {
+    run("newer.py", &[], &[]);
+}
+
+#[test]
+#[ignore = "system"]
+fn apply_to_guards_its_writes_and_links_new_uids() {
+    run("apply_to.py", &[], &[]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_user_of_two_namespaces_finds_and_undoes_a_change_through_a_proxy() {
+    run("limited.py", &[], &["helm"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_mirror_names_authors_and_times_no_more_surely_than_it_knows() {
+    run("authors.py", &[], &["helm"]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_worker_joins_an_imported_kubeadm_cluster() {
+    run("kubeadm", &[], &["kubelet"]);
+}

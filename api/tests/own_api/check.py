@@ -26,8 +26,8 @@ NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent"},
 }
-# The routes that the last release lacks, and the one that only a mirror serves.
-UNCOMPARED_ROUTES = {"GET /reckon/v1/faults", "POST /reckon/v1/source-audit"}
+# The routes that the last release lacks, and those that only a mirror serves.
+UNCOMPARED_ROUTES = {"GET /reckon/v1/faults", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:

@@ -67,7 +67,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "adoption",
-        "admission apiserver atomic-file eventstore kinds protocol replica seams security tasks types",
+        "admission apiserver atomic-file client encoding eventstore kinds protocol replica schema seams security types",
     ),
     ("benchmarks", ""),
     (
@@ -83,7 +83,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver atomic-file checkpoint client eventstore eventstore-disk history nodes protocol replica seams security server simulations tasks types web",
+        "adoption agent apiserver atomic-file checkpoint client eventstore eventstore-disk history nodes outbound protocol replica seams security server simulations tasks types web",
     ),
 ];
 

@@ -1,4 +1,10 @@
 {{- $labels := dict "app.kubernetes.io/name" .Chart.Name "app.kubernetes.io/instance" .Release.Name | toJson }}
+{{- /* After `helm upgrade --reuse-values`, a value that an earlier chart lacked is absent. */}}
+{{- $webhook := (.Values.admissionWebhook).enabled }}
+{{- $issuer := (.Values.oidc).issuer }}
+{{- $secrets := dict }}
+{{- if $webhook }}{{ $_ := set $secrets "webhook" (print .Release.Name "-webhook") }}{{ end }}
+{{- with .Values.tlsSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
 apiVersion: v1
 kind: Service
 metadata:
@@ -7,7 +13,7 @@ metadata:
 spec:
   selector: {{ $labels }}
   ports:
-    - {name: https, port: 6490}
+    - {name: https, port: 6490, appProtocol: https}
 ---
 apiVersion: apps/v1
 kind: StatefulSet
@@ -46,6 +52,19 @@ spec:
             {{- if .Values.secretValues }}
             - --secret-values
             {{- end }}
+            {{- if $webhook }}
+            - --admission-webhook
+            - --tls-sni-cert-key=/webhook/tls.crt,/webhook/tls.key
+            {{- end }}
+            {{- if .Values.tlsSecret }}
+            - --tls-sni-cert-key=/tls/tls.crt,/tls/tls.key
+            {{- end }}
+            {{- if $issuer }}
+            - --authentication-config=/oidc/authentication.json
+            - {{ print "--console-oidc-issuer=" $issuer | quote }}
+            - {{ print "--console-oidc-client-id=" .Values.oidc.clientId | quote }}
+            - {{ print "--console-oidc-scopes=" .Values.oidc.scopes | quote }}
+            {{- end }}
             - --tls-san={{ .Release.Name }}.{{ .Release.Namespace }}.svc
           env:
             - {name: KUBECONFIG, value: /data/mirror/admin.kubeconfig}
@@ -63,8 +82,20 @@ spec:
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: tmp, mountPath: /tmp}
+            {{- range $name, $_ := $secrets }}
+            - {name: {{ $name }}, mountPath: /{{ $name }}}
+            {{- end }}
+            {{- if $issuer }}
+            - {name: oidc, mountPath: /oidc}
+            {{- end }}
       volumes:
         - {name: tmp, emptyDir: {}}
+        {{- range $name, $secret := $secrets }}
+        - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}}}
+        {{- end }}
+        {{- if $issuer }}
+        - {name: oidc, configMap: {name: {{ .Release.Name }}-oidc}}
+        {{- end }}
   volumeClaimTemplates:
     - metadata:
         name: data

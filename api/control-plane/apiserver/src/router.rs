@@ -439,7 +439,7 @@ impl Api {
         call.catalog = request_catalog::for_request(&call, moment.as_ref()).await?;
         let call = &call;
         if call.registry().is_mirror() {
-            mirror::warn_request(call, moment.as_ref());
+            mirror::check_read(call, moment.as_ref())?;
         }
         match call.info.resource.clone() {
             Some(path) => resource(call, path, moment)

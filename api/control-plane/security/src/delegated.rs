@@ -1,12 +1,21 @@
 //! A mirror's authentication and authorization. The recorded RBAC grants nothing, because it may be stale, and lacks a cloud's own grants.
 
+use crate::authentication::oidc::Oidc;
 use crate::authentication::token_webhook::TokenWebhook;
+use crate::config::SecurityConfig;
 use apiserver::Security;
+use apiserver::authentication_settings::AuthenticationSettings;
 use apiserver::authorizers::webhook::{ReviewClient, Settings, Webhook};
 use apiserver::authorizers::{Authorizer, Authorizers, Chain};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::AbortHandle;
+use types::access::{Access, Decision, User};
 
+pub const ADMISSION_PATH: &str = "/reckon/v1/source-admission";
+pub const ANONYMOUS: &str = "system:anonymous";
+/// Of the certificate that the source's API servers get.
+pub const SENDERS_GROUP: &str = "system:reckon:audit-senders";
 /// As for Kubernetes' extension API servers.
 const CACHE_TTL: Duration = Duration::from_secs(10);
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -17,10 +26,34 @@ pub struct Reviewers {
     pub access: Box<dyn ReviewClient>,
 }
 
-/// Without reviewers, only the mirror's own administrator is let in.
-pub fn security(reviewers: Option<Reviewers>) -> Security {
+/// Whom a mirror lets in, besides its administrator and the sender of audit events.
+#[derive(Default)]
+pub struct Delegation {
+    pub reviewers: Option<Reviewers>,
+    /// Anonymous callers may post to [`ADMISSION_PATH`].
+    pub takes_admissions: bool,
+}
+
+pub fn security(
+    delegation: Delegation,
+    config: &SecurityConfig,
+    background: &mut Vec<AbortHandle>,
+) -> Result<Security, String> {
     let (mut security, mut authorizer) = (Security::default(), Authorizer::AlwaysDeny);
-    if let Some(Reviewers { tokens, access }) = reviewers {
+    security.authentication = Arc::new(AuthenticationSettings {
+        anonymous_paths: Vec::from_iter(
+            delegation
+                .takes_admissions
+                .then(|| ADMISSION_PATH.to_owned()),
+        ),
+        ..AuthenticationSettings::default()
+    });
+    if let Some(path) = &config.authentication.file {
+        security
+            .tokens
+            .push(Arc::new(Oidc::start(path, Vec::new(), background)?));
+    }
+    if let Some(Reviewers { tokens, access }) = delegation.reviewers {
         let settings = Settings {
             name: "source".to_owned(),
             version: "v1".to_owned(),
@@ -35,7 +68,25 @@ pub fn security(reviewers: Option<Reviewers>) -> Security {
             .tokens
             .push(Arc::new(TokenWebhook::of_cluster(tokens, CACHE_TTL)));
     }
-    let chain = Arc::new(Chain(vec![authorizer]));
+    let chain = Arc::new(Chain(vec![Authorizer::Fixed(decide_senders), authorizer]));
     security.authorizers = Authorizers::new(Box::new(move || chain.clone()));
-    security
+    Ok(security)
+}
+
+fn decide_senders(user: &User, access: &Access) -> Decision {
+    let posts = |resource| {
+        access.verb == "create" && access.group == "reckon.dev" && access.resource == resource
+    };
+    match user.is_in(SENDERS_GROUP) {
+        true if posts("source-audit") || posts("source-admission") => {
+            Decision::Allow(String::new())
+        }
+        true => Decision::Deny(
+            "this identity can only post audit events and admission reviews".to_owned(),
+        ),
+        false if user.name == ANONYMOUS && posts("source-admission") => {
+            Decision::Allow(String::new())
+        }
+        false => Decision::NoOpinion(String::new()),
+    }
 }

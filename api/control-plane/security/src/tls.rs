@@ -2,10 +2,12 @@
 
 mod acceptor;
 mod front_proxy;
+mod named;
 mod verifier;
 
 pub use acceptor::{Acceptor, credential};
 pub use front_proxy::FrontProxyCa;
+pub use named::NamedCertificates;
 
 use apiserver::request::ClientCertificate;
 use front_proxy::EitherCa;

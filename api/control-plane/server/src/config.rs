@@ -8,7 +8,7 @@ use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention};
 use seams::Peer;
 use security::config::SecurityConfig;
-use security::delegated::Reviewers;
+use security::delegated::Delegation;
 use security::tls::IdentityFiles;
 use std::net::{IpAddr, SocketAddr};
 use std::ops::RangeInclusive;
@@ -96,7 +96,10 @@ pub trait Mirror: std::fmt::Debug + Send + Sync {
     /// Hands over the server's registry, once, and returns further routes.
     fn attach(&self, registry: &Registry) -> Vec<Box<dyn Routes>>;
 
-    fn reviewers(&self) -> Option<Reviewers>;
+    /// None: it authenticates and authorizes as any server does.
+    fn delegation(&self) -> Option<Delegation>;
+    /// The files of further certificates and their keys.
+    fn named_certificates(&self) -> &[(PathBuf, PathBuf)];
 }
 
 /// When raft's log is shortened.

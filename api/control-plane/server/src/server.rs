@@ -68,7 +68,17 @@ pub async fn run_on(
     let front_proxy =
         front_proxy.map(|proxy| FrontProxyCa::start(&proxy.ca, &identity.ca_pem, &mut background));
     let front_proxy = front_proxy.transpose().map_err(RunError::Configuration)?;
-    let make_acceptor = move |identity: &tls::Identity| identity.acceptor(front_proxy.as_ref());
+    let named = config
+        .mirror
+        .as_ref()
+        .map_or(&[][..], |it| it.named_certificates());
+    let named =
+        tls::NamedCertificates::start(named, &mut background).map_err(RunError::Configuration)?;
+    let make_acceptor = move |identity: &tls::Identity| {
+        identity
+            .acceptor(front_proxy.as_ref())
+            .map(|it| named.add_to(it))
+    };
     let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
     let task_group = TaskGroup::new();

@@ -54,6 +54,17 @@ impl LogArgs {
         }
     }
 
+    /// Only warnings, unless a level was chosen.
+    pub fn quiet(&self) -> Self {
+        let default = std::env::var_os("RECKON_LOG")
+            .is_none()
+            .then(|| "warn".to_owned());
+        Self {
+            log_level: self.log_level.clone().or(default),
+            ..self.clone()
+        }
+    }
+
     /// Logs to standard error. Call it once in a process.
     pub fn start(&self) {
         self.start_with(BoxMakeWriter::new(std::io::stderr));

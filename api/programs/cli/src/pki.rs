@@ -192,6 +192,16 @@ impl Pki {
         Ok(kubeconfig::renewed(path, config))
     }
 
+    /// For the API servers of a mirror's source.
+    pub fn audit_sender(&self) -> Result<Pair> {
+        self.pair(
+            "audit-webhook",
+            "audit-webhook",
+            security::delegated::SENDERS_GROUP,
+            None,
+        )
+    }
+
     pub fn administrator(&self) -> Result<Pair> {
         self.pair("admin", "admin", "system:masters", None)
     }

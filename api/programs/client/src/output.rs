@@ -102,12 +102,7 @@ pub fn escape(text: &str) -> String {
         match c {
             '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
             _ if c.is_control() => escaped.push_str(&format!("\\x{:02x}", u32::from(c))),
-            // Unicode's Bidi_Control property, and the line and paragraph separators.
-            '\u{61c}'
-            | '\u{200e}'
-            | '\u{200f}'
-            | '\u{2028}'..='\u{202e}'
-            | '\u{2066}'..='\u{2069}' => {
+            _ if protocol::is_invisible(c) => {
                 escaped.push_str(&format!("\\u{:04x}", u32::from(c)));
             }
             _ => escaped.push(c),

@@ -20,6 +20,8 @@ pub enum Authorizer {
     Webhook(Box<Webhook>),
     AlwaysAllow,
     AlwaysDeny,
+    /// A rule in code, which grants nothing in the Kubernetes API.
+    Fixed(fn(&User, &Access) -> Decision),
 }
 
 /// The answer of the whole chain.
@@ -110,6 +112,7 @@ impl Chain {
                     answer.decision
                 }
                 Authorizer::AlwaysAllow => Decision::Allow(String::new()),
+                Authorizer::Fixed(decide) => decide(user, access),
                 Authorizer::AlwaysDeny => Decision::NoOpinion("Everything is forbidden.".into()),
             };
             let Decision::NoOpinion(reason) = decision else {

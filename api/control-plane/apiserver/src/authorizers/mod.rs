@@ -139,7 +139,7 @@ impl Authorizers {
                     .read(replica.store(), |policy| policy.grants_anywhere(user, verb)),
                 Authorizer::Node => admission::node_access::node_name(user).is_some(),
                 Authorizer::Webhook(_) | Authorizer::AlwaysAllow => true,
-                Authorizer::AlwaysDeny => false,
+                Authorizer::AlwaysDeny | Authorizer::Fixed(_) => false,
             })
         };
         !is_master(user) && !is_granted() && self.catch_up(replica).await.is_ok() && !is_granted()

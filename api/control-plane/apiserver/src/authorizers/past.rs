@@ -43,7 +43,7 @@ pub(crate) fn decide(
                     decide_by_roles(&policy(moment, &access.namespace)?, user, access)
             }
             Authorizer::AlwaysAllow => verdict.decision = Decision::Allow(String::new()),
-            Authorizer::AlwaysDeny => {}
+            Authorizer::AlwaysDeny | Authorizer::Fixed(_) => {}
             Authorizer::Node if node_name(user).is_none() => {}
             Authorizer::Node | Authorizer::Webhook(_) => {
                 verdict.error = Some(

@@ -156,6 +156,7 @@ impl Catalogs {
             current.bases.push_back((revision, base));
             current.publish(revision);
         });
+        *lock(&self.0.cache) = past::Cache::default();
         Ok(())
     }
 

@@ -1,15 +1,15 @@
 //! What a mirror does for every request: it refuses writes, and warns of the gaps that the answer depends on.
 
-use crate::registry::mirror::{Gap, OPEN_GAPS, read_only};
+use crate::registry::mirror::{Gap, OPEN_GAPS, Origin, read_only, scope};
 use crate::registry::read_at::Moment;
 use crate::request::RequestContext;
 use crate::request::request_info::RequestInfo;
-use eventstore::Time;
+use eventstore::{Key, Time};
 use protocol::routes::PREFIX;
 use types::error::StatusError;
 
 /// These change only the mirror's own settings, or nothing.
-const WRITABLE_ROUTES: [&str; 9] = [
+const WRITABLE_ROUTES: [&str; 11] = [
     "clock",
     "encryption",
     "holds",
@@ -17,7 +17,9 @@ const WRITABLE_ROUTES: [&str; 9] = [
     "recovery-key",
     "restore",
     "retention",
+    "revocations",
     "shred",
+    "source-admission",
     "source-audit",
 ];
 const MAX_WARNINGS: usize = 3;
@@ -86,51 +88,102 @@ fn affects(gap: &Gap, first: Point, last: Point) -> bool {
     has_begun(last) && !has_ended(first) && (gap.is_lossy || has_begun(first) || !has_ended(last))
 }
 
-pub(crate) fn warn_request(call: &RequestContext, moment: Option<&Moment>) {
+/// Refuses a read of what is not recorded, and warns of the gaps of any other.
+pub(crate) fn check_read(
+    call: &RequestContext,
+    moment: Option<&Moment>,
+) -> Result<(), StatusError> {
     let point = |name: &str| Point::parse(call.query.text(name));
     let state = |name: &str| [point(name).unwrap_or(Point::Now); 2];
     if let Some(path) = &call.info.resource {
-        if let Some(kind) = call
+        let Some(kind) = call
             .catalog
             .by_plural(&path.group, &path.version, &path.resource)
-        {
-            warn(
-                call,
-                Some(&kind.resource()),
-                &[[moment.map_or(Point::Now, Point::of); 2]],
-            );
-        }
-        return;
+        else {
+            return Ok(());
+        };
+        let key = Key::new(kind.resource(), &path.namespace, &path.name);
+        warn(call, &key, &[[moment.map_or(Point::Now, Point::of); 2]]);
+        return check_scope(call, &key);
     }
-    let named = call
+    let resource = call
         .catalog
         .by_resource(call.query.text("resource"))
         .map(|kind| kind.resource());
+    let named = &Key::new(
+        resource.unwrap_or_default(),
+        call.query.text("namespace"),
+        call.query.text("name"),
+    );
+    let all = &Key::new("", "", "");
     match route(&call.info) {
+        // The first page has had the warnings about the past.
+        "changes" if !call.query.text("continue").is_empty() => {
+            warn(call, named, &[state("until")])
+        }
         "changes" | "history" => warn(
             call,
-            named.as_deref(),
+            named,
             &[[
                 point("since").unwrap_or(Point::Revision(0)),
                 state("until")[0],
             ]],
         ),
-        "diff" => warn(call, named.as_deref(), &[state("from"), state("to")]),
-        "blame" => warn(call, named.as_deref(), &[state("at")]),
-        "why" | "rights" | "plan" => warn(call, None, &[state("at")]),
+        "diff" => warn(call, named, &[state("from"), state("to")]),
+        "blame" => warn(call, named, &[state("at")]),
+        "why" | "rights" | "plan" => warn(call, all, &[state("at")]),
         _ => {}
+    }
+    let needs = |resources: &[&str]| {
+        resources
+            .iter()
+            .try_for_each(|it| check_scope(call, &Key::new(*it, "", "")))
+    };
+    match route(&call.info) {
+        "why" | "blame" | "history" if !named.name.is_empty() => check_scope(call, named),
+        "plan" => needs(&["nodes", "pods", ""]).and_then(|()| check_scope(call, named)),
+        "rights" => needs(&admission::rbac::RESOURCES),
+        _ => Ok(()),
     }
 }
 
-/// Warns of the gaps in one resource, or in any, that affect these periods.
-pub fn warn(call: &RequestContext, resource: Option<&str>, periods: &[[Point; 2]]) {
+/// Fails if none of these objects is or was recorded, and warns if some are not.
+pub fn check_scope(call: &RequestContext, key: &Key) -> Result<(), StatusError> {
+    let view = call.replica().view();
+    let scope = Origin::of(&view).unwrap_or_default().scope;
+    let missing = scope.missing(key).join(", ");
+    if missing.is_empty() {
+        return Ok(());
+    }
+    let (message, part) = (
+        format!("the mirror does not record {missing}"),
+        scope::part(key),
+    );
+    if scope.lacks(key)
+        && !view
+            .list(&key.resource, None)
+            .any(|it| scope::overlaps(&part, &it.key))
+    {
+        return Err(StatusError::new(
+            403,
+            "Forbidden",
+            format!("{message}, which this request needs"),
+            serde_json::Value::Null,
+        ));
+    }
+    call.requester.warn(vec![message]);
+    Ok(())
+}
+
+/// Warns of the gaps in these objects that affect these periods.
+pub fn warn(call: &RequestContext, key: &Key, periods: &[[Point; 2]]) {
     let view = call.replica().view();
     let mut gaps: Vec<Gap> = match periods {
         [[Point::Now, _]] => Gap::stored(&view, OPEN_GAPS).map(|(_, gap)| gap).collect(),
         _ => Gap::all(&view).collect(),
     };
     gaps.retain(|gap| {
-        resource.is_none_or(|it| gap.covers(it))
+        gap.overlaps(key)
             && periods
                 .iter()
                 .any(|[first, last]| affects(gap, *first, *last))

@@ -85,6 +85,7 @@ pub const ROUTES: &[Route] = &[
     // A step changes which tokens and certificates are valid.
     route("POST", "clock", Administrator),
     route("POST", "source-audit", Cluster("create", "source-audit")),
+    route("POST", "source-admission", Cluster("create", "source-admission")),
     route("GET", "status", Cluster("get", "status")),
     route("GET", "verify", Cluster("get", "verifications")),
     route("GET", "checkpoint", Cluster("get", "checkpoints")),

@@ -36,6 +36,7 @@ struct Inner {
     secrets: Secrets,
     access_log: AccessLog,
     mirrors: OnceLock<()>,
+    author_counts: tokio::sync::watch::Sender<super::mirror::AuthorCounts>,
     /// In a sandbox, the state that takes the place of the replica's.
     sandbox: Option<tokio::sync::watch::Receiver<View>>,
 }
@@ -58,6 +59,7 @@ impl Registry {
             turns: Turns::default(),
             access_log: AccessLog::default(),
             mirrors: OnceLock::new(),
+            author_counts: Default::default(),
             sandbox: None,
         }))
     }
@@ -79,6 +81,7 @@ impl Registry {
             secrets: real.secrets.clone(),
             access_log: real.access_log.clone(),
             mirrors: real.mirrors.clone(),
+            author_counts: real.author_counts.clone(),
             sandbox: Some(state),
         }))
     }
@@ -94,6 +97,11 @@ impl Registry {
     /// From now on it refuses every write, and connects to no address that an object names.
     pub fn become_mirror(&self) {
         self.0.mirrors.get_or_init(|| ());
+    }
+
+    /// A mirror's recorder sets them.
+    pub fn author_counts(&self) -> &tokio::sync::watch::Sender<super::mirror::AuthorCounts> {
+        &self.0.author_counts
     }
 
     pub fn is_mirror(&self) -> bool {

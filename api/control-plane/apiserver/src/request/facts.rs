@@ -19,13 +19,12 @@ pub(crate) fn of<B>(request: &Request<B>) -> Facts {
             .then(|| Text::from(text))
     };
     Facts {
-        refused_by: None,
-        operation: None,
         session: header("kubectl-session").and_then(|id| id.parse().ok()),
         command: header("kubectl-command").and_then(short),
         manager: request
             .uri()
             .query()
             .and_then(|query| short(Query::parse(query).text("fieldManager"))),
+        ..Facts::default()
     }
 }

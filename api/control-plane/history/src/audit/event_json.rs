@@ -106,6 +106,7 @@ pub(crate) fn of_envelope(viewer: &Viewer, envelope: &Envelope) -> LogEvent {
         id: envelope.id.uuid.to_string(),
         actor: actor(&viewer.author(envelope.last, &envelope.actor)),
         source_version,
+        source_time: protocol::SourceTime::of(envelope),
         intent: name.to_owned(),
         intent_text: text,
         cause: Cause {

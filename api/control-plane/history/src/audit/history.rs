@@ -46,6 +46,12 @@ pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError
         200,
         &Revision {
             cluster: call.query.flag("cluster").then(|| cluster_name(&view)),
+            id: call.query.flag("cluster").then_some(view.cluster),
+            gaps: call
+                .query
+                .flag("cluster")
+                .then(|| apiserver::registry::mirror::public_gaps(call.registry()))
+                .flatten(),
             revision: view.revision,
         },
     ))

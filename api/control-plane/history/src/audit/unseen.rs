@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use apiserver::registry::mirror::{Gap, Origin};
 use apiserver::request::RequestContext;
-use eventstore::View;
+use eventstore::{Key, View};
 use protocol::{Unseen, UnseenReason};
 
 use super::viewer::Viewer;
@@ -20,6 +20,14 @@ pub(crate) fn of(
     namespace: &str,
     range: &RangeInclusive<u64>,
 ) -> Vec<Unseen> {
+    let (view, key) = (
+        &call.replica().view(),
+        &Key::new(
+            resource.unwrap_or_default(),
+            namespace,
+            call.query.text("name"),
+        ),
+    );
     let sees_all = match resource {
         Some(resource) => {
             viewer.has_named() || viewer.sees_collection(&resource.into(), &namespace.into())
@@ -38,33 +46,41 @@ pub(crate) fn of(
         what,
     });
     rights
-        .chain(gaps(&call.replica().view(), resource, range))
+        .chain(of_scope(view, key))
+        .chain(gaps(view, key, range))
         .collect()
 }
 
-/// What a mirror has not recorded.
-pub(crate) fn gaps(
-    view: &View,
-    resource: Option<&str>,
-    range: &RangeInclusive<u64>,
-) -> Vec<Unseen> {
+pub(crate) fn of_scope(view: &View, key: &Key) -> impl Iterator<Item = Unseen> {
+    Origin::of(view)
+        .unwrap_or_default()
+        .scope
+        .missing(key)
+        .into_iter()
+        .map(|what| Unseen {
+            reason: UnseenReason::Scope,
+            what,
+        })
+}
+
+/// What a mirror has not recorded of these objects.
+pub(crate) fn gaps(view: &View, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
     let overlaps = |gap: &Gap| {
         gap.from.1 <= range.end().saturating_add(1)
             && gap
                 .to
                 .is_none_or(|(_, to)| gap.is_lossy && to >= *range.start())
     };
-    let gaps =
-        Gap::all(view).filter(|gap| overlaps(gap) && resource.is_none_or(|it| gap.covers(it)));
+    let gaps = Gap::all(view).filter(|gap| overlaps(gap) && gap.overlaps(key));
     let mut all = Vec::from_iter(gaps.map(|gap| match gap.to {
         Some((to, _)) => format!("changes from {} to {to}", gap.from.0),
         None => format!("changes since {}", gap.from.0),
     }));
     all.extend(
         Origin::of(view)
-            .into_iter()
-            .flat_map(|it| it.omitted.into_keys())
-            .filter(|it| resource.is_none_or(|resource| is_within(resource, it))),
+            .unwrap_or_default()
+            .omitted_of(&key.resource)
+            .cloned(),
     );
     if all.len() > MAX_GAPS {
         let more = all.drain(MAX_GAPS..).count();
@@ -76,9 +92,4 @@ pub(crate) fn gaps(
             what,
         })
         .collect()
-}
-
-/// `omitted` is a resource or an API group.
-pub(crate) fn is_within(resource: &str, omitted: &str) -> bool {
-    resource == omitted || resource.split('/').next() == Some(omitted)
 }

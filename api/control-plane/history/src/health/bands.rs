@@ -114,10 +114,7 @@ fn band(
             && let Some(event) = store.recorded_at(from)?
             && let Some(first) = store.object_at(key, event.envelope.last)?
         {
-            let start = Point {
-                revision: event.envelope.last,
-                time: event.envelope.time.milli(),
-            };
+            let start = Point::of(&event.envelope);
             prepend(
                 &mut band.spans,
                 start,

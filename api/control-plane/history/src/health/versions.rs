@@ -30,10 +30,7 @@ pub(crate) struct Step {
 
 impl Step {
     pub fn point(&self) -> Point {
-        Point {
-            revision: self.event.last,
-            time: self.event.time.milli(),
-        }
+        Point::of(&self.event)
     }
 }
 

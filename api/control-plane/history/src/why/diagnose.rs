@@ -79,9 +79,17 @@ pub(crate) async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worl
             }
         });
     faults.groups = join_all(groups).await;
-    faults.unseen.extend(unseen::gaps(
+    let (view, scope) = (
         &call.replica().view(),
-        None,
+        &eventstore::Key::new("", call.query.text("namespace"), ""),
+    );
+    faults
+        .unseen
+        .retain(|it| it.reason != protocol::UnseenReason::Scope);
+    faults.unseen.extend(unseen::of_scope(view, scope));
+    faults.unseen.extend(unseen::gaps(
+        view,
+        scope,
         &(faults.revision..=faults.revision),
     ));
     Ok(Reply::json(200, &faults))
@@ -104,7 +112,7 @@ impl Inquiry<'_> {
         let logs = join(own, root).await.into();
         case.add_unseen(unseen::gaps(
             &call.replica().view(),
-            Some(&case.key().resource),
+            case.key(),
             &(case.searched_from()..=moment.revision()),
         ));
         blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))

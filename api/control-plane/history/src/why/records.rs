@@ -20,8 +20,8 @@ use tokio::time::Instant;
 use types::json::entries;
 
 use crate::audit::changes::deleter::Deleters;
+use crate::audit::event_json;
 use crate::audit::viewer::Viewer;
-use crate::audit::{event_json, unseen};
 
 const BATCH_BYTES: usize = 2 << 10;
 
@@ -175,11 +175,8 @@ impl Records for Stored<'_> {
             .map(|(_, it)| self.viewer.waiting_text(key, it))
     }
 
-    fn is_recorded(&self, resource: &str) -> bool {
-        self.mirror
-            .iter()
-            .flat_map(|it| it.omitted.keys())
-            .all(|it| !unseen::is_within(resource, it))
+    fn is_recorded(&self, key: &Key) -> bool {
+        self.mirror.as_ref().is_none_or(|it| it.records(key))
     }
 
     fn sees(&self, key: &Key, at: u64) -> bool {

@@ -3,7 +3,7 @@
 mod bootstrap_token;
 mod id_token;
 mod key_set;
-mod oidc;
+pub(crate) mod oidc;
 mod token_upkeep;
 pub(crate) mod token_webhook;
 

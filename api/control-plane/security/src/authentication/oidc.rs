@@ -14,7 +14,7 @@ use types::access::User;
 /// Google's tokens may name their issuer without a scheme.
 const GOOGLE: (&str, &str) = ("accounts.google.com", "https://accounts.google.com");
 
-pub(super) struct Oidc(Reloaded<Arc<Loaded>>);
+pub(crate) struct Oidc(Reloaded<Arc<Loaded>>);
 
 struct Loaded {
     authenticators: Vec<Authenticator>,

@@ -123,16 +123,18 @@ impl Parts {
         );
         let encryption = encryption::start(&config.security.encryption, &registry, &mut background);
         let encryption = encryption.await.map_err(RunError::Configuration)?;
-        let security = match &config.mirror {
-            Some(mirror) => security::delegated::security(mirror.reviewers()),
+        let security = match config.mirror.as_ref().and_then(|it| it.delegation()) {
+            Some(delegation) => {
+                security::delegated::security(delegation, &config.security, &mut background)
+            }
             None => security::start(
                 &config.security,
                 &config.data_dir,
                 &registry,
                 &mut background,
-            )
-            .map_err(RunError::Configuration)?,
-        };
+            ),
+        }
+        .map_err(RunError::Configuration)?;
         let accounts = security.service_accounts.clone();
         let loop_metrics = LoopMetrics::default();
         let mut extensions = Extensions {

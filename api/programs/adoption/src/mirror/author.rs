@@ -1,6 +1,6 @@
 //! Decides a change's author, intent and cause: from an audit record, else from field managers and owner references.
 
-use super::audit::{Action, Explanation, Observation};
+use super::authors::{Action, Explanation, Observation, Timing};
 use super::managers;
 use eventstore::{Certainty, Intent, Key, Mirrored, Time, View};
 use kinds::catalog::Catalog;
@@ -60,15 +60,36 @@ impl Transition<'_> {
         }
     }
 
-    pub fn observation(&self, version: &str, arrival: Time, is_prompt: bool) -> Observation {
+    pub fn observation(&self, version: &str, timing: Timing, period: (Time, Time)) -> Observation {
         Observation {
             key: self.key.clone(),
             version: version.into(),
             uid: text(&self.metadata()["uid"]).into(),
             action: self.action(),
             is_removal: self.after.is_null(),
-            arrival,
-            is_prompt,
+            timing,
+            period,
+            ..Observation::default()
+        }
+    }
+
+    /// Narrows the time of a change that was made in a gap, by the object's own timestamps. `is_listed`: it may be several changes.
+    pub fn period(&self, since: Time, arrival: Time, is_listed: bool) -> (Time, Time) {
+        let created =
+            Time::parse(text(&self.metadata()["creationTimestamp"])).map(|it| it.min(arrival));
+        let since = since.max(created.unwrap_or(since)).min(arrival);
+        // A client can write any time there.
+        let written = managers::renewed(self.before, self.after)
+            .filter_map(|it| Time::parse(text(&it["time"])));
+        match (
+            created.filter(|_| self.before.is_null()),
+            written
+                .filter(|it| it.s() >= since.s() && *it <= arrival)
+                .max(),
+        ) {
+            (Some(created), _) => (created, if is_listed { arrival } else { created }),
+            (None, Some(written)) if !is_listed => (written, written),
+            _ => (since, arrival),
         }
     }
 

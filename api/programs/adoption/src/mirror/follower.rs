@@ -20,6 +20,9 @@ const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 const REOPEN_TIMEOUT: Duration = Duration::from_secs(10);
 /// A follower that has waited this much longer for the recorder than for the source is behind, with its backlog in the network.
 const MAX_BLOCKED: Duration = Duration::from_secs(15);
+/// For an API that refuses what the source's authorizer allows.
+const MAX_FORBIDDEN_RETRY: Duration = Duration::from_secs(600);
+pub(super) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const MIN_RETRY: Duration = Duration::from_millis(500);
 const MAX_RETRY: Duration = Duration::from_secs(30);
 
@@ -42,30 +45,30 @@ impl Follower {
         loop {
             let started = Instant::now();
             let Err(error) = self.follow().await;
-            let is_missing = error.code == Some(404);
-            if is_missing || error.code == Some(410) {
+            let longest = if error.code == Some(403) {
+                MAX_FORBIDDEN_RETRY
+            } else {
+                MAX_RETRY
+            };
+            if matches!(error.code, Some(404 | 410)) {
                 self.version = None;
             }
             let since = matches!(error.code, Some(408 | 410)).then_some(self.heard);
-            self.send(
-                String::new(),
-                Step::Interrupted {
-                    since,
-                    reason: error.message,
-                    is_missing,
-                },
-            )
-            .await;
+            self.send(String::new(), Step::Interrupted { since, error })
+                .await;
             pause = if started.elapsed() > MAX_RETRY {
                 MIN_RETRY
             } else {
-                MAX_RETRY.min(pause * 2)
+                longest.min(pause * 2)
             };
             sleep(pause).await;
         }
     }
 
     async fn follow(&mut self) -> Result<std::convert::Infallible, SourceError> {
+        if self.resource.is_polled {
+            return self.poll().await;
+        }
         let number = |version: &str| version.parse::<u64>().ok();
         let mut backlog_end = None;
         if let Some(version) = &self.version {
@@ -89,13 +92,35 @@ impl Follower {
         }
     }
 
+    async fn poll(&self) -> Result<std::convert::Infallible, SourceError> {
+        loop {
+            let mut keys = BTreeSet::new();
+            if let Some(found) = self
+                .source
+                .find(&format!("/api/v1/namespaces/{}", self.resource.namespace))
+                .await?
+            {
+                let (object, version) = self.resource.read_or_stub(found)?;
+                keys.insert(object.key.clone());
+                self.send(version, Step::Listed(object.into())).await;
+            }
+            self.send(String::new(), Step::ListEnded(keys)).await;
+            self.send(String::new(), Step::CaughtUp).await;
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
     async fn list(&self) -> Result<String, SourceError> {
         let (_turn, mut pages, mut keys) = (
             self.lists.acquire().await,
             Pages::default(),
             BTreeSet::new(),
         );
-        while let Some(page) = self.resource.next_page(&self.source, &mut pages).await? {
+        while let Some(page) = self
+            .resource
+            .next_page(&self.source, &mut pages, Resource::read_or_stub)
+            .await?
+        {
             for (object, version) in page {
                 keys.insert(object.key.clone());
                 self.send(version, Step::Listed(object.into())).await;
@@ -165,8 +190,8 @@ impl Follower {
             .unwrap_or_default();
         let version = text(&object["metadata"]["resourceVersion"]).to_owned();
         let step = match text(&event["type"]) {
-            "ADDED" | "MODIFIED" => Step::Changed(self.resource.read(object)?.0.into()),
-            "DELETED" => Step::Deleted(self.resource.read(object)?.0.into()),
+            "ADDED" | "MODIFIED" => Step::Changed(self.resource.read_or_stub(object)?.0.into()),
+            "DELETED" => Step::Deleted(self.resource.read_or_stub(object)?.0.into()),
             "BOOKMARK" => Step::Bookmark,
             _ => {
                 let code = object["code"]

@@ -36,6 +36,15 @@ impl Gaps {
             .is_none_or(|behind| behind.contains_key(resource))
     }
 
+    /// The start of the earliest open gap in a part.
+    pub fn start_of(&self, part: &str) -> Option<Time> {
+        self.open
+            .iter()
+            .filter(|gap| gap.covers(part))
+            .map(|gap| gap.from.0)
+            .min()
+    }
+
     pub fn covers_all(&self) -> bool {
         self.open.iter().any(|gap| gap.resources.is_empty())
     }
@@ -89,6 +98,11 @@ impl Gaps {
             .iter_mut()
             .filter(|gap| gap.covers(resource))
             .for_each(|gap| gap.is_lossy = true);
+    }
+
+    pub fn end_with_loss(&mut self, part: &str) {
+        self.lost_changes(part);
+        self.caught_up(part);
     }
 
     pub fn caught_up(&mut self, resource: &str) {

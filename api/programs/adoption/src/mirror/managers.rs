@@ -1,8 +1,9 @@
 //! Infers the field manager that made a change. A writer comes to own each value that it changes; times alone have only whole seconds.
 
+use kinds::patch::ownership::owns_change;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::{entries, items, text};
+use types::json::{items, text};
 
 const COMPONENTS: [&str; 4] = [
     "kube-apiserver",
@@ -15,55 +16,33 @@ pub(super) fn is_component(manager: &str) -> bool {
     COMPONENTS.contains(&manager)
 }
 
+/// The entries of `after` that are new, or have a new time.
+pub(super) fn renewed<'a>(before: &Value, after: &'a Value) -> impl Iterator<Item = &'a Value> {
+    let is_same = |one: &Value, other: &Value| {
+        ["manager", "operation", "subresource", "time"]
+            .iter()
+            .all(|field| one[field] == other[field])
+    };
+    items(&after["metadata"]["managedFields"])
+        .iter()
+        .filter(move |entry| {
+            !items(&before["metadata"]["managedFields"])
+                .iter()
+                .any(|it| is_same(it, entry))
+        })
+}
+
 /// The managers that may have made it.
 pub(super) fn of_change<'a>(before: &Value, after: &'a Value) -> BTreeSet<&'a str> {
-    let (old, new) = (
-        items(&before["metadata"]["managedFields"]),
-        items(&after["metadata"]["managedFields"]),
-    );
-    let names = |is_writer: &dyn Fn(&Value) -> bool| {
-        BTreeSet::from_iter(
-            new.iter()
-                .filter(|it| is_writer(it))
-                .map(|it| text(&it["manager"])),
-        )
-    };
-    let renewed = names(&|entry| {
-        !old.iter().any(|it| {
-            ["manager", "operation", "subresource", "time"]
+    let mut entries = Vec::from_iter(renewed(before, after));
+    if entries.is_empty() {
+        entries.extend(
+            items(&after["metadata"]["managedFields"])
                 .iter()
-                .all(|field| it[field] == entry[field])
-        })
-    });
-    if renewed.is_empty() {
-        names(&|entry| owns_change(&entry["fieldsV1"], before, after))
-    } else {
-        renewed
+                .filter(|it| owns_change(&it["fieldsV1"], before, after)),
+        );
     }
-}
-
-fn owns_change(fields: &Value, before: &Value, after: &Value) -> bool {
-    entries(fields).any(|(step, below)| {
-        let (old, new) = (child(before, step), child(after, step));
-        match entries(below).next() {
-            // An empty map is a leaf too, but others may own what is in it.
-            None => old != new && !new.is_null() && !new.is_object(),
-            Some(_) => owns_change(below, old, new),
-        }
-    })
-}
-
-fn child<'a>(value: &'a Value, step: &str) -> &'a Value {
-    let (sort, name) = step.split_once(':').unwrap_or_default();
-    if sort == "f" {
-        return &value[name];
-    }
-    let wanted: Value = serde_json::from_str(name).unwrap_or_default();
-    let is_named = |item: &&Value| match sort {
-        "k" => entries(&wanted).all(|(field, value)| item[field] == *value),
-        _ => **item == wanted,
-    };
-    items(value).iter().find(is_named).unwrap_or(&Value::Null)
+    entries.into_iter().map(|it| text(&it["manager"])).collect()
 }
 
 #[cfg(test)]

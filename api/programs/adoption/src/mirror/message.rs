@@ -1,6 +1,6 @@
 //! What the tasks that read the source tell the recorder.
 
-use crate::source::{Discovered, Resource};
+use crate::source::{Resource, SourceError};
 use eventstore::{Key, Object, Time};
 use seams::{Clock, SystemClock};
 use std::collections::BTreeSet;
@@ -9,9 +9,8 @@ use std::sync::Arc;
 pub(super) enum Message {
     /// The source answered a request that was sent at this time.
     Alive(Time),
-    /// With the recorded resources that are confirmed to exist no longer.
-    Discovered(Discovered, BTreeSet<String>),
-    Unreachable(String),
+    Discovered(Box<super::selection::Selected>),
+    Unreachable(SourceError),
     Item(Item),
 }
 
@@ -35,8 +34,7 @@ pub(super) enum Step {
     /// `since` is known if the stream may have stalled while the source was alive.
     Interrupted {
         since: Option<Time>,
-        reason: String,
-        is_missing: bool,
+        error: SourceError,
     },
 }
 

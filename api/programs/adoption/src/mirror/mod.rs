@@ -2,12 +2,12 @@
 //!
 //! ```text
 //! follower (one for each resource) ▸ order ▸ writer (author, intent, cause) ▸ log
-//! monitor (heartbeat, discovery) ▸ recorder ▸ gaps, position
+//! monitor (heartbeat, selection) ▸ recorder ▸ gaps, position
 //! ```
 
-mod audit;
-mod audit_feed;
 mod author;
+mod authors;
+mod definitions;
 mod follower;
 mod gaps;
 mod managers;
@@ -16,8 +16,10 @@ mod monitor;
 mod order;
 mod position;
 mod recorder;
+mod rights;
+mod selection;
 mod writer;
 
-pub use audit::AuditLog;
-pub use audit_feed::{AuditRoute, follow_audit_file};
+pub use authors::{AuthorRoutes, Authors};
 pub use recorder::{Options, record};
+pub use selection::Selection;

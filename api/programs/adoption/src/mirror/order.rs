@@ -20,7 +20,7 @@ impl Order {
     pub fn push(&mut self, item: Item) {
         self.bytes += bytes(&item);
         self.queues
-            .entry(item.resource.name.clone())
+            .entry(item.resource.part())
             .or_default()
             .push_back(item);
     }
@@ -50,8 +50,7 @@ impl Order {
             .min_by_key(|item| number(item))
             .unwrap_or(due)
             .resource
-            .name
-            .clone();
+            .part();
         let item = self.queues.get_mut(&name)?.pop_front()?;
         self.queues.retain(|_, queue| !queue.is_empty());
         self.bytes -= bytes(&item);
@@ -96,9 +95,7 @@ mod tests {
             for (name, version, arrival) in changes {
                 let resource = Resource {
                     name: name.into(),
-                    api_version: String::new(),
-                    kind: String::new(),
-                    is_stub: false,
+                    ..Resource::default()
                 }
                 .into();
                 let step = Step::Changed(

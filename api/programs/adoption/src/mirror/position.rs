@@ -2,6 +2,7 @@
 //! If it is lost, everything is listed again.
 
 use crate::source::Resource;
+use apiserver::registry::mirror::scope;
 use eventstore::{Actor, Intent, Time};
 use replica::Replica;
 use seams::Order;
@@ -21,7 +22,10 @@ pub(super) struct Position {
     revision: u64,
     /// When the source was last known to be followed.
     pub alive: Option<Time>,
+    /// By part of the source.
     pub versions: BTreeMap<String, (Resource, String)>,
+    #[serde(default)]
+    pub audit: super::authors::Cursors,
 }
 
 impl Position {
@@ -53,11 +57,16 @@ impl Position {
                 else {
                     continue;
                 };
-                if matches!(event.intent, Intent::Listed { .. }) {
-                    position.versions.remove(&*change.key.resource);
-                } else if let Some((_, version)) = position.versions.get_mut(&*change.key.resource)
-                {
-                    *version = author.source_version.to_string();
+                let key = &change.key;
+                for part in [
+                    key.resource.to_string(),
+                    format!("{}@{}", key.resource, scope::namespace_of(key)),
+                ] {
+                    if matches!(event.intent, Intent::Listed { .. }) {
+                        position.versions.remove(&part);
+                    } else if let Some((_, version)) = position.versions.get_mut(&part) {
+                        *version = author.source_version.to_string();
+                    }
                 }
             }
         }
@@ -81,7 +90,7 @@ impl Position {
 
     pub fn of(&self, resource: &Resource) -> Option<String> {
         self.versions
-            .get(&resource.name)
+            .get(&resource.part())
             .filter(|(known, _)| known == resource)
             .map(|(_, version)| version.clone())
     }

@@ -1,60 +1,57 @@
 //! Appends the source's changes to the log, one event each. They skip admission, because the source has admitted them.
 
-use super::audit::{AuditLog, Observation};
 use super::author::{self, Transition};
+use super::authors::{Authors, Observation, Timing, Unexplained};
 use super::message::now;
+use crate::source::{SourceError, stub_version};
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::late_author_key;
 use apiserver::secrets::SECRETS;
 use eventstore::{
-    Actor, Body, Cause, Change, Command, Intent, Key, LEASES, Mutation, Object, Outcome, Proposal,
-    ProposalId, Stamps, Time,
+    Actor, Body, Cause, Change, Command, Facts, Intent, Key, LEASES, Mutation, Object, Outcome,
+    Proposal, ProposalId, Stamps, Time,
 };
 use replica::membership::stored;
 use seams::Order;
 use serde_json::Value;
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 const MAX_BATCH: usize = 256;
 const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
-/// How many changes wait for an audit record, and for how long. A webhook's batches are 30 s apart by default.
-const MAX_UNEXPLAINED: usize = 20_000;
-const UNEXPLAINED_MS: i64 = 600_000;
+
 /// Of an owner's newest events, among which the cause is searched.
 const CAUSE_BYTES: usize = 16 << 10;
 
 #[derive(Clone, Copy)]
 pub(super) enum Seen {
-    /// `is_prompt`: it was not part of a backlog.
-    Watched {
-        arrival: Time,
-        is_prompt: bool,
-    },
-    Listed {
-        is_first: bool,
-    },
+    /// In a backlog, `since` is the start of its gap.
+    Watched { arrival: Time, since: Option<Time> },
+    /// After a gap.
+    Listed { since: Time },
+    /// In the first list of its part.
+    Baseline,
 }
 
 pub(super) struct Writer {
     registry: Registry,
-    audit: AuditLog,
+    authors: Authors,
     /// Each with what an audit record would have to match, if its user is unknown.
     batch: Vec<(Proposal, Option<Observation>)>,
     keys: BTreeSet<Key>,
-    /// With their revisions.
-    unexplained: VecDeque<(u64, Observation)>,
+    unexplained: Unexplained,
     has_failed: bool,
 }
 
 impl Writer {
-    pub fn new(registry: Registry, audit: AuditLog) -> Self {
+    pub fn new(registry: Registry, authors: Authors) -> Self {
         Self {
+            unexplained: Unexplained::load(registry.replica()),
             registry,
-            audit,
+            authors,
             batch: Vec::new(),
             keys: BTreeSet::new(),
-            unexplained: VecDeque::new(),
+
             has_failed: false,
         }
     }
@@ -64,7 +61,12 @@ impl Writer {
         std::mem::take(&mut self.has_failed)
     }
 
-    pub async fn put(&mut self, object: &Object, version: &str, seen: Seen) -> Result<(), String> {
+    pub async fn put(
+        &mut self,
+        object: &Object,
+        version: &str,
+        seen: Seen,
+    ) -> Result<(), SourceError> {
         self.apply_earlier(&object.key).await?;
         if self
             .registry
@@ -72,17 +74,25 @@ impl Writer {
             .get(&object.key)
             .is_some_and(|old| old.uid() != object.uid())
         {
-            self.remove(&object.key, "", Seen::Listed { is_first: false })
-                .await?;
+            let since = match seen {
+                Seen::Listed { since } => since,
+                _ => Time::default(),
+            };
+            self.remove(&object.key, "", Seen::Listed { since }).await?;
         }
         self.add(&object.key, Some(object), version, seen).await
     }
 
-    pub async fn remove(&mut self, key: &Key, version: &str, seen: Seen) -> Result<(), String> {
+    pub async fn remove(
+        &mut self,
+        key: &Key,
+        version: &str,
+        seen: Seen,
+    ) -> Result<(), SourceError> {
         self.add(key, None, version, seen).await
     }
 
-    async fn apply_earlier(&mut self, key: &Key) -> Result<(), String> {
+    async fn apply_earlier(&mut self, key: &Key) -> Result<(), SourceError> {
         match self.keys.contains(key) || self.batch.len() >= MAX_BATCH {
             true => self.flush().await,
             false => Ok(()),
@@ -95,7 +105,7 @@ impl Writer {
         new: Option<&Object>,
         version: &str,
         seen: Seen,
-    ) -> Result<(), String> {
+    ) -> Result<(), SourceError> {
         self.apply_earlier(key).await?;
         let old = self.registry.view().get(key).map(|old| old.at_revision(0));
         if old.as_ref().map(|it| &it.bytes) == new.map(|it| &it.bytes) {
@@ -106,7 +116,12 @@ impl Writer {
             .map(|old| self.registry.secrets().show(old))
             .unwrap_or_default();
         let after = new.map(Object::to_value).unwrap_or_default();
-        if before == after {
+        // Releases differ in what they keep of a Secret.
+        if before == after
+            || (key.resource == SECRETS
+                && stub_version(&before) == Some(version)
+                && stub_version(&after) == Some(version))
+        {
             return Ok(());
         }
         let change = Transition {
@@ -114,29 +129,37 @@ impl Writer {
             before: &before,
             after: &after,
         };
-        let (mut unexplained, mut cause) = (None, Cause::default());
-        let (mut author, intent) = match seen {
-            Seen::Listed { is_first } => (author::of_listed(&change), Intent::Listed { is_first }),
-            Seen::Watched { arrival, is_prompt } => {
-                let parents = change.parents(&self.registry.catalogs().current());
-                for parent in &parents {
-                    self.apply_earlier(&parent.key).await?;
-                }
-                let observation = change.observation(version, arrival, is_prompt);
-                let (author, intent, parent) = author::of_watched(
-                    &change,
-                    self.audit.explain(&observation),
-                    &parents,
-                    &self.registry.view(),
-                );
-                cause.revision = parent
-                    .and_then(|parent| self.last_edit(parent))
-                    .unwrap_or(0);
-                let is_routine = author.is_component || matches!(&*key.resource, LEASES | "events");
-                unexplained = (author.user.is_empty() && !is_routine).then_some(observation);
-                (author, intent)
+        let (mut cause, observation) = (Cause::default(), self.observe(&change, version, seen));
+        let request = observation
+            .as_ref()
+            .and_then(|it| self.authors.explain(it, &self.registry.view()));
+        cause.facts = Facts {
+            source_time: observation
+                .as_ref()
+                .and_then(|it| it.source_time(request.as_ref())),
+            ..Facts::default()
+        }
+        .into();
+        let (mut author, intent) = if let Seen::Watched { .. } = seen {
+            let parents = change.parents(&self.registry.catalogs().current());
+            for parent in &parents {
+                self.apply_earlier(&parent.key).await?;
             }
+            let (author, intent, parent) =
+                author::of_watched(&change, request, &parents, &self.registry.view());
+            cause.revision = parent
+                .and_then(|parent| self.last_edit(parent))
+                .unwrap_or(0);
+            (author, intent)
+        } else {
+            (
+                request.map_or_else(|| author::of_listed(&change), |it| it.author),
+                Intent::Listed {
+                    is_first: matches!(seen, Seen::Baseline),
+                },
+            )
         };
+        let unexplained = observation.filter(|_| Unexplained::is_wanted(key, &author));
         author.source_version = version.into();
         let mut proposal = Proposal {
             cause,
@@ -154,13 +177,40 @@ impl Writer {
         Ok(())
     }
 
+    fn observe(&self, change: &Transition, version: &str, seen: Seen) -> Option<Observation> {
+        let (timing, period) = match seen {
+            Seen::Baseline => return None,
+            Seen::Watched {
+                arrival,
+                since: None,
+            } => (Timing::Prompt, (arrival, arrival)),
+            Seen::Watched {
+                arrival,
+                since: Some(since),
+            } => (Timing::Late, change.period(since, arrival, false)),
+            Seen::Listed { since } => (Timing::Listed, change.period(since, now(), true)),
+        };
+        let mut observation = change.observation(version, timing, period);
+        let is_reviewed = self.authors.has_reviews(change.key);
+        if is_reviewed {
+            observation.describe(change.before, change.after);
+        }
+        if (is_reviewed || timing != Timing::Prompt)
+            && let Some(old) = self.registry.view().get(change.key)
+            && let Ok(Some(event)) = self.registry.replica().store().recorded_at(old.revision())
+        {
+            observation.follow(&event.envelope);
+        }
+        Some(observation)
+    }
+
     fn set_object(
         &self,
         proposal: &mut Proposal,
         old: Option<&Object>,
         new: &Object,
         mut value: Value,
-    ) -> Result<(), String> {
+    ) -> Result<(), SourceError> {
         let (view, key, mut body) = (self.registry.view(), new.key.clone(), new.body());
         if key.resource == SECRETS {
             proposal.expectations = self
@@ -168,8 +218,8 @@ impl Writer {
                 .secrets()
                 .sealer()
                 .seal(&view, &key, &mut value)
-                .map_err(|error| error.message)?;
-            body = Body::cut(&value).map_err(|error| error.to_string())?;
+                .map_err(|error| SourceError::new(error.message))?;
+            body = Body::cut(&value).map_err(SourceError::new)?;
         }
         let Stamps {
             uid,
@@ -217,31 +267,27 @@ impl Writer {
     }
 
     /// Events are immutable, so an audit record that comes late becomes an event of its own, which reads join.
-    pub async fn add_late_authors(&mut self) -> Result<(), String> {
-        for (revision, observation) in std::mem::take(&mut self.unexplained) {
-            if let Some(found) = self.audit.explain(&observation) {
-                let key = late_author_key(revision);
-                self.apply_earlier(&key).await?;
-                let changes = vec![
-                    stored::put(key.clone(), "MirrorAuthor", &()),
-                    stored::remove(key),
-                ];
-                let intent = Intent::Reconcile {
-                    what: format!("name the author of revision {revision}").into(),
-                };
-                self.batch.push((
-                    self.proposal(Actor::Mirrored(found.author.into()), intent, changes),
-                    None,
-                ));
-            } else if now().since_ms(observation.arrival) < UNEXPLAINED_MS {
-                self.unexplained.push_back((revision, observation));
-            }
+    pub async fn add_late_authors(&mut self) -> Result<(), SourceError> {
+        for (revision, found) in seams::blocking(|| self.unexplained.explain(&self.authors)) {
+            let key = late_author_key(revision);
+            self.apply_earlier(&key).await?;
+            let changes = vec![
+                stored::put(key.clone(), "MirrorAuthor", &()),
+                stored::remove(key),
+            ];
+            let intent = Intent::Reconcile {
+                what: format!("name the author of revision {revision}").into(),
+            };
+            self.batch.push((
+                self.proposal(Actor::Mirrored(found.author.into()), intent, changes),
+                None,
+            ));
         }
         self.flush().await
     }
 
     /// Writes hidden objects in the server's name.
-    pub async fn own(&mut self, changes: Vec<Change>) -> Result<(), String> {
+    pub async fn own(&mut self, changes: Vec<Change>) -> Result<(), SourceError> {
         if !changes.is_empty() {
             let actor = Actor::Server {
                 name: self.registry.replica().name().into(),
@@ -278,7 +324,7 @@ impl Writer {
     }
 
     /// Returns once the batch is applied, in its order.
-    pub async fn flush(&mut self) -> Result<(), String> {
+    pub async fn flush(&mut self) -> Result<(), SourceError> {
         if self.batch.is_empty() {
             return Ok(());
         }
@@ -300,9 +346,9 @@ impl Writer {
                 .await?;
             for (waiter, observation) in waiters.into_iter().zip(observations) {
                 match waiter?.wait().await?.outcome {
-                    Outcome::Accepted { last, .. } => {
-                        self.unexplained.extend(observation.map(|it| (last, it)))
-                    }
+                    Outcome::Accepted { last, .. } => observation
+                        .into_iter()
+                        .for_each(|it| self.unexplained.push(last, it)),
                     Outcome::Rejected(why) => return Err(why.to_string().into()),
                 }
             }
@@ -311,9 +357,8 @@ impl Writer {
         let result = tokio::time::timeout(WRITE_TIMEOUT, appending)
             .await
             .unwrap_or_else(|elapsed| Err(elapsed.into()));
-        self.unexplained
-            .drain(..self.unexplained.len().saturating_sub(MAX_UNEXPLAINED));
+
         self.has_failed |= result.is_err();
-        result.map_err(|error| format!("failed to write the recording: {error}"))
+        result.map_err(|error| SourceError::new(format!("failed to write the recording: {error}")))
     }
 }

@@ -6,15 +6,18 @@ use super::client::{Source, SourceError};
 use super::resource::Resource;
 use futures::{StreamExt, stream};
 use kinds::catalog::Catalog;
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::time::Duration;
 use tokio::time::timeout;
 use types::json::{items, text};
 
 const CONCURRENCY: usize = 8;
-/// kube-rs retries a 503 for minutes.
+
 const GROUP_TIMEOUT: Duration = Duration::from_secs(10);
+const AGGREGATED: &str =
+    "application/json;g=apidiscovery.k8s.io;v=v2;as=APIGroupDiscoveryList,application/json";
+const UNAVAILABLE: &str = "the API is unavailable";
 /// It shows the objects of `events` again.
 const ALIAS: &str = "events.k8s.io/events";
 
@@ -23,12 +26,17 @@ pub struct Discovered {
     pub resources: BTreeMap<String, Resource>,
     /// Built-in resources that the source lacks in the version that Reckon stores.
     pub other_versions: Vec<Resource>,
+    /// Each resource's entry in discovery.
+    pub entries: BTreeMap<String, Value>,
     /// With their errors.
     pub failed_groups: BTreeMap<String, String>,
 }
 
-pub async fn discover(source: &Source) -> Result<Discovered, SourceError> {
-    let (mut found, groups) = (Discovered::default(), source.get("/apis").await?);
+/// Each group version with its APIResourceList. Before Kubernetes 1.30, each takes a request.
+async fn resource_lists(
+    source: &Source,
+) -> Result<Vec<(String, Result<Value, SourceError>)>, SourceError> {
+    let groups = source.get_as("/apis", AGGREGATED).await?;
     let versions = items(&groups["groups"])
         .iter()
         .flat_map(|group| items(&group["versions"]));
@@ -37,10 +45,32 @@ pub async fn discover(source: &Source) -> Result<Discovered, SourceError> {
         let list = timeout(GROUP_TIMEOUT, source.get(&format!("/apis/{version}"))).await;
         (
             version,
-            list.unwrap_or_else(|_| Err(SourceError::new("the API is unavailable"))),
+            list.unwrap_or_else(|_| Err(SourceError::new(UNAVAILABLE))),
         )
     });
     let mut lists: Vec<_> = lists.buffered(CONCURRENCY).collect().await;
+    for group in items(&groups["items"]) {
+        for version in items(&group["versions"]) {
+            let entries = items(&version["resources"]).iter().map(|it| json!({
+    "name": it["resource"], "kind": it["responseKind"]["kind"], "namespaced": it["scope"] == "Namespaced", "verbs": it["verbs"], "shortNames": it["shortNames"],
+}));
+            let list = (version["freshness"] != "Stale")
+                .then(|| json!({"resources": Value::from_iter(entries)}));
+            lists.push((
+                format!(
+                    "{}/{}",
+                    text(&group["metadata"]["name"]),
+                    text(&version["version"])
+                ),
+                list.ok_or_else(|| SourceError::new(UNAVAILABLE)),
+            ));
+        }
+    }
+    Ok(lists)
+}
+
+pub async fn discover(source: &Source, reads_definitions: bool) -> Result<Discovered, SourceError> {
+    let (mut found, mut lists) = (Discovered::default(), resource_lists(source).await?);
     lists.push(("v1".to_owned(), Ok(source.get("/api/v1").await?)));
     let mut served: BTreeMap<String, Vec<Resource>> = BTreeMap::new();
     for (version, list) in lists {
@@ -65,8 +95,9 @@ pub async fn discover(source: &Source) -> Result<Discovered, SourceError> {
                 name: name.clone(),
                 api_version: version.clone(),
                 kind: text(&entry["kind"]).to_owned(),
-                is_stub: false,
+                ..Resource::default()
             };
+            found.entries.insert(name.clone(), entry.clone());
             served.entry(name).or_default().push(resource);
         }
     }
@@ -76,7 +107,9 @@ pub async fn discover(source: &Source) -> Result<Discovered, SourceError> {
             .by_resource(&name)
             .map(|kind| kind.api_version().to_string());
         let wanted = match &built_in {
-            None if versions.len() > 1 => storage_version(source, &name).await?,
+            None if versions.len() > 1 && reads_definitions => {
+                storage_version(source, &name).await?
+            }
             known => known.clone(),
         };
         match versions

@@ -9,5 +9,7 @@ pub use client::{Source, SourceError};
 pub(crate) use discovery::{Discovered, discover};
 #[cfg(test)]
 pub(crate) use resource::object_of;
-pub(crate) use resource::{API_SERVICES, DEFINITIONS, Pages, Resource};
+pub(crate) use resource::{
+    API_SERVICES, DEFINITIONS, Pages, Resource, is_unreadable, stub_version,
+};
 pub use snapshot::Snapshot;

@@ -12,9 +12,15 @@ use uuid::Uuid;
 pub const DEFINITIONS: &str = "apiextensions.k8s.io/customresourcedefinitions";
 pub const API_SERVICES: &str = "apiregistration.k8s.io/apiservices";
 const PAGE: usize = 250;
+/// Marks the stub of an object that cannot be stored.
+const UNREADABLE_ANNOTATION: &str = "reckon.dev/unreadable";
+/// It leaves room for a Secret's encryption.
+const MAX_OBJECT_BYTES: usize = eventstore::Proposal::MAX_BYTES / 8 * 5;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(rename_all = "camelCase")]
+type Read = fn(&Resource, Value) -> Result<(Object, String), SourceError>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase", default)]
 pub struct Resource {
     /// As in a key: `apps/deployments`.
     pub name: String,
@@ -22,6 +28,11 @@ pub struct Resource {
     pub kind: String,
     /// The source is asked for metadata only.
     pub is_stub: bool,
+    /// Empty for all. For the resource `namespaces`, it is the one object's name.
+    pub namespace: String,
+    pub field_selector: String,
+    /// A Namespace that may be read only by its name, and so cannot be watched.
+    pub is_polled: bool,
 }
 
 /// The position in a list.
@@ -34,6 +45,15 @@ pub struct Pages {
 }
 
 impl Resource {
+    /// Stands for all its objects.
+    pub fn key(&self) -> Key {
+        Key::new(&self.name, &self.namespace, "")
+    }
+
+    pub fn part(&self) -> String {
+        apiserver::registry::mirror::scope::part(&self.key())
+    }
+
     fn path(&self, query: &[(&str, &str)]) -> String {
         let (root, plural) = self
             .name
@@ -41,8 +61,20 @@ impl Resource {
             .map_or(("api", &*self.name), |(_, plural)| ("apis", plural));
         let query = url::form_urlencoded::Serializer::new(String::new())
             .extend_pairs(query)
+            .extend_pairs(
+                (!self.field_selector.is_empty())
+                    .then_some(("fieldSelector", &self.field_selector)),
+            )
             .finish();
-        format!("/{root}/{}/{plural}?{query}", self.api_version)
+        match &*self.namespace {
+            namespace if namespace.is_empty() || self.name == "namespaces" => {
+                format!("/{root}/{}/{plural}?{query}", self.api_version)
+            }
+            namespace => format!(
+                "/{root}/{}/namespaces/{namespace}/{plural}?{query}",
+                self.api_version
+            ),
+        }
     }
 
     fn accept(&self, suffix: &str) -> String {
@@ -64,6 +96,7 @@ impl Resource {
         &self,
         source: &Source,
         pages: &mut Pages,
+        read: Read,
     ) -> Result<Option<Vec<(Object, String)>>, SourceError> {
         let limit = PAGE.to_string();
         let mut query = vec![("limit", &*limit)];
@@ -88,7 +121,7 @@ impl Resource {
         pages.version = text(&page["metadata"]["resourceVersion"]).to_owned();
         items
             .into_iter()
-            .map(|item| self.read(item))
+            .map(|item| read(self, item))
             .collect::<Result<_, _>>()
             .map(Some)
     }
@@ -110,24 +143,59 @@ impl Resource {
 
     /// Validates nothing, because the source may know fields that this program does not.
     pub fn read(&self, mut item: Value) -> Result<(Object, String), SourceError> {
+        self.read_in_place(&mut item)
+    }
+
+    /// An object that cannot be stored becomes a stub with its name and its stamps.
+    pub fn read_or_stub(&self, mut item: Value) -> Result<(Object, String), SourceError> {
+        match self.read_in_place(&mut item) {
+            Ok(read) if read.0.bytes.len() <= MAX_OBJECT_BYTES => return Ok(read),
+            _ => {}
+        }
+        let texts = entries(&item["metadata"]).filter_map(|(field, value)| {
+            Some((field.clone(), value.as_str()?.replace('\0', "\u{fffd}")))
+        });
+        let mut metadata = Value::from_iter(texts);
+        metadata["annotations"] =
+            json!({STUB_ANNOTATION: metadata["resourceVersion"], UNREADABLE_ANNOTATION: "true"});
+        Self {
+            is_stub: false,
+            ..self.clone()
+        }
+        .read(json!({"metadata": metadata}))
+    }
+
+    fn read_in_place(&self, item: &mut Value) -> Result<(Object, String), SourceError> {
         let version = text(&item["metadata"]["resourceVersion"]).to_owned();
         if !item["metadata"].is_object() {
             return Err(SourceError::new("an object has no metadata"));
         }
         if self.is_stub {
             // kubectl and other tools copy the values into annotations.
-            let kept = entries(&item["metadata"]["annotations"])
-                .filter(|(name, _)| name.starts_with("kubernetes.io/service-account."));
+            let kept = entries(&item["metadata"]["annotations"]).filter(|(name, _)| {
+                name.starts_with("kubernetes.io/service-account.")
+                    || name.starts_with("meta.helm.sh/release-")
+            });
             item["metadata"]["annotations"] = kept
                 .map(|(name, value)| (&**name, value.clone()))
                 .chain([(STUB_ANNOTATION, json!(version))])
                 .collect();
-            item = json!({"metadata": item["metadata"]});
+            *item = json!({"metadata": item["metadata"]});
         }
         item["apiVersion"] = json!(self.api_version);
         item["kind"] = json!(self.kind);
-        Ok((object_of(&self.name, &item)?, version))
+        Ok((object_of(&self.name, item)?, version))
     }
+}
+
+pub fn is_unreadable(object: &Object) -> bool {
+    str::from_utf8(&object.bytes).is_ok_and(|it| it.contains(UNREADABLE_ANNOTATION))
+        && object.to_value()["metadata"]["annotations"][UNREADABLE_ANNOTATION].is_string()
+}
+
+/// The source's version, if the object is a stub.
+pub fn stub_version(object: &Value) -> Option<&str> {
+    object["metadata"]["annotations"][STUB_ANNOTATION].as_str()
 }
 
 /// Its revision is 0.

@@ -2,7 +2,7 @@
 
 use super::client::{Source, SourceError};
 use super::discovery::discover;
-use super::resource::{DEFINITIONS, Pages};
+use super::resource::{DEFINITIONS, Pages, Resource};
 use eventstore::{Key, LEASES, Object};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -27,7 +27,7 @@ impl Snapshot {
             .iter()
             .filter(|it| it["spec"]["service"].is_object());
         let aggregated = BTreeSet::from_iter(aggregated.map(|it| text(&it["spec"]["group"])));
-        let found = discover(source).await?;
+        let found = discover(source, true).await?;
         if let Some((group, error)) = found
             .failed_groups
             .iter()
@@ -66,7 +66,7 @@ impl Snapshot {
             let failed =
                 |error| SourceError::new(format!("failed to list {}: {error}", resource.name));
             while let Some(page) = resource
-                .next_page(source, &mut pages)
+                .next_page(source, &mut pages, Resource::read)
                 .await
                 .map_err(failed)?
             {

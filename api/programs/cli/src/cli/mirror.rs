@@ -1,5 +1,7 @@
 //! `reckon mirror`: records another cluster, and serves the recording read-only.
 
+mod kubeconfigs;
+
 use std::fs::{self, DirBuilder};
 use std::net::SocketAddr;
 use std::os::unix::fs::DirBuilderExt;
@@ -7,43 +9,51 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, SystemTime};
 
-use adoption::mirror::{AuditLog, Options, follow_audit_file, record};
+use adoption::mirror::{Authors, Options, Selection, record};
 use adoption::source::Source;
 use anyhow::{Context, Result, bail, ensure};
 use apiserver::registry::Registry;
-use apiserver::request::limits::SOURCE_AUDIT_PATH;
+use client::commands::mirror_note;
 use client::connection::Connection;
 use client::input::duration;
 use client::kubeconfig::ADMIN_FILE;
-use client::output::{self, eprint_line, shell_quote, yaml};
+use client::output::{self, eprint_line, shell_quote};
 use history::restore::new_cluster::{Stage, stage};
 use serde_json::json;
 use tokio::sync::oneshot;
 
-use super::read_only::{NAME, Server};
+use super::read_only::{MirrorSettings, Server};
+use super::server::security::console::ConsoleArgs;
 use crate::address::{self, ranges};
 use crate::pki::Pki;
 use crate::{files, recovery_key, secret_keys};
 
 /// Marks a mirror's directory, and holds the source's Service ranges for a start while the source is down.
 const RANGES_FILE: &str = "mirror-service-cidr";
-const WEBHOOK_FILE: &str = "audit-webhook.kubeconfig";
+
 const RANGES_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
   reckon mirror --kubeconfig ~/.kube/config
+  reckon mirror -n shop -n billing --exclude secrets,events
   reckon mirror --audit-log /var/log/kubernetes/audit.log --history-retention 30d
 
-It needs only the rights to get, list and watch, and never writes to the source. Point history, diff, blame, why, plan, export, fork, \
-console and kubectl at the kubeconfig that it prints. Restore and undo print manifests. Run the same command again to resume.")]
+It records what the user may list and watch, and never writes to the source. Point history, diff, blame, why, plan, export, fork, \
+console and kubectl at the kubeconfig that it prints. Restore and undo print manifests, or take --apply-to. Run the same command again to resume.")]
 pub struct Args {
     #[command(flatten)]
     connection: Connection,
     /// Record the cluster that this process is a pod of, as its service account
     #[arg(long, conflicts_with_all = ["kubeconfig", "context"])]
     in_cluster: bool,
+    /// Record only these namespaces, besides cluster-scoped objects [default: all, or the context's if the user may not read all]
+    #[arg(short, long, value_name = "NAME,…", value_delimiter = ',', value_parser = namespace)]
+    namespace: Vec<String>,
+    /// Do not record these: a kind, *.GROUP, or namespace/NAME with its contents
+    #[arg(long, value_name = "KIND,…", value_delimiter = ',')]
+    exclude: Vec<String>,
     /// The directory for the recording
     #[arg(long, value_name = "DIR", default_value = "reckon-mirror")]
     data_dir: PathBuf,
@@ -56,7 +66,18 @@ pub struct Args {
     /// Let in the source's users, with their tokens and rights. It needs the role system:auth-delegator there
     #[arg(long)]
     delegate_auth: bool,
-    /// Follow this audit log of the source, for the authors of changes; may be repeated
+    /// An AuthenticationConfiguration with the OIDC issuers of users. Their rights are those of the same names in the source
+    #[arg(long, value_name = "FILE", requires = "delegate_auth")]
+    authentication_config: Option<PathBuf>,
+    #[command(flatten)]
+    console: ConsoleArgs,
+    /// A certificate of your own and its key, for the clients that ask for one of its DNS names; may be repeated
+    #[arg(long, value_name = "CERT,KEY", value_parser = file_pair)]
+    tls_sni_cert_key: Vec<(PathBuf, PathBuf)>,
+    /// Take the authors of changes from calls of the admission webhook that have no credentials. They count as inferred
+    #[arg(long)]
+    admission_webhook: bool,
+    /// Follow this audit log of the source, or an export of EKS, GKE or AKS, for the authors of changes; - is standard input; may be repeated
     #[arg(long, value_name = "FILE")]
     audit_log: Vec<PathBuf>,
     /// Record the values of Secrets, encrypted. Otherwise only their metadata is read
@@ -75,17 +96,74 @@ pub struct Args {
     logging: crate::logging::LogArgs,
 }
 
+fn namespace(text: &str) -> Result<String, &'static str> {
+    let is_valid = !text.is_empty()
+        && text
+            .bytes()
+            .all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'-'));
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected the name of a namespace")
+}
+
+fn file_pair(text: &str) -> Result<(PathBuf, PathBuf), &'static str> {
+    text.split_once(',')
+        .map(|(certificate, key)| (certificate.into(), key.into()))
+        .ok_or("expected two files, such as tls.crt,tls.key")
+}
+
+impl Args {
+    fn source(&self) -> Result<Source> {
+        if self.in_cluster {
+            return Source::in_cluster()
+                .context("--in-cluster works only in a pod that has a service account token");
+        }
+        let mut config = self.connection.config()?;
+        if let Some(plugin) = &mut config.auth_info.exec
+            && self.audit_log.iter().any(|it| it == "-")
+        {
+            // It would read the audit records.
+            plugin.interactive_mode = serde_json::from_value(json!("Never"))?;
+        }
+        Ok(Source::new(config)?)
+    }
+
+    fn server_flags(&self, service_ranges: String) -> Vec<String> {
+        let flags = [
+            ("--service-cidr", Some(service_ranges)),
+            (
+                "--history-retention",
+                self.history_retention.map(|it| it.to_string()),
+            ),
+            ("--archive", self.archive.clone()),
+            (
+                "--archive-retention",
+                self.archive_retention.map(|age_s| format!("{age_s}s")),
+            ),
+            (
+                "--authentication-config",
+                self.authentication_config
+                    .as_ref()
+                    .map(|it| it.display().to_string()),
+            ),
+        ];
+        let given = flags
+            .into_iter()
+            .chain(self.console.flags())
+            .filter_map(|(flag, value)| Some(format!("{flag}={}", value?)));
+        given
+            .chain(["--cluster-cidr=none", "--no-load-balancer"].map(String::from))
+            .collect()
+    }
+}
+
 pub fn run(args: Args) -> Result<ExitCode> {
-    args.logging.start();
+    args.logging.quiet().start();
     super::fork::on_server_runtime(serve(args))
 }
 
 async fn serve(args: Args) -> Result<ExitCode> {
-    let source = match args.in_cluster {
-        true => Source::in_cluster()
-            .context("--in-cluster works only in a pod that has a service account token")?,
-        false => Source::new(args.connection.config()?)?,
-    };
+    let source = args.source()?;
     let socket = server::listener::bind(args.listen).with_context(|| {
         format!(
             "failed to listen on {}; choose another --listen",
@@ -97,25 +175,23 @@ async fn serve(args: Args) -> Result<ExitCode> {
         source.url() != format!("https://{address}"),
         "the kubeconfig is the mirror's own; name the source's with --kubeconfig"
     );
-    let audit = AuditLog::default();
-    for path in &args.audit_log {
-        follow_audit_file(path, audit.clone())
+    for path in args.audit_log.iter().filter(|it| *it != "-") {
+        let metadata = path
+            .metadata()
             .with_context(|| format!("failed to read the audit log {}", path.display()))?;
+        ensure!(
+            metadata.is_file(),
+            "the audit log {} is not a file; for a pipe, use --audit-log -",
+            path.display()
+        );
     }
-    let directory = &std::path::absolute(&args.data_dir)?;
-    let mut flags = vec![
-        format!("--service-cidr={}", prepare(directory, &source).await?),
-        "--cluster-cidr=none".to_owned(),
-    ];
-    flags.extend(
-        args.history_retention
-            .map(|it| format!("--history-retention={it}")),
-    );
-    flags.extend(args.archive.as_ref().map(|url| format!("--archive={url}")));
-    flags.extend(
-        args.archive_retention
-            .map(|age_s| format!("--archive-retention={age_s}s")),
-    );
+    let (directory, authors) = (&std::path::absolute(&args.data_dir)?, Authors::default());
+    let selection = Selection {
+        namespaces: args.namespace.iter().cloned().collect(),
+        excluded: args.exclude.clone(),
+        records_secret_values: args.secret_values,
+    };
+    let flags = args.server_flags(prepare(directory, &source, &selection).await?);
     let pki = &Pki::open(directory, None, SystemTime::now().into())?;
     secret_keys::create(&directory.join("pki"))?;
     if args.archive.is_some() && stage(directory) == Stage::NotRestored {
@@ -128,19 +204,25 @@ async fn serve(args: Args) -> Result<ExitCode> {
         pki,
         names: args.tls_san.clone(),
         flags,
-        delegate: args.delegate_auth.then(|| source.clone()),
-        audit: audit.clone(),
+        mirror: Some(MirrorSettings {
+            delegate: args.delegate_auth.then(|| source.clone()),
+            authors: authors.clone(),
+            takes_admissions: args.admission_webhook,
+            certificates: args.tls_sni_cert_key.clone(),
+        }),
     };
     let options = Options {
         source,
         directory: directory.clone(),
-        records_secret_values: args.secret_values,
-        audit,
+        selection,
+        authors,
+        audit_logs: args.audit_log.clone(),
     };
     server
         .run(async |registry| {
             // Only now is the directory locked, so that a second start cannot redirect the first one's clients.
-            write_kubeconfigs(&args, directory, pki, address)?;
+            let write = || kubeconfigs::write(&args, &registry, directory, address);
+            write()?;
             let (ready, is_ready) = oneshot::channel();
             let mut recording = tokio::task::JoinSet::new();
             recording.spawn(record(registry.clone(), options, ready));
@@ -152,6 +234,7 @@ async fn serve(args: Args) -> Result<ExitCode> {
             };
             tokio::select! {
                 failed = announcing => failed,
+                failed = kubeconfigs::after_revocations(&registry, write) => Err(failed),
                 () = stop => Ok(ExitCode::SUCCESS),
             }
         })
@@ -159,7 +242,7 @@ async fn serve(args: Args) -> Result<ExitCode> {
 }
 
 /// Creates or checks the directory, and returns the source's Service ranges.
-async fn prepare(directory: &Path, source: &Source) -> Result<String> {
+async fn prepare(directory: &Path, source: &Source, selection: &Selection) -> Result<String> {
     let (path, shown) = (directory.join(RANGES_FILE), directory.display());
     let known = fs::read_to_string(&path).ok();
     if known.is_none() && stage(directory) != Stage::AwaitsFirstStart {
@@ -168,12 +251,10 @@ async fn prepare(directory: &Path, source: &Source) -> Result<String> {
             entries.all(|it| it.file_name() == "lost+found"),
             "{shown} is not empty and holds no mirror; use another --data-dir"
         );
-        source.id().await.with_context(|| {
-            format!(
-                "failed to read the namespace kube-system from {}",
-                source.url()
-            )
-        })?;
+        selection
+            .check(source)
+            .await
+            .with_context(|| format!("failed to mirror {}", source.url()))?;
         DirBuilder::new()
             .recursive(true)
             .mode(0o700)
@@ -195,28 +276,13 @@ async fn prepare(directory: &Path, source: &Source) -> Result<String> {
     Ok(ranges)
 }
 
-fn write_kubeconfigs(args: &Args, directory: &Path, pki: &Pki, address: SocketAddr) -> Result<()> {
-    let public = args
-        .tls_san
-        .first()
-        .and_then(|host| address::with_port(host, address.port()).ok())
-        .unwrap_or(address.to_string());
-    for (file, url) in [
-        (ADMIN_FILE, format!("https://{address}")),
-        (WEBHOOK_FILE, format!("https://{public}{SOURCE_AUDIT_PATH}")),
-    ] {
-        let path = directory.join(file);
-        let mut config = pki.admin_kubeconfig(&path, &[(NAME.to_owned(), url)])?;
-        // So that a prompt tells the mirror from its source.
-        config.current_context = Some(NAME.to_owned());
-        files::replace(&path, yaml(&config)?.as_bytes(), 0o600, |_| Ok(()))?;
-    }
-    Ok(())
-}
-
 fn announce(args: &Args, registry: &Registry, directory: &Path, address: SocketAddr) -> Result<()> {
     let (view, path) = (registry.view(), directory.join(ADMIN_FILE));
-    let status = apiserver::registry::mirror::status(&view).unwrap_or_default();
+    let status = apiserver::registry::mirror::status(registry).unwrap_or_default();
+    mirror_note::recording(&status)
+        .iter()
+        .skip(1)
+        .for_each(|it| eprint_line(&output::escape(it)));
     for gap in status
         .gaps
         .into_iter()
@@ -224,7 +290,7 @@ fn announce(args: &Args, registry: &Registry, directory: &Path, address: SocketA
     {
         eprint_line(&output::escape(&format!(
             "warning: failed to record {}: {}",
-            Vec::from_iter(gap.resources).join(", "),
+            mirror_note::list(&gap.resources),
             gap.reason
         )));
     }
@@ -233,7 +299,7 @@ fn announce(args: &Args, registry: &Registry, directory: &Path, address: SocketA
     output::print(args.connection.output, &answer, || {
         let path = shell_quote(&path.to_string_lossy());
         format!(
-            "ready: recording {objects} objects of {}; in another terminal:\n  export KUBECONFIG={path}\n  reckon console\n  reckon history -A\n",
+            "ready: recording {objects} objects of {}; in another terminal:\n  export KUBECONFIG={path}\n  reckon why -A\n  reckon console\n",
             status.source
         )
     })

@@ -1,15 +1,15 @@
 //! Runs one read-only server in this process: a mirror, or the copy on which an import is rehearsed.
 
 use std::ffi::OsString;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use adoption::mirror::{AuditLog, AuditRoute};
+use adoption::mirror::{AuthorRoutes, Authors};
 use adoption::source::Source;
 use anyhow::{Context, Result, bail};
 use apiserver::Routes;
 use apiserver::registry::Registry;
-use security::delegated::Reviewers;
+use security::delegated::Delegation;
 use server::config::Mirror;
 use server::listener::Limits;
 use tokio::net::TcpListener;
@@ -28,33 +28,47 @@ pub struct Server<'a> {
     pub names: Vec<String>,
     /// Further flags of `reckon server`.
     pub flags: Vec<String>,
+    /// None for a rehearsal.
+    pub mirror: Option<MirrorSettings>,
+}
+
+pub struct MirrorSettings {
     /// The cluster that authenticates and authorizes its users.
     pub delegate: Option<Source>,
-    pub audit: AuditLog,
+    pub authors: Authors,
+    pub takes_admissions: bool,
+    pub certificates: Vec<(PathBuf, PathBuf)>,
 }
 
 struct Hooks {
     registry: mpsc::Sender<Registry>,
-    delegate: Option<Source>,
-    audit: AuditLog,
+    mirror: Option<MirrorSettings>,
 }
 
 impl std::fmt::Debug for Hooks {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Hooks")
-            .field("delegate", &self.delegate)
-            .finish_non_exhaustive()
+        f.debug_struct("Hooks").finish_non_exhaustive()
     }
 }
 
 impl Mirror for Hooks {
     fn attach(&self, registry: &Registry) -> Vec<Box<dyn Routes>> {
         drop(self.registry.try_send(registry.clone()));
-        vec![Box::new(AuditRoute(self.audit.clone()))]
+        self.mirror
+            .iter()
+            .map(|it| Box::new(AuthorRoutes(it.authors.clone())) as _)
+            .collect()
     }
 
-    fn reviewers(&self) -> Option<Reviewers> {
-        self.delegate.as_ref().map(Source::reviewers)
+    fn delegation(&self) -> Option<Delegation> {
+        self.mirror.as_ref().map(|it| Delegation {
+            reviewers: it.delegate.as_ref().map(Source::reviewers),
+            takes_admissions: it.takes_admissions,
+        })
+    }
+
+    fn named_certificates(&self) -> &[(PathBuf, PathBuf)] {
+        self.mirror.as_ref().map_or(&[], |it| &it.certificates)
     }
 }
 
@@ -69,7 +83,6 @@ impl Server<'_> {
             format!("--name={NAME}"),
             format!("--listen={listen}"),
             format!("--initial-cluster={NAME}={address}"),
-            "--no-load-balancer".to_owned(),
         ]);
         let mut flags = Vec::from_iter(self.flags.into_iter().map(OsString::from));
         for (flag, path) in [
@@ -86,8 +99,7 @@ impl Server<'_> {
             (mpsc::channel(1), oneshot::channel::<()>());
         let hooks = Arc::new(Hooks {
             registry,
-            delegate: self.delegate,
-            audit: self.audit,
+            mirror: self.mirror,
         });
         // The clone keeps the channel open, so that a failed start is reported with its own error.
         config.mirror = Some(hooks.clone());

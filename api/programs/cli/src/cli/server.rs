@@ -4,7 +4,7 @@ mod first_tokens;
 mod identity;
 mod pod_access;
 mod renewal;
-mod security;
+pub(super) mod security;
 mod settings;
 mod setup;
 mod tunables;

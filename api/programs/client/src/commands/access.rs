@@ -106,7 +106,7 @@ fn describe(grant: &Grant, shown_rules: usize) -> Vec<String> {
     let by = |event: &LogEvent| {
         format!(
             "at {} (revision {}): {}",
-            event.time,
+            event.when(),
             event.revision,
             actor(&event.actor)
         )

@@ -68,7 +68,7 @@ fn text(answer: &Blame) -> String {
         let mut row = match field.revision.and_then(|revision| events.get(&revision)) {
             Some(event) => vec![
                 event.revision.to_string(),
-                event.time.clone(),
+                event.when(),
                 actor(&event.actor),
             ],
             None => vec!["-".to_owned(); 3],

@@ -57,7 +57,7 @@ fn text(answer: &Effects) -> String {
     let mut text = format!(
         "{} at {}: {}\n",
         root.event.revision,
-        root.event.time,
+        root.event.when(),
         action(root)
     );
     let ms = |item: &Effect| Time::parse(&item.event.time).map_or(0, Time::ms);

@@ -207,8 +207,12 @@ impl Runs {
         self.see(pod, false);
         if change.change == Some(ChangeType::Deleted) {
             for run in self.of(pod).values_mut().filter(|run| run.ended.is_none()) {
-                run.ended =
-                    eventstore::Time::parse(&change.event.time).map(|time| time.to_string());
+                run.ended = change
+                    .event
+                    .source_time
+                    .as_ref()
+                    .map(ToString::to_string)
+                    .or(eventstore::Time::parse(&change.event.time).map(|time| time.to_string()));
             }
         }
     }

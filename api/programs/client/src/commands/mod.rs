@@ -21,6 +21,7 @@ pub mod live_restore;
 pub mod logs;
 pub mod mcp;
 pub mod member;
+pub mod mirror_note;
 pub mod plan;
 pub mod replay;
 pub mod resource;

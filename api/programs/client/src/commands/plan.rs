@@ -170,7 +170,7 @@ fn past(plan: &Plan) -> String {
         let event = item.event.as_ref()?;
         Some(vec![
             event.revision.to_string(),
-            event.time.clone(),
+            event.when(),
             actor(&event.actor),
             key(item.key.as_ref()?),
             item.consequence.to_string(),

@@ -8,7 +8,7 @@ use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Status};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::retention;
+use super::{mirror_note, retention};
 use crate::connection::Connection;
 use crate::output::{self, table};
 use crate::rest::{RequestError, members};
@@ -239,9 +239,10 @@ fn text(summary: &Summary) -> String {
             "If this lasts, there is no majority. {RECOVERY_ADVICE}"
         ));
     }
-    if let Some(upgrade) = upgrade_note(summary) {
-        note(&upgrade);
-    }
+    source_note(summary)
+        .into_iter()
+        .chain(upgrade_note(summary))
+        .for_each(|it| note(&it));
     if let Some(reach) = furthest.and_then(reach) {
         note(&reach);
     }
@@ -267,7 +268,9 @@ fn text(summary: &Summary) -> String {
         note(&scrub);
     }
     let mut shown = Vec::new();
-    if let Some(recovery) = &summary.recovery {
+    if let Some(recovery) = &summary.recovery
+        && furthest.is_none_or(|it| it.mirror.is_none() || it.archive.is_some())
+    {
         recovery_notes(recovery).iter().for_each(|it| note(it));
         let line = |it: &RecoveryWarning| format!("{}: {}", it.server, it.message);
         shown.extend(recovery.warnings.iter().map(line));
@@ -290,6 +293,28 @@ fn text(summary: &Summary) -> String {
         ));
     }
     text
+}
+
+fn source_note(summary: &Summary) -> Option<String> {
+    let mirror = summary
+        .members
+        .iter()
+        .find_map(|it| it.status()?.mirror.as_ref())?;
+    let mut authors = mirror_note::authors(mirror);
+    if authors.is_empty() && mirror.audit.is_some() {
+        authors.push(
+            "No audit record or admission review has arrived, so changes have no user.".to_owned(),
+        );
+    }
+    Some(
+        Vec::from_iter(
+            mirror_note::recording(mirror)
+                .iter()
+                .chain(&authors)
+                .map(|it| output::escape(it)),
+        )
+        .join("\n"),
+    )
 }
 
 /// Present while the servers' versions differ, or the log level is below what one of them supports.

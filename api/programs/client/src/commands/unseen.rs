@@ -20,6 +20,7 @@ pub fn sentences(unseen: &[Unseen]) -> Vec<String> {
             UnseenReason::Rights => "for lack of rights",
             UnseenReason::Limit => "because of a limit",
             UnseenReason::Gap => "because of a gap in the recording",
+            UnseenReason::Scope => "because the mirror does not record it",
             UnseenReason::Pruned => "because of pruning",
             UnseenReason::Other(reason) => reason,
         };

@@ -185,7 +185,7 @@ fn causes(answer: &Chain) -> String {
         text.push_str(&format!(
             "\n{because}revision {} at {}: {}\n",
             event.revision,
-            event.time,
+            event.when(),
             actor(&event.actor)
         ));
         let subject = subject(event, link.key.as_ref());

@@ -211,7 +211,7 @@ pub(super) async fn rules(
                 rules.extend(Rule::everything());
                 None
             }
-            Authorizer::AlwaysDeny => None,
+            Authorizer::AlwaysDeny | Authorizer::Fixed(_) => None,
         };
         incomplete |= unresolved.is_some();
         errors.extend(

@@ -1,8 +1,10 @@
 //! The hidden objects of a mirror: its source, its gaps, and the authors that it learned late.
 
+pub mod scope;
+
 use eventstore::{Actor, Envelope, Key, Time, View};
 use eventstore_disk::Store;
-use protocol::{MirrorGap, MirrorStatus};
+use protocol::{AuthorRecords, MirrorGap, MirrorStatus};
 use replica::membership::stored;
 use seams::Order;
 use serde::{Deserialize, Serialize};
@@ -18,12 +20,40 @@ pub use types::write::STUB_ANNOTATION;
 #[serde(rename_all = "camelCase", default)]
 pub struct Origin {
     pub url: String,
-    /// The uid of the source's `kube-system`.
+    /// The uid of the source's `kube-system`. Empty if the mirror may not read it.
     pub id: String,
     pub omitted: BTreeMap<String, String>,
+    pub scope: scope::Scope,
+    /// The scope before it was widened, until the new parts are listed.
+    pub former_scope: Option<scope::Scope>,
+    /// Made-up definitions, by resource, of the kinds that are known only from the source's discovery.
+    pub definitions: BTreeMap<String, serde_json::Value>,
+}
+
+/// Since the process started.
+#[derive(Clone, Copy, Default)]
+pub struct AuthorCounts {
+    pub audit: AuthorRecords,
+    pub admission: AuthorRecords,
 }
 
 impl Origin {
+    /// Whether the recording would have these objects if they existed.
+    pub fn records(&self, key: &Key) -> bool {
+        let is_made_up = key.resource == types::definition::DEFINITIONS
+            && key.name.split_once('.').is_some_and(|(plural, group)| {
+                self.definitions.contains_key(&format!("{group}/{plural}"))
+            });
+        !is_made_up && !self.scope.lacks(key) && self.omitted_of(&key.resource).next().is_none()
+    }
+
+    /// The omitted resources and API groups that concern a resource, or with an empty one any.
+    pub fn omitted_of(&self, resource: &str) -> impl Iterator<Item = &String> {
+        self.omitted.keys().filter(move |it| {
+            resource.is_empty() || resource == *it || resource.split('/').next() == Some(it)
+        })
+    }
+
     pub fn key() -> Key {
         Key::new(eventstore::Hidden::Mirror.name(), "", "source")
     }
@@ -40,6 +70,7 @@ impl Origin {
 pub struct Gap {
     pub from: (Time, u64),
     pub to: Option<(Time, u64)>,
+    /// [Parts](scope) of the source. Empty for all.
     pub resources: BTreeSet<String>,
     pub is_lossy: bool,
     pub reason: String,
@@ -61,15 +92,21 @@ impl Gap {
             .map(|(_, gap)| gap)
     }
 
-    pub fn covers(&self, resource: &str) -> bool {
-        self.resources.is_empty() || self.resources.contains(resource)
+    pub fn covers(&self, part: &str) -> bool {
+        self.resources.is_empty() || self.resources.contains(part)
+    }
+
+    pub fn overlaps(&self, key: &Key) -> bool {
+        self.resources.is_empty() || self.resources.iter().any(|it| scope::overlaps(it, key))
     }
 
     /// Without the reason, which may name the source's addresses and users.
     pub fn warning(&self) -> String {
         let resources = match Vec::from_iter(&self.resources)[..] {
             [] => "all resources".to_owned(),
-            [one] => one.clone(),
+            [one] => one
+                .split_once('@')
+                .map_or(one.clone(), |(resource, _)| format!("some {resource}")),
             ref many => format!("{} resources", many.len()),
         };
         let (from, prefix) = (self.from.0, "the mirror has a gap in");
@@ -85,7 +122,8 @@ impl Gap {
     }
 }
 
-pub fn status(view: &View) -> Option<MirrorStatus> {
+pub fn status(registry: &super::Registry) -> Option<MirrorStatus> {
+    let (view, counts) = (&registry.view(), *registry.author_counts().borrow());
     let origin = Origin::of(view)?;
     let gaps = Gap::all(view).map(|gap| MirrorGap {
         from: gap.from.0.milli(),
@@ -100,7 +138,33 @@ pub fn status(view: &View) -> Option<MirrorStatus> {
         source: origin.url,
         omitted: origin.omitted,
         gaps: gaps.collect(),
+        namespaces: origin.scope.namespaces,
+        excluded_namespaces: origin.scope.excluded_namespaces,
+        unrecorded: origin.scope.unrecorded,
+        audit: Some(counts.audit),
+        admission: Some(counts.admission),
     })
+}
+
+/// Without what may name another team's namespaces and objects.
+pub fn public_gaps(registry: &super::Registry) -> Option<Vec<MirrorGap>> {
+    let gaps = status(registry)?.gaps.into_iter().filter_map(|gap| {
+        let parts = gap
+            .resources
+            .iter()
+            .map(|it| it.split_once('@').unwrap_or((it, "")));
+        let resources = BTreeSet::from_iter(
+            parts
+                .filter(|(_, rest)| !rest.contains('/'))
+                .map(|(resource, _)| resource.to_owned()),
+        );
+        (resources.is_empty() == gap.resources.is_empty()).then(|| MirrorGap {
+            resources,
+            reason: String::new(),
+            ..gap
+        })
+    });
+    Some(gaps.collect())
 }
 
 /// One event creates and removes this key. Its actor is the author of the event at `revision`.

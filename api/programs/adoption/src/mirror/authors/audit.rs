@@ -1,259 +1,279 @@
-//! Keeps the source's recent writes from its audit log, and matches them with the changes that watches show.
+//! Keeps the source's recent writes from its audit log, and matches them with changes.
 //!
-//! A match is exact if the response names the change's version, or the uid of the removed object. Otherwise it is inferred from the name
-//! and the time, and only if all candidates have the same user.
+//! A match is exact if the response names the change's version, or the uid of the removed object. But a write that changes nothing is
+//! answered with the version before it, so for an update the log must also be complete. Any other match is inferred: from the name and
+//! the time if all candidates have one user, or from their order.
 
-use eventstore::{Certainty, Key, Mirrored, Text, Time};
-use serde_json::Value;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use types::json::{items, text};
+
+use eventstore::{Certainty, Key, LEASES, Text, Time};
+use protocol::AuthorRecords;
+use serde_json::Value;
+
+use super::Cursors;
+use super::observation::{Action, DELAY_MS, Explanation, Observation, Timing};
+use super::request::{self, Request};
+use crate::mirror::message::now;
 
 const MAX_REQUESTS: usize = 20_000;
-/// How far the source's clock may be ahead, and how long after the response a change may arrive.
+/// How far the source's clock may be ahead.
 const SKEW_MS: i64 = 250;
-const DELAY_MS: i64 = 2_000;
-/// Clients choose their User-Agent.
-const MAX_TEXT_BYTES: usize = 512;
+/// How far from a change's time its version is searched.
+const SEARCH_MS: i64 = 120_000;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Action {
-    Create,
-    Update,
-    Status,
-    Delete,
-    /// The removal of an object that was terminating.
-    Finalize,
-}
-
-pub(super) struct Observation {
-    pub key: Key,
-    pub version: Text,
-    pub uid: Text,
-    pub action: Action,
-    pub is_removal: bool,
-    pub arrival: Time,
-    /// False in a backlog, where the arrival says nothing.
-    pub is_prompt: bool,
-}
-
-#[derive(Clone)]
-pub(super) struct Explanation {
-    pub author: Mirrored,
-    pub verb: Text,
-    pub subresource: Text,
-}
-
-struct Request {
-    explanation: Explanation,
-    received: Time,
-    completed: Time,
-    /// From the response, if it was logged.
-    version: Text,
-    removed_uid: Text,
-}
-
-/// Cheap to clone.
-#[derive(Clone, Default)]
-pub struct AuditLog(Arc<Mutex<Requests>>);
-
-/// A generated name, or a deleted collection, has an empty name.
-type Place = (Key, u64);
+/// The object, the time of the response, and the Audit-Id. A generated name, or a deleted collection, has an empty name.
+type Place = (Key, Time, Text);
 
 #[derive(Default)]
-struct Requests {
+pub struct Requests {
     by_key: BTreeMap<Place, Request>,
     order: VecDeque<Place>,
-    count: u64,
+    /// The time of the newest request that was dropped unused.
+    forgotten: Time,
+    /// Added since the waiting changes were last matched.
+    pub unchecked: usize,
+    pub files: Cursors,
+    /// The number of the source's API servers. 0 if it is not known.
+    pub servers: usize,
+    pub counts: AuthorRecords,
 }
 
-impl AuditLog {
+impl Requests {
     /// False unless the event is a successful write.
-    pub(super) fn add(&self, event: &Value) -> bool {
-        let Some((key, request)) = parse(event) else {
+    pub fn add(&mut self, event: &Value) -> bool {
+        self.counts.read += 1;
+        let Some((key, request)) = request::parse(event) else {
             return false;
         };
-        let requests = &mut *self.lock();
-        requests.count += 1;
-        requests
-            .by_key
-            .insert((key.clone(), requests.count), request);
-        requests.order.push_back((key, requests.count));
-        if requests.order.len() > MAX_REQUESTS
-            && let Some(oldest) = requests.order.pop_front()
+        let Explanation {
+            time, subresource, ..
+        } = &request.explanation;
+        // In a backlog they would push out the users' requests.
+        let is_old_routine = (subresource == "status"
+            || matches!(&*key.resource, LEASES | "events"))
+            && now().since_ms(*time) > SEARCH_MS;
+        let place = (key, *time, request::short(&event["auditID"]));
+        if !is_old_routine && !self.by_key.contains_key(&place) {
+            self.by_key.insert(place.clone(), request);
+            self.order.push_back(place);
+            self.unchecked += 1;
+        }
+        if self.order.len() > MAX_REQUESTS
+            && let Some(oldest) = self.order.pop_front()
+            && self.by_key.remove(&oldest).is_some_and(|it| !it.is_used)
         {
-            requests.by_key.remove(&oldest);
+            self.forgotten = self.forgotten.max(oldest.1);
         }
         true
     }
 
-    /// A request explains one change, unless it deleted a collection.
-    pub(super) fn explain(&self, seen: &Observation) -> Option<Explanation> {
-        let mut requests = self.lock();
-        let keys = [
-            seen.key.clone(),
+    /// Whether a reader should wait, so that no record is dropped before it was tried.
+    pub fn is_full(&self) -> bool {
+        self.unchecked >= MAX_REQUESTS / 2
+    }
+
+    /// The unused requests that may have made a change, oldest first.
+    fn around(&self, seen: &Observation) -> Vec<(&Place, &Request)> {
+        let ((from, to), unnamed) = (
+            seen.window(),
             Key {
                 name: "".into(),
                 ..seen.key.clone()
             },
-        ];
-        let named = keys
-            .into_iter()
-            .flat_map(|key| requests.by_key.range((key.clone(), 0)..=(key, u64::MAX)));
-        let possible = Vec::from_iter(named.filter(|(_, it)| {
-            it.may_cause(seen.action) && it.received <= seen.arrival.plus_ms(SKEW_MS)
+        );
+        let found = [seen.key.clone(), unnamed].into_iter().flat_map(|key| {
+            self.by_key.range(
+                (key.clone(), from.plus_ms(-SEARCH_MS), Text::default())
+                    ..(key, to.plus_ms(SEARCH_MS), Text::default()),
+            )
+        });
+        let is_part = |it: &Request| {
+            seen.timing == Timing::Listed
+                && !seen.is_removal
+                && seen.action != Action::Status
+                && it.may_cause(Action::Update)
+        };
+        let mut found = Vec::from_iter(found.filter(|(_, it)| {
+            !it.is_used
+                && (it.may_cause(seen.action) || is_part(it))
+                && it.received <= to.plus_ms(SKEW_MS)
         }));
-        let is_exact = |it: &Request| {
-            (!it.version.is_empty() && it.version == seen.version)
+        found.sort_by_key(|(place, _)| place.1);
+        found
+    }
+
+    /// A request explains one change, unless it deleted a collection.
+    pub fn explain(&mut self, seen: &Observation) -> Option<Explanation> {
+        let ((from, to), possible) = (seen.window(), self.around(seen));
+        let is_narrow = to.since_ms(from) <= DELAY_MS;
+        let is_named = |it: &Request| {
+            (seen.timing != Timing::Listed && !it.version.is_empty() && it.version == seen.version)
                 || (seen.is_removal && it.removed_uid == seen.uid)
         };
-        // The response to a removal may have the version before it.
-        let is_near = |it: &Request| {
-            (it.version.is_empty() || seen.is_removal)
-                && it.removed_uid.is_empty()
-                && seen.is_prompt
-                && seen.arrival <= it.completed.plus_ms(DELAY_MS)
+        let has_all = is_narrow || (self.forgotten < from && !self.is_full());
+        let is_near = |it: &Request| has_all && is_near(seen, it);
+        let is_before = |it: &Request| is_near(it) && it.received <= to;
+        let rules: [&dyn Fn(&Request) -> bool; 3] = [&is_named, &is_before, &is_near];
+        let candidates = rules
+            .iter()
+            .map(|rule| Vec::from_iter(possible.iter().filter(|(_, it)| rule(it))))
+            .find(|found| !found.is_empty())?;
+        let (place, first) = *candidates[0];
+        let user = |it: &Request| {
+            (
+                it.explanation.author.user.clone(),
+                it.explanation.author.impersonator.clone(),
+            )
         };
-        let is_before = |it: &Request| is_near(it) && it.received <= seen.arrival;
-        let rules: [&dyn Fn(&Request) -> bool; 3] = [&is_exact, &is_before, &is_near];
-        let mut matches = rules
-            .iter()
-            .map(|rule| Vec::from_iter(possible.iter().filter(|(_, it)| rule(it))));
-        let candidates = matches.find(|found| !found.is_empty())?;
-        let (place, first) = **candidates.iter().min_by_key(|(_, it)| it.completed)?;
-        let mut found = first.explanation.clone();
-        let user = |author: &Mirrored| (author.user.clone(), author.impersonator.clone());
-        let is_unanimous = candidates
-            .iter()
-            .all(|(_, it)| user(&it.explanation.author) == user(&found.author));
-        found.author.certainty = match (is_exact(first), is_unanimous) {
-            (true, true) => Certainty::Exact,
-            // A write that changes nothing is answered with the version of the one before.
-            (true, false) | (false, true) => Certainty::Inferred,
+        let is_unanimous = candidates.iter().all(|(_, it)| user(it) == user(first));
+        let has_changed = seen.action == Action::Create
+            || !first.removed_uid.is_empty()
+            || first.made_version
+            || (is_narrow && self.is_complete(from));
+        let certainty = match (is_named(first), is_unanimous) {
+            (true, true) if has_changed => Certainty::Exact,
             (false, false) => return None,
+            _ => Certainty::Inferred,
         };
-        let place = place.clone();
-        if found.verb != "deletecollection" {
-            requests.by_key.remove(&place);
+        self.take(&place.clone(), certainty)
+    }
+
+    /// For the changes of one object in a backlog, if there are as many requests, one after the other. Otherwise it is empty.
+    pub fn explain_in_order(&mut self, changes: &[&Observation]) -> Vec<Explanation> {
+        let near = |seen: &Observation| {
+            BTreeMap::from_iter(
+                self.around(seen)
+                    .into_iter()
+                    .filter(|(place, it)| place.0 == seen.key && is_near(seen, it)),
+            )
+        };
+        let each = Vec::from_iter(changes.iter().map(|it| near(it)));
+        let all = BTreeMap::from_iter(
+            each.iter()
+                .flatten()
+                .map(|(place, it)| (Place::clone(place), it.received)),
+        );
+        let is_serial = all
+            .keys()
+            .zip(all.values().skip(1))
+            .all(|(place, next)| place.1 <= *next);
+        if all.len() != changes.len()
+            || !is_serial
+            || !all
+                .keys()
+                .zip(&each)
+                .all(|(place, own)| own.contains_key(place))
+        {
+            return Vec::new();
         }
+        all.keys()
+            .filter_map(|place| self.take(place, Certainty::Inferred))
+            .collect()
+    }
+
+    /// Whether every server's log has been read without a break since then.
+    fn is_complete(&self, since: Time) -> bool {
+        (1..=self.files.len()).contains(&self.servers)
+            && self.forgotten < since
+            && !self.is_full()
+            && self.files.values().all(|it| it.complete_since <= since)
+    }
+
+    fn take(&mut self, place: &Place, certainty: Certainty) -> Option<Explanation> {
+        let request = self.by_key.get_mut(place)?;
+        let mut found = request.explanation.clone();
+        (request.is_used, found.author.certainty) = (found.verb != "deletecollection", certainty);
+        self.counts.matched += 1;
         Some(found)
     }
-
-    fn lock(&self) -> MutexGuard<'_, Requests> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
-impl Request {
-    fn may_cause(&self, action: Action) -> bool {
-        match (&*self.explanation.verb, &*self.explanation.subresource) {
-            ("create", "") => action == Action::Create,
-            ("delete" | "deletecollection", _) | (_, "eviction") => {
-                matches!(action, Action::Delete | Action::Finalize)
-            }
-            (_, "status") => {
-                action == Action::Status || (action == Action::Update && !self.version.is_empty())
-            }
-            (_, "binding" | "scale") => action == Action::Update,
-            _ => matches!(action, Action::Update | Action::Status | Action::Finalize),
-        }
-    }
-}
-
-fn parse(event: &Value) -> Option<(Key, Request)> {
-    let (target, response, code) = (
-        &event["objectRef"],
-        &event["responseObject"],
-        event["responseStatus"]["code"].as_u64()?,
-    );
-    let (verb, subresource) = match (text(&event["verb"]), text(&target["subresource"])) {
-        (_, "proxy") => return None,
-        ("update" | "patch", "") if code == 201 => ("create", ""),
-        write @ (("create", "" | "binding" | "eviction")
-        | ("update" | "patch" | "delete" | "deletecollection", _)) => write,
-        _ => return None,
-    };
-    let is_dry_run = text(&event["requestURI"]).contains("dryRun=All")
-        || event["requestObject"]["dryRun"].is_array();
-    let (group, plural) = (text(&target["apiGroup"]), target["resource"].as_str()?);
-    if event["stage"] != "ResponseComplete"
-        || !(200..300).contains(&code)
-        || is_dry_run
-        || matches!(group, "authentication.k8s.io" | "authorization.k8s.io")
-    {
-        return None;
-    }
-    let resource = match group {
-        "" | "events.k8s.io" => plural.to_owned(),
-        group => format!("{group}/{plural}"),
-    };
-    let namespace = if resource == "namespaces" {
-        ""
-    } else {
-        text(&target["namespace"])
-    };
-    let name = response["metadata"]["name"]
-        .as_str()
-        .unwrap_or(text(&target["name"]));
-    let request = Request {
-        explanation: Explanation {
-            author: author(event),
-            verb: verb.into(),
-            subresource: subresource.into(),
-        },
-        received: Time::parse(text(&event["requestReceivedTimestamp"]))?,
-        completed: Time::parse(text(&event["stageTimestamp"]))?,
-        version: if verb == "deletecollection" {
-            ""
-        } else {
-            text(&response["metadata"]["resourceVersion"])
-        }
-        .into(),
-        removed_uid: if response["kind"] == "Status" {
-            text(&response["details"]["uid"])
-        } else {
-            ""
-        }
-        .into(),
-    };
-    Some((Key::new(resource, namespace, name), request))
-}
-
-fn author(event: &Value) -> Mirrored {
-    let short =
-        |value: &Value| Text::from(&text(value)[..text(value).floor_char_boundary(MAX_TEXT_BYTES)]);
-    let impersonated = Some(&event["impersonatedUser"]).filter(|it| it.is_object());
-    let acting = impersonated.unwrap_or(&event["user"]);
-    let (user, client) = (short(&acting["username"]), short(&event["userAgent"]));
-    let is_component = matches!(
-        &*user,
-        "system:apiserver" | "system:kube-controller-manager" | "system:kube-scheduler"
-    ) || user.starts_with("system:node:")
-        || (user.starts_with("system:serviceaccount:kube-system:")
-            && client.starts_with("kube-controller-manager/"));
-    Mirrored {
-        is_component: is_component && impersonated.is_none(),
-        groups: items(&acting["groups"])
-            .iter()
-            .filter(|_| !is_component)
-            .map(short)
-            .collect(),
-        impersonator: impersonated.map(|_| short(&event["user"]["username"])),
-        // The earlier ones come from headers, which a client can set.
-        address: items(&event["sourceIPs"])
-            .last()
-            .map(short)
-            .unwrap_or_default(),
-        user,
-        client,
-        ..Mirrored::default()
-    }
+/// The response to a removal may have the version before it.
+fn is_near(seen: &Observation, request: &Request) -> bool {
+    (request.version.is_empty() || seen.is_removal || seen.timing == Timing::Listed)
+        && request.removed_uid.is_empty()
+        && request.explanation.time >= seen.window().0
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use serde_json::json;
+
+    fn log(requests: &[(&str, i64, Value)]) -> Requests {
+        let mut log = Requests {
+            servers: 1,
+            files: [Default::default()].into(),
+            ..Requests::default()
+        };
+        for (user, ms, more) in requests {
+            let mut event = json!({"stage": "ResponseComplete", "verb": "patch", "user": {"username": user}, "responseStatus": {"code": 200},
+                "objectRef": {"resource": "pods", "name": "a"}, "requestReceivedTimestamp": Time(*ms).micro(), "stageTimestamp": Time(ms + 5).micro()});
+            event
+                .as_object_mut()
+                .unwrap()
+                .extend(more.as_object().unwrap().clone());
+            log.add(&event);
+        }
+        log
+    }
+
+    fn seen(timing: Timing, from: i64, to: i64) -> Observation {
+        Observation {
+            key: Key::new("pods", "", "a"),
+            version: "7".into(),
+            uid: "u".into(),
+            timing,
+            period: (Time(from), Time(to)),
+            ..Observation::default()
+        }
+    }
+
+    #[test]
+    fn an_update_is_exact_only_if_the_log_is_complete() {
+        for (servers, complete_since, expected) in [
+            (1, 0, Certainty::Exact),
+            (3, 0, Certainty::Inferred),
+            (0, 0, Certainty::Inferred),
+            (1, 4_000, Certainty::Inferred),
+        ] {
+            let mut log = Requests {
+                servers,
+                ..log(&[(
+                    "bob",
+                    4_990,
+                    json!({"responseObject": {"metadata": {"resourceVersion": "7"}}}),
+                )])
+            };
+            log.files
+                .values_mut()
+                .for_each(|it| it.complete_since = Time(complete_since));
+            assert_eq!(
+                log.explain(&seen(Timing::Prompt, 5_000, 5_000))
+                    .unwrap()
+                    .author
+                    .certainty,
+                expected
+            );
+        }
+    }
+
+    #[test]
+    fn a_backlog_is_matched_in_order_only_with_as_many_requests() {
+        let (mut log, change) = (
+            log(&[("ann", 5_000, json!({})), ("bob", 6_000, json!({}))]),
+            seen(Timing::Late, 1_000, 60_000),
+        );
+        assert!(log.explain(&change).is_none() && log.explain_in_order(&[&change]).is_empty());
+        assert_eq!(
+            Vec::from_iter(
+                log.explain_in_order(&[&change; 2])
+                    .iter()
+                    .map(|it| &*it.author.user)
+            ),
+            ["ann", "bob"]
+        );
+    }
 
     #[test]
     fn only_a_version_with_one_user_is_exact() {
@@ -299,27 +319,8 @@ mod tests {
                 "bob Inferred",
             ),
         ] {
-            let log = AuditLog::default();
-            for (user, ms, more) in &requests {
-                let mut event = json!({"stage": "ResponseComplete", "verb": "patch", "user": {"username": user}, "responseStatus": {"code": 200},
-                    "objectRef": {"resource": "pods", "name": "a"}, "requestReceivedTimestamp": Time(*ms).micro(), "stageTimestamp": Time(ms + 5).micro()});
-                event
-                    .as_object_mut()
-                    .unwrap()
-                    .extend(more.as_object().unwrap().clone());
-                log.add(&event);
-            }
-            let seen = Observation {
-                key: Key::new("pods", "", "a"),
-                version: "7".into(),
-                uid: "u".into(),
-                action: Action::Update,
-                is_removal: false,
-                arrival: Time(5_000),
-                is_prompt: true,
-            };
-            let found = log
-                .explain(&seen)
+            let found = log(&requests)
+                .explain(&seen(Timing::Prompt, 5_000, 5_000))
                 .map(|it| format!("{} {:?}", it.author.user, it.author.certainty));
             assert_eq!(found.unwrap_or_default(), expected, "{requests:?}");
         }

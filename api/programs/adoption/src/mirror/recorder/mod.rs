@@ -1,31 +1,37 @@
 //! The mirror's main loop. A session lasts as long as the source answers and the log takes writes; everything between two is a gap.
 
-use super::audit::AuditLog;
-use super::follower::Follower;
-use super::gaps::Gaps;
-use super::message::{Item, Message, Step, now};
-use super::monitor;
-use super::order::{HOLD_MS, Order};
-use super::position::Position;
-use super::writer::{Seen, Writer};
-use crate::source::{API_SERVICES, DEFINITIONS, Discovered, Resource, Source};
-use apiserver::registry::Registry;
-use apiserver::registry::mirror::{CLOSED_GAPS, Origin};
-use apiserver::secrets::SECRETS;
-use apiserver::secrets::records::State;
-use eventstore::{Key, Time};
-use replica::membership::stored;
+mod followers;
+mod items;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{Notify, Semaphore, mpsc, oneshot};
+
+use apiserver::registry::Registry;
+use apiserver::registry::mirror::{CLOSED_GAPS, Origin};
+use apiserver::secrets::records::State;
+use eventstore::{Time, VERSION_FACTS};
+use replica::membership::stored;
+use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{Instant, sleep, timeout_at};
 
+use super::authors::{Authors, Cursors};
+use super::gaps::Gaps;
+use super::message::{Message, now};
+use super::monitor::{self, Signals};
+use super::order::{HOLD_MS, Order};
+use super::position::Position;
+use super::selection::Selection;
+use super::writer::Writer;
+use crate::source::{Resource, Source, SourceError};
+
 const TICK: Duration = Duration::from_millis(100);
 const RETRY_PAUSE: Duration = Duration::from_secs(2);
+/// Each try runs the credential plugin, which may open a browser.
+const MAX_LOGIN_PAUSE: Duration = Duration::from_secs(120);
 const SAVE_INTERVAL: Duration = Duration::from_secs(2);
 /// A longer delay or silence is a gap.
 const MAX_DELAY_MS: i64 = 15_000;
@@ -35,8 +41,10 @@ const MAX_LISTS: usize = 4;
 pub struct Options {
     pub source: Source,
     pub directory: PathBuf,
-    pub records_secret_values: bool,
-    pub audit: AuditLog,
+    pub selection: Selection,
+    pub authors: Authors,
+    /// `-` is standard input.
+    pub audit_logs: Vec<PathBuf>,
 }
 
 struct Recorder {
@@ -46,6 +54,8 @@ struct Recorder {
     origin: Origin,
     gaps: Gaps,
     position: Position,
+    /// Those of the last save. The changes of later records may not have arrived yet.
+    cursors: Cursors,
     ready: Option<oneshot::Sender<()>>,
 }
 
@@ -53,10 +63,17 @@ struct Recorder {
 struct Session {
     source: Source,
     tasks: JoinSet<()>,
+    /// By part.
     followers: BTreeMap<String, (Resource, AbortHandle)>,
+    /// The parts whose first list since the scope was widened has not ended.
+    unlisted: BTreeSet<String>,
+    /// The parts that have objects and no follower.
+    stale: BTreeSet<String>,
+    /// The objects that are recorded as stubs, because they cannot be stored.
+    unreadable: BTreeSet<String>,
     sender: mpsc::Sender<Message>,
     lists: Arc<Semaphore>,
-    rediscover: Arc<Notify>,
+    signals: Arc<Signals>,
     order: Order,
 }
 
@@ -67,7 +84,10 @@ pub async fn record(registry: Registry, options: Options, ready: oneshot::Sender
     while !replica
         .linearizable(Instant::now() + RETRY_PAUSE)
         .await
-        .is_ok_and(|view| matches!(State::of(&view), State::On(_)) || view.count("namespaces") > 0)
+        .is_ok_and(|view| {
+            view.level >= VERSION_FACTS
+                && (matches!(State::of(&view), State::On(_)) || view.count("namespaces") > 0)
+        })
     {
         sleep(TICK).await;
     }
@@ -102,17 +122,22 @@ pub async fn record(registry: Registry, options: Options, ready: oneshot::Sender
         Some(_) => gaps.interrupt_all((since, view.revision + 1), "the mirror was not running"),
     }
     drop(view);
-    let origin = Origin {
-        url: options.source.url(),
-        ..origin.unwrap_or_default()
-    };
-    let writer = Writer::new(registry.clone(), options.audit.clone());
+    let origin = origin.unwrap_or_default();
+    super::definitions::serve(&registry, &origin.definitions);
+    options.authors.count_servers(&replica.view());
+    if let Err(error) =
+        seams::blocking(|| options.authors.follow(&options.audit_logs, &position.audit))
+    {
+        return error;
+    }
+    let writer = seams::blocking(|| Writer::new(registry.clone(), options.authors.clone()));
     Recorder {
         options,
         registry,
         writer,
         origin,
         gaps,
+        cursors: position.audit.clone(),
         position,
         ready: Some(ready),
     }
@@ -122,28 +147,21 @@ pub async fn record(registry: Registry, options: Options, ready: oneshot::Sender
 
 impl Recorder {
     async fn run(mut self) -> String {
-        let mut last_error = String::new();
+        let (mut last_error, mut pause) = (String::new(), RETRY_PAUSE);
         loop {
-            let connecting = async {
-                self.store_records().await?;
-                let source = self
-                    .options
-                    .source
-                    .reconnect()
-                    .map_err(|error| error.message)?;
-                Ok((source.id().await.map_err(|error| error.message)?, source))
-            };
-            let Err(error) = match connecting.await {
-                Ok((id, _)) if id != self.origin.id && !self.origin.id.is_empty() => {
+            let Err(SourceError {
+                code,
+                message: error,
+            }) = match self.connect().await {
+                Ok(None) => {
                     return format!(
                         "{} is not the cluster that this directory records; use another --data-dir",
-                        self.origin.url
+                        self.options.source.url()
                     );
                 }
-                Ok((id, source)) => {
-                    self.origin.id = id;
-                    last_error.clear();
-                    self.session(source).await
+                Ok(Some((source, id))) => {
+                    (last_error, pause) = (String::new(), RETRY_PAUSE);
+                    self.session(source, id).await
                 }
                 Err(error) => Err(error),
             };
@@ -159,33 +177,67 @@ impl Recorder {
                 tracing::warn!(error, "failed to follow the source; retrying");
             }
             last_error = error;
-            sleep(RETRY_PAUSE).await;
+            sleep(pause).await;
+            pause = if code == Some(401) {
+                MAX_LOGIN_PAUSE.min(pause * 2)
+            } else {
+                RETRY_PAUSE
+            };
         }
     }
 
-    async fn session(&mut self, source: Source) -> Result<Infallible, String> {
-        let (sender, mut messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
-        let (mut tasks, rediscover) = (JoinSet::new(), Arc::new(Notify::new()));
-        tasks.spawn(monitor::heartbeat(
-            source.clone(),
-            self.origin.id.clone(),
-            sender.clone(),
-        ));
+    /// Also returns the uid of `kube-system`. Without it, the URL or a recorded namespace identifies the cluster. None: it is another.
+    async fn connect(&mut self) -> Result<Option<(Source, Option<String>)>, SourceError> {
+        self.store_records().await?;
+        let (source, view) = (self.options.source.reconnect()?, self.registry.view());
+        let id = source.namespace_uid("kube-system").await?;
+        let mut is_same = self.origin.url.is_empty() || self.origin.url == source.url();
+        match &id {
+            Some(id) if !self.origin.id.is_empty() => is_same = *id == self.origin.id,
+            _ => {
+                for known in Vec::from_iter(view.list("namespaces", None).cloned()) {
+                    is_same = is_same
+                        || source.namespace_uid(&known.key.name).await?
+                            == Some(known.uid().to_string());
+                }
+            }
+        }
+        self.origin.url = source.url();
+        self.origin.id = id.clone().unwrap_or(self.origin.id.clone());
+        Ok(is_same.then_some((source, id)))
+    }
+
+    fn start(&self, source: Source, id: Option<String>, sender: mpsc::Sender<Message>) -> Session {
+        let (mut tasks, signals) = (JoinSet::new(), Arc::<Signals>::default());
+        tasks.spawn(monitor::heartbeat(source.clone(), id, sender.clone()));
         tasks.spawn(monitor::discovery(
             source.clone(),
-            self.registry.replica().clone(),
-            rediscover.clone(),
+            self.options.selection.clone(),
+            self.registry.clone(),
+            signals.clone(),
             sender.clone(),
         ));
-        let mut session = Session {
+        Session {
             source,
             tasks,
             followers: BTreeMap::new(),
+            unlisted: BTreeSet::new(),
+            stale: BTreeSet::new(),
+            unreadable: BTreeSet::new(),
             sender,
             lists: Semaphore::new(MAX_LISTS).into(),
-            rediscover,
+            signals,
             order: Order::default(),
-        };
+        }
+    }
+
+    async fn session(
+        &mut self,
+        source: Source,
+        id: Option<String>,
+    ) -> Result<Infallible, SourceError> {
+        let (sender, mut messages) = mpsc::channel(MAX_QUEUED_MESSAGES);
+        let mut session = self.start(source, id, sender);
         let (mut alive, mut saved) = (now(), Instant::now());
         loop {
             let end = Instant::now() + TICK;
@@ -201,9 +253,7 @@ impl Recorder {
                     }
                     Message::Alive(_) => {}
                     Message::Item(item) => session.order.push(item),
-                    Message::Discovered(found, removed) => {
-                        self.follow(&mut session, found, &removed).await?
-                    }
+                    Message::Discovered(selected) => self.follow(&mut session, *selected).await?,
                     Message::Unreachable(error) => {
                         return self.release(&mut session, None).await.and(Err(error));
                     }
@@ -212,9 +262,9 @@ impl Recorder {
             if now().since_ms(alive) > MAX_DELAY_MS
                 && (messages.is_empty() || !self.gaps.covers_all())
             {
-                return Err(
-                    "the source did not answer, or the mirror was too slow or suspended".to_owned(),
-                );
+                return Err(SourceError::new(
+                    "the source did not answer, or the mirror was too slow or suspended",
+                ));
             }
             self.release(&mut session, Some(now())).await?;
             self.position.alive = Some(alive);
@@ -224,6 +274,11 @@ impl Recorder {
             self.store_records().await?;
             if saved.elapsed() >= SAVE_INTERVAL {
                 self.writer.add_late_authors().await?;
+                self.options.authors.count_servers(&self.registry.view());
+                if !self.gaps.covers_all() {
+                    self.position.audit =
+                        std::mem::replace(&mut self.cursors, self.options.authors.cursors());
+                }
                 self.position
                     .save(&self.options.directory, self.registry.replica());
                 saved = Instant::now();
@@ -231,193 +286,9 @@ impl Recorder {
             if let Some(Err(error)) = session.tasks.try_join_next()
                 && error.is_panic()
             {
-                return Err(error.to_string());
+                return Err(SourceError::new(error));
             }
         }
-    }
-
-    /// Starts and stops followers, so that there is one for each of the source's resources.
-    async fn follow(
-        &mut self,
-        session: &mut Session,
-        mut found: Discovered,
-        removed: &BTreeSet<String>,
-    ) -> Result<(), String> {
-        if let Some(secrets) = found.resources.get_mut(SECRETS) {
-            secrets.is_stub = !self.options.records_secret_values;
-        }
-        let is_unknown = |name: &str| {
-            name.split_once('/')
-                .is_some_and(|(group, _)| found.failed_groups.contains_key(group))
-        };
-        if session
-            .followers
-            .iter()
-            .any(|(name, (own, _))| found.resources.get(name) != Some(own) && !is_unknown(name))
-        {
-            self.release(session, None).await?;
-        }
-        for (name, (_, task)) in session.followers.extract_if(.., |name, (own, _)| {
-            found.resources.get(name) != Some(own) && !is_unknown(name)
-        }) {
-            task.abort();
-            self.gaps.caught_up(&name);
-            self.position.versions.remove(&name);
-        }
-        for (name, resource) in &found.resources {
-            if session.followers.contains_key(name) {
-                continue;
-            }
-            self.gaps.interrupt(
-                name,
-                self.gap_start(None),
-                "the first list of a new resource",
-                0,
-            );
-            let follower = Follower {
-                source: session.source.clone(),
-                resource: resource.clone().into(),
-                version: self.position.of(resource),
-                heard: now(),
-                blocked: Duration::ZERO,
-                lists: session.lists.clone(),
-                messages: session.sender.clone(),
-            };
-            session.followers.insert(
-                name.clone(),
-                (resource.clone(), session.tasks.spawn(follower.run())),
-            );
-        }
-        for name in removed {
-            self.remove_all_but(name, &BTreeSet::new()).await?;
-            self.gaps.caught_up(name);
-        }
-        let (view, catalog) = (self.registry.view(), self.registry.catalogs().refreshed());
-        let failed = found
-            .failed_groups
-            .iter()
-            .map(|(group, error)| (group.clone(), format!("its discovery failed: {error}")));
-        let unread = found.other_versions.iter().map(|it| {
-            (
-                it.name.clone(),
-                format!(
-                    "not recorded, because Reckon cannot store {}",
-                    it.api_version
-                ),
-            )
-        });
-        self.origin.omitted = failed.chain(unread).collect();
-        for name in view
-            .resources()
-            .filter(|name| !name.starts_with('~') && view.count(name) > 0)
-        {
-            if !session.followers.contains_key(&**name) {
-                self.gaps.give_up(
-                    name,
-                    self.gap_start(None),
-                    "the source does not serve the resource",
-                );
-            } else if catalog.by_resource(name).is_none() {
-                self.origin.omitted.insert(
-                    name.to_string(),
-                    "recorded for history and export, but not served".to_owned(),
-                );
-            }
-        }
-        Ok(())
-    }
-
-    /// Writes what is due at `now`, or everything.
-    async fn release(&mut self, session: &mut Session, now: Option<Time>) -> Result<(), String> {
-        while let Some(item) = session.order.pop(now) {
-            if session
-                .followers
-                .get(&item.resource.name)
-                .is_some_and(|(own, _)| *own == *item.resource)
-            {
-                self.process(session, item).await?;
-            }
-        }
-        self.writer.flush().await
-    }
-
-    async fn process(
-        &mut self,
-        session: &Session,
-        Item {
-            resource,
-            arrival,
-            version,
-            step,
-        }: Item,
-    ) -> Result<(), String> {
-        let name = &*resource.name;
-        let watched = Seen::Watched {
-            arrival,
-            is_prompt: !self.gaps.is_behind(name),
-        };
-        if matches!(name, DEFINITIONS | API_SERVICES)
-            && !matches!(step, Step::Bookmark | Step::Interrupted { .. })
-        {
-            session.rediscover.notify_one();
-        }
-        match step {
-            Step::Changed(object) => self.writer.put(&object, &version, watched).await?,
-            Step::Deleted(object) => self.writer.remove(&object.key, &version, watched).await?,
-            Step::Bookmark => {}
-            Step::ListEnded(keys) => self.remove_all_but(name, &keys).await?,
-            Step::Listed(object) => {
-                let seen = self.listed(name);
-                return self.writer.put(&object, &version, seen).await;
-            }
-            Step::CaughtUp => {
-                self.gaps.caught_up(name);
-                return Ok(());
-            }
-            Step::Interrupted {
-                since,
-                reason,
-                is_missing,
-            } => {
-                if is_missing {
-                    session.rediscover.notify_one();
-                }
-                self.gaps.interrupt(name, self.gap_start(since), &reason, 1);
-                return Ok(());
-            }
-        }
-        self.position
-            .versions
-            .insert(name.to_owned(), (Resource::clone(&resource), version));
-        Ok(())
-    }
-
-    /// Notes that a resource is being listed. A new one that is still empty has lost nothing.
-    fn listed(&mut self, resource: &str) -> Seen {
-        let view = self.registry.view();
-        let is_first = view.count(CLOSED_GAPS) == 0;
-        if (self.position.versions.remove(resource).is_some() || view.last_change(resource) > 0)
-            && !is_first
-        {
-            self.gaps.lost_changes(resource);
-        }
-        Seen::Listed { is_first }
-    }
-
-    async fn remove_all_but(&mut self, resource: &str, keys: &BTreeSet<Key>) -> Result<(), String> {
-        self.writer.flush().await?;
-        let seen = self.listed(resource);
-        let gone = Vec::from_iter(
-            self.registry
-                .view()
-                .list(resource, None)
-                .map(|it| it.key.clone())
-                .filter(|key| !keys.contains(key)),
-        );
-        for key in gone {
-            self.writer.remove(&key, "", seen).await?;
-        }
-        self.writer.flush().await
     }
 
     fn gap_start(&self, since: Option<Time>) -> (Time, u64) {
@@ -429,7 +300,10 @@ impl Recorder {
         (since.plus_ms(-HOLD_MS), self.registry.view().revision + 1)
     }
 
-    async fn store_records(&mut self) -> Result<(), String> {
+    async fn store_records(&mut self) -> Result<(), SourceError> {
+        self.registry
+            .author_counts()
+            .send_replace(self.options.authors.counts());
         let view = self.registry.view();
         let mut changes = self.gaps.changes(&view);
         if Origin::of(&view).as_ref() != Some(&self.origin) {

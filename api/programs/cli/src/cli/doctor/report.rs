@@ -26,6 +26,7 @@ pub enum Check {
     Certificates,
     Recovery,
     Nodes,
+    Source,
 }
 
 impl fmt::Display for Check {

@@ -4,7 +4,7 @@ mod admission;
 mod audit;
 mod authentication;
 mod authorization;
-mod console;
+pub mod console;
 mod kubelets;
 mod service_accounts;
 mod signing;

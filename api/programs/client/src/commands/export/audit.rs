@@ -177,6 +177,7 @@ fn annotations(change: &Change) -> Value {
         "reckon.dev/intent": change.event.intent_text,
         "reckon.dev/happened": happened,
         "reckon.dev/certainty": actor.certainty,
+        "reckon.dev/source-time": change.event.source_time.as_ref().map(ToString::to_string),
         "reckon.dev/inferred-user": (is_guess(actor) && !actor.name.is_empty()).then_some(&actor.name),
         "reckon.dev/deleted-by-certainty": deleter.map(|actor| &actor.certainty),
         "reckon.dev/access": change.access.as_ref().map(|access| &access.detail),

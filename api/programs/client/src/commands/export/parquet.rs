@@ -30,7 +30,7 @@ enum Type {
 
 /// A missing value is null, and so is an empty text.
 #[rustfmt::skip]
-const COLUMNS: [(&str, Type); 29] = [
+const COLUMNS: [(&str, Type); 31] = [
     ("revision", Type::Integer(|it| Some(it.event.revision))),
     ("change_revision", Type::Integer(|it| Some(it.change_revision))),
     ("time", Type::Timestamp(|it| Time::parse(&it.event.time))),
@@ -60,6 +60,8 @@ const COLUMNS: [(&str, Type); 29] = [
     ("object", Type::Json(|it| it.object.as_ref().map(to_json))),
     ("actor_certainty", Type::Text(|it| Some(it.event.actor.certainty.as_ref()?.as_str()))),
     ("deleted_by_certainty", Type::Text(|it| Some(it.deleted_by.as_ref()?.actor.certainty.as_ref()?.as_str()))),
+    ("source_time_earliest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.earliest))),
+    ("source_time_latest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.latest))),
 ];
 
 /// One column of the current row group. Only the list for its type has values.

@@ -265,7 +265,7 @@ fn cells(item: &Change, is_wide: bool) -> [String; 7] {
     [
         item.event.revision.to_string(),
         // With milliseconds, so that the time names this event when it is pasted into `--at`.
-        item.event.time.clone(),
+        item.event.when(),
         who(item),
         namespace.unwrap_or_default(),
         object,

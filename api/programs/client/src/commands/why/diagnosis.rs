@@ -162,7 +162,7 @@ impl Lines {
             &format!(
                 "revision {} at {}, {}: {evidence}",
                 event.revision,
-                event.time,
+                event.when(),
                 actor(&event.actor)
             ),
         );
@@ -200,5 +200,5 @@ fn since(start: Option<&Point>) -> String {
 }
 
 fn point(point: &Point) -> String {
-    format!("{} (revision {})", point.time, point.revision)
+    format!("{} (revision {})", point.when(), point.revision)
 }

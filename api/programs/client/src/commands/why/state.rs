@@ -22,7 +22,7 @@ pub fn scheduling(scheduling: &Scheduling) -> String {
     let node = escape(scheduling.node.as_deref().unwrap_or_default());
     let mut text = String::new();
     if let Some(Bind { event, reason }) = &scheduling.bind {
-        let (revision, time, by) = (event.revision, &event.time, actor(&event.actor));
+        let (revision, time, by) = (event.revision, event.when(), actor(&event.actor));
         text += &format!("\nBound to {node} in revision {revision} at {time} by {by}\n");
         if let Some(reason) = reason {
             text += &format!("    {}\n", escape(reason));

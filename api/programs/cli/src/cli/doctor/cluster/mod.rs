@@ -3,6 +3,7 @@
 mod disks;
 mod members;
 mod metrics;
+mod mirror;
 mod nodes;
 mod survey;
 mod warnings;
@@ -51,6 +52,16 @@ pub fn check(survey: &Result<Survey>, connection: &Connection, limits: &Limits) 
     rows.extend(clocks(survey, limits));
     rows.extend(disks::check(survey, limits));
     rows.extend(nodes::check(&survey.nodes));
+    if let Some(status) = survey.best()
+        && let Some(source) = &status.mirror
+    {
+        // A mirror is one server without nodes, and the source does not depend on it.
+        rows.retain(|row| {
+            !matches!(row.check, Check::Majority | Check::Nodes)
+                && (row.check != Check::Recovery || status.archive.is_some())
+        });
+        rows.extend(mirror::check(source));
+    }
     rows
 }
 
