@@ -79,6 +79,15 @@ export class Cluster {
     return JSON.parse(this.kubectl("get --raw /reckon/v1/revision")).revision;
   }
 
+  /** Starts a mirror of this cluster, on its default port. */
+  async mirror(flags: string[]) {
+    const { child } = await this.spawn(
+      ["mirror", "--kubeconfig", this.kubeconfig, "--data-dir", join(this.folder, "mirror"), ...flags],
+      /ready: /,
+    );
+    return { stop: () => stop(child) };
+  }
+
   /** Starts `reckon console`, as the administrator or as a user who has only the rights that a test binds. */
   async console(user?: string) {
     const kubeconfig = user ? join(this.folder, `${user}.kubeconfig`) : this.kubeconfig;

@@ -38,7 +38,8 @@ export const test = base.extend<object, { upFlags: string; issuer: Issuer; clust
       if (/Content.Security.Policy|Trusted/.test(message.text())) faults.push(message.text());
     });
     page.on("request", (request) => {
-      if (new URL(request.url()).hostname !== "127.0.0.1") faults.push(`a request to another host: ${request.url()}`);
+      if (!["127.0.0.1", "localhost"].includes(new URL(request.url()).hostname))
+        faults.push(`a request to another host: ${request.url()}`);
     });
     await provide(page);
     expect(faults).toEqual([]);

@@ -18,6 +18,11 @@ export const iso = (ms: number) => new Date(ms).toISOString();
 /** `2026-11-21 08:00:00.000` */
 export const clock = (time: number | string) => new Date(time).toISOString().replace("T", " ").replace("Z", "");
 
+/** When an event happened. For one that a mirror recorded late, that is the source's time or a range. */
+export function when({ time, sourceTime }: { time: string; sourceTime?: { earliest: string; latest: string } | null }): string {
+  return [...new Set(sourceTime ? [sourceTime.earliest, sourceTime.latest] : [time])].map(clock).join(" to ");
+}
+
 /** In the largest unit that fits twice: `90s`, `3h`. */
 export function duration(ms: number): string {
   const [unit, size] = UNITS.find(([, size]) => ms >= 2 * size) ?? ["ms", 1];

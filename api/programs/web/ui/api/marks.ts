@@ -1,5 +1,6 @@
 // Turns changes into the timeline's marks, and puts each into the lane of its workload or node.
 
+import { when } from "../format";
 import { nodeHealth, podHealth, workloadHealth } from "./health";
 import { controllerOf, WORKLOADS } from "./kinds";
 import type { Actor, Change, Key } from "./types";
@@ -18,6 +19,7 @@ interface Subject {
 export interface Mark {
   revision: number;
   time: number;
+  when: string;
   type: MarkType;
   byPerson: boolean;
   /** A person, or a program that uses the API. */
@@ -89,7 +91,20 @@ export function markOf(change: Change): Mark | undefined {
   const byPerson = isPerson(actor);
   const node = subject.kind === "Node" ? subject.name : (object?.spec?.nodeName ?? object?.source?.host);
   const [revision, time] = [change.changeRevision, Date.parse(change.time)];
-  return { revision, time, type, byPerson, byUser: actor.kind === "user", actor: nameOf(actor), text, key, subject, owner, node };
+  return {
+    revision,
+    time,
+    when: when(change),
+    type,
+    byPerson,
+    byUser: actor.kind === "user",
+    actor: nameOf(actor),
+    text,
+    key,
+    subject,
+    owner,
+    node,
+  };
 }
 
 const idOf = ({ kind, namespace, name }: Subject) => `${namespace}/${name}/${kind}`;

@@ -85,6 +85,28 @@ export interface Actor {
 export type ActorKind = "user" | "reconciler" | "agent" | "server";
 
 /**
+ * An AdmissionReview of `admission.k8s.io/v1`.
+ */
+export interface AdmissionReview {
+  /**
+   * `admission.k8s.io/v1`.
+   */
+  apiVersion?: string;
+  /**
+   * `AdmissionReview`.
+   */
+  kind?: string;
+  /**
+   * From kube-apiserver.
+   */
+  request?: unknown;
+  /**
+   * It always allows.
+   */
+  response?: unknown;
+}
+
+/**
  * An object of an apply.
  */
 export interface AppliedObject {
@@ -211,6 +233,24 @@ export interface AuditReceipt {
 export type AuthorCertainty = "exact" | "inferred" | "unknown";
 
 /**
+ * Counts of the records that name authors, since the mirror started.
+ */
+export interface AuthorRecords {
+  /**
+   * Those in a known form, including reads and refused requests.
+   */
+  read: number;
+  /**
+   * The changes that got their author from one.
+   */
+  matched: number;
+  /**
+   * Those in no known form.
+   */
+  unreadable: number;
+}
+
+/**
  * The cluster's certificate authority.
  */
 export interface Authority {
@@ -282,6 +322,10 @@ export interface Bind {
    * In a mirror: the `resourceVersion` of the change in the source.
    */
   sourceVersion?: string | null;
+  /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
   /**
    * The kubectl command that made the request.
    */
@@ -507,6 +551,10 @@ export interface Change {
    * In a mirror: the `resourceVersion` of the change in the source.
    */
   sourceVersion?: string | null;
+  /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
   /**
    * The kubectl command that made the request.
    */
@@ -1022,6 +1070,10 @@ export interface Effect {
    * In a mirror: the `resourceVersion` of the change in the source.
    */
   sourceVersion?: string | null;
+  /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
   /**
    * The kubectl command that made the request.
    */
@@ -1679,6 +1731,10 @@ export interface Link {
    */
   sourceVersion?: string | null;
   /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
+  /**
    * The kubectl command that made the request.
    */
   command?: ClientCommand | null;
@@ -1753,6 +1809,10 @@ export interface LogEvent {
    */
   sourceVersion?: string | null;
   /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
+  /**
    * The kubectl command that made the request.
    */
   command?: ClientCommand | null;
@@ -1788,6 +1848,14 @@ export interface Manifests {
    * Whether some of those are replaced, so that the manifests must be applied once more.
    */
   replaces: boolean;
+  /**
+   * To be sent last. They return the fields that `kubectl apply` has taken over to their writers.
+   */
+  patches: ObjectPatch[];
+  /**
+   * The same changes, for a program that makes them itself. Null before 0.4.
+   */
+  source: SourcePlan | null;
 }
 
 /**
@@ -1928,7 +1996,7 @@ export interface MirrorGap {
    */
   toRevision: number | null;
   /**
-   * Empty for all.
+   * Empty for all. A part of one is `RESOURCE@NAMESPACE` or `RESOURCE@NAMESPACE/NAME`.
    */
   resources: string[];
   /**
@@ -1959,6 +2027,26 @@ export interface MirrorStatus {
    * Oldest first.
    */
   gaps: MirrorGap[];
+  /**
+   * The recorded namespaces. Empty for all.
+   */
+  namespaces: string[];
+  /**
+   * The namespaces that `--exclude` leaves out.
+   */
+  excludedNamespaces: string[];
+  /**
+   * What is excluded or may not be read, as `RESOURCE` or `RESOURCE@NAMESPACE`.
+   */
+  unrecorded: string[];
+  /**
+   * Null before 0.4.
+   */
+  audit: AuthorRecords | null;
+  /**
+   * The calls of the admission webhook. Null before 0.4.
+   */
+  admission: AuthorRecords | null;
 }
 
 /**
@@ -2191,6 +2279,20 @@ export type NoTrace = "pruned" | "otherLogic" | "notReproduced" | "timedOut" | "
  * Why a round cannot be compared.
  */
 export type NotComparable = "pruned" | "otherLogic" | "noConfiguration" | "noDigest";
+
+/**
+ * A JSON merge patch.
+ */
+export interface ObjectPatch {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * The patch.
+   */
+  patch: unknown;
+}
 
 /**
  * The present state of an object.
@@ -2465,6 +2567,10 @@ export interface Point {
    * In RFC 3339.
    */
   time: string;
+  /**
+   * In a mirror, if the revision was recorded late: when the source made its change.
+   */
+  sourceTime?: SourceTime | null;
 }
 
 /**
@@ -2515,6 +2621,10 @@ export interface RecordedEvent {
    * In a mirror: the `resourceVersion` of the change in the source.
    */
   sourceVersion?: string | null;
+  /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
   /**
    * The kubectl command that made the request.
    */
@@ -3256,6 +3366,14 @@ export interface Revision {
    * The cluster's name, for people, if it was asked for.
    */
   cluster?: string | null;
+  /**
+   * With `cluster`: its id, which a recovery or a fork changes. Absent before 0.4.
+   */
+  id?: string | null;
+  /**
+   * With `cluster`, in a mirror: its gaps, without their reasons and without those of single objects.
+   */
+  gaps?: MirrorGap[] | null;
 }
 
 /**
@@ -3476,6 +3594,66 @@ export interface Shredded {
    * Each member's progress.
    */
   members: Erasure[];
+}
+
+/**
+ * The writes that carry out a restore or an undo in a mirror's source.
+ */
+export interface SourcePlan {
+  /**
+   * The URL at which the mirror reaches the source.
+   */
+  url: string;
+  /**
+   * The uids of `kube-system` and of the namespaces concerned, as far as they are known. They identify the source.
+   */
+  namespaces: {
+    [k: string]: string;
+  };
+  /**
+   * In order.
+   */
+  steps: SourceStep[];
+}
+
+/**
+ * One write. Its objects have their desired state, their uid and their `managedFields`.
+ */
+export interface SourceStep {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * As the mirror has it. Null for a creation.
+   */
+  recorded: unknown;
+  /**
+   * Null for a deletion. A new object's uid stands for the one that the source will choose.
+   */
+  wanted: unknown;
+  /**
+   * Whether a deletion leaves the dependents.
+   */
+  orphans: boolean;
+  /**
+   * The volume claims that a deletion removes.
+   */
+  claims: Key[];
+}
+
+/**
+ * When a mirror's source made a change. The two times are equal if the source has told it, which may be in whole seconds.
+ */
+export interface SourceTime {
+  /**
+   * In RFC 3339.
+   */
+  earliest: string;
+  /**
+   * In RFC 3339.
+   */
+  latest: string;
 }
 
 /**
@@ -3785,6 +3963,10 @@ export interface Trigger {
    */
   sourceVersion?: string | null;
   /**
+   * In a mirror, if the change was recorded late: when the source made it.
+   */
+  sourceTime?: SourceTime | null;
+  /**
    * The kubectl command that made the request.
    */
   command?: ClientCommand | null;
@@ -3873,7 +4055,7 @@ export interface Unseen {
 /**
  * Why something was not seen.
  */
-export type UnseenReason = "rights" | "limit" | "gap" | "pruned";
+export type UnseenReason = "rights" | "limit" | "gap" | "scope" | "pruned";
 
 /**
  * A member's part in an upgrade.

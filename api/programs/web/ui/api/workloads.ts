@@ -1,10 +1,13 @@
 // The workloads of the chosen namespace at the slider's moment. A kind that the user may not list does not hide the others.
 
 import { useQuery } from "@tanstack/react-query";
+import { useCallback } from "react";
+import { visible } from "../format";
 import { useParams } from "../state/location";
 import { codeOf, json, pathAt } from "./client";
+import { useJudge } from "./faults";
 import { type Health, workloadHealth } from "./health";
-import { controllerOf, type Kind, pathOf, WORKLOADS } from "./kinds";
+import { controllerOf, type Kind, keyOf, pathOf, WORKLOADS } from "./kinds";
 import type { KubeObject, List } from "./kubernetes";
 import { caching } from "./queries";
 
@@ -33,10 +36,18 @@ export function useWorkloads() {
     if (refusals.size === WORKLOADS.length) throw refusals.get("deployments");
     return { items, forbidden: [...refusals.keys()] };
   };
-  return useQuery({ queryKey: ["workloads", at, ns], queryFn, ...caching(!at) });
+  const judge = useJudge(ns);
+  const select = useCallback(
+    (data: { items: Workload[]; forbidden: string[] }) => ({
+      ...data,
+      items: data.items.map((it) => ({ ...it, health: judge(keyOf(it.kind, it.object), it.health) })),
+    }),
+    [judge],
+  );
+  return useQuery({ queryKey: ["workloads", at, ns], queryFn, select, ...caching(!at) });
 }
 
 export function imagesOf({ spec }: KubeObject): string {
   const pod = spec?.jobTemplate?.spec?.template?.spec ?? spec?.template?.spec ?? spec;
-  return pod?.containers?.map((container) => container.image).join(", ") ?? "";
+  return visible(pod?.containers?.map((container) => container.image).join(", ") ?? "");
 }

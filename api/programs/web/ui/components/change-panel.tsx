@@ -4,7 +4,7 @@ import { useQuery } from "@tanstack/react-query";
 import type { ReactNode } from "react";
 import { caching, searchChanges } from "../api/queries";
 import type { Change } from "../api/types";
-import { clock, visible } from "../format";
+import { visible, when } from "../format";
 import { setParams, useParams } from "../state/location";
 import { FieldChanges } from "./diff";
 import { ActorName, ChangeBadge } from "./labels";
@@ -72,7 +72,7 @@ function Details({ change }: { change: Change }) {
           </>
         )}
         <dt>Time</dt>
-        <dd>{clock(change.time)} UTC</dd>
+        <dd>{when(change)} UTC</dd>
         <dt>Action</dt>
         <dd>{visible(change.intentText)}</dd>
         {change.kind === "Event" && (

@@ -3,7 +3,7 @@
 import { useMemo } from "react";
 import { keyText } from "../api/kinds";
 import type { Change } from "../api/types";
-import { clock, count, fieldText, visible } from "../format";
+import { count, fieldText, visible, when } from "../format";
 import { setParams, useParams } from "../state/location";
 import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
@@ -53,7 +53,7 @@ const COLUMNS: Column<Row>[] = [
         </button>
       ),
   },
-  { title: "Time (UTC)", value: (change) => clock(change.time) },
+  { title: "Time (UTC)", value: (change) => when(change) },
   {
     title: "By",
     value: ({ actor, deletedBy }) => actorText(deletedBy?.actor ?? actor),

@@ -1,7 +1,7 @@
 // The first lines of `reckon why`, as a path from the symptom to the change behind it.
 
 import type { Link as Change, Culprit, Diagnosis, PathStep } from "../api/types";
-import { clock, duration, fieldText, visible } from "../format";
+import { duration, fieldText, visible, when } from "../format";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
 import { NotSeen } from "./unseen";
@@ -20,7 +20,7 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             <p>
               <Badge text="No symptom" tone="good" />{" "}
               {lastOutage?.to &&
-                `It was last ${lastOutage.health} at ${clock(lastOutage.from.time)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
+                `It was last ${lastOutage.health} at ${when(lastOutage.from)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
             </p>
           )}
           {noLog && <p className="muted">No log: {visible(noLog)}</p>}
@@ -63,7 +63,7 @@ function Report({ symptom, since, sinceOrEarlier, pod, reason, log }: Reported) 
           <strong>{visible(symptom)}</strong>{" "}
           {since && (
             <span className="muted">
-              since {clock(since.time)} UTC{sinceOrEarlier && " or earlier"}
+              since {when(since)} UTC{sinceOrEarlier && " or earlier"}
             </span>
           )}
         </p>
@@ -101,7 +101,7 @@ function Changes({ title, of = [] }: { title: string; of?: Change[] }) {
         {of.map((change) => (
           <section key={change.revision}>
             <p>
-              <ActorName actor={change.actor} /> at {clock(change.time)}
+              <ActorName actor={change.actor} /> at {when(change)}
             </p>
             <Fields of={change} />
           </section>
@@ -117,7 +117,7 @@ function Cause({ certainty, evidence, change, undo, caveats }: Culprit) {
     <section aria-label={title}>
       <p>
         <Badge text={title} tone={certainty === "recorded" ? "bad" : "warn"} /> <ActorName actor={change.actor} /> at{" "}
-        {clock(change.time)}: {visible(evidence)}
+        {when(change)}: {visible(evidence)}
       </p>
       <Fields of={change} />
       {caveats?.map((caveat) => (

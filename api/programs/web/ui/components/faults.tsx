@@ -1,11 +1,10 @@
 // All that is unhealthy at the slider's moment, grouped by root, as `reckon why -A` prints it.
 
-import { useQuery } from "@tanstack/react-query";
-import { json, withQuery } from "../api/client";
+import { useFaults } from "../api/faults";
 import { keyText } from "../api/kinds";
-import { caching } from "../api/queries";
-import type { FaultGroup, Faults } from "../api/types";
-import { count, SECOND } from "../format";
+
+import type { FaultGroup } from "../api/types";
+import { count } from "../format";
 import { useParams } from "../state/location";
 import { DiagnosisFacts } from "./diagnosis";
 import { Badge } from "./labels";
@@ -13,19 +12,11 @@ import { ObjectLink } from "./link";
 import { Loaded } from "./states";
 import { NotSeen } from "./unseen";
 
-/** It takes a core of the server, so it does not follow each revision. */
-const REFRESH_MS = 10 * SECOND;
 const AFFECTED_MAX = 8;
 
 export function WhatIsWrong() {
   const { at, ns } = useParams();
-  const url = withQuery("/reckon/v1/faults", { namespace: ns, at });
-  const query = useQuery({
-    queryKey: [url],
-    queryFn: ({ signal }) => json<Faults>(url, { signal }),
-    ...caching(false),
-    ...(!at && { staleTime: 0, refetchInterval: REFRESH_MS }),
-  });
+  const query = useFaults(ns);
   const title = at ? "What was wrong" : "What is wrong now";
   return (
     <section className="stack" aria-label={title}>

@@ -6,7 +6,7 @@ import type { Actor } from "../api/types";
 import { visible } from "../format";
 
 export function Badge({ text, tone }: Health) {
-  return <span className={`badge ${tone}`}>{text}</span>;
+  return <span className={`badge ${tone}`}>{visible(text)}</span>;
 }
 
 const CHANGE_TONES: Record<string, Tone> = { created: "good", deleted: "bad", recreated: "warn" };
@@ -22,7 +22,7 @@ export function ActorName({ actor }: { actor: Actor }) {
   return (
     <span
       className={isPerson(actor) ? "actor person" : "actor"}
-      title={actor.address ? `${actor.client} from ${actor.address}` : actor.kind}
+      title={actor.address ? visible(`${actor.client} from ${actor.address}`) : actor.kind}
     >
       {actorText(actor)}
     </span>

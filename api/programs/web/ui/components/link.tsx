@@ -1,9 +1,10 @@
 // Links within the console. They keep the moment and the namespace.
 
-import type { AnchorHTMLAttributes, MouseEvent, ReactNode } from "react";
+import { type AnchorHTMLAttributes, Children, type MouseEvent, type ReactNode } from "react";
 import type { Query } from "../api/client";
 import { keyText } from "../api/kinds";
 import type { Key } from "../api/types";
+import { visible } from "../format";
 import { go, href, useParams } from "../state/location";
 
 interface Props extends AnchorHTMLAttributes<HTMLAnchorElement> {
@@ -24,7 +25,7 @@ export function Link({ to, query = {}, ...rest }: Props) {
 export function ObjectLink({ of, children }: { of: Key; children?: ReactNode }) {
   return (
     <Link to="object" query={{ ...of }}>
-      {children ?? keyText(of)}
+      {Children.map(children ?? keyText(of), (it) => (typeof it === "string" ? visible(it) : it))}
     </Link>
   );
 }

@@ -3,6 +3,7 @@
 import { type ColumnDef, getCoreRowModel, getSortedRowModel, useReactTable } from "@tanstack/react-table";
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { type ReactNode, useRef } from "react";
+import { visible } from "../format";
 import { Notice } from "./states";
 
 const ROW_HEIGHT = 33;
@@ -69,8 +70,8 @@ export function DataTable<T>({ label, rows, columns, empty, isSelected }: Props<
             return (
               <tr key={index} aria-rowindex={index + 2} className={isSelected?.(row) ? "selected" : undefined}>
                 {columns.map(({ title, value, cell, className }) => (
-                  <td key={title} className={className} title={String(value(row))}>
-                    {cell ? cell(row) : value(row)}
+                  <td key={title} className={className} title={visible(String(value(row)))}>
+                    {cell ? cell(row) : visible(String(value(row)))}
                   </td>
                 ))}
               </tr>

@@ -7,6 +7,7 @@ const REASONS: Record<string, string> = {
   rights: "for lack of rights",
   limit: "because of a limit",
   gap: "because of a gap in the recording",
+  scope: "because the mirror does not record it",
   pruned: "because of pruning",
 };
 

@@ -11,10 +11,12 @@ import { Axis } from "../components/axis";
 import { ChangePanel } from "../components/change-panel";
 import { DiagnosisFacts } from "../components/diagnosis";
 import { CheckField } from "../components/fields";
+import { Gaps } from "../components/gaps";
 import { actorText } from "../components/labels";
 import { ObjectLink } from "../components/link";
 import { Loaded, Notice } from "../components/states";
-import { clock, duration, iso, MINUTE, visible } from "../format";
+import { NotSeen } from "../components/unseen";
+import { duration, iso, MINUTE, visible, when } from "../format";
 import { serverNow } from "../state/live";
 import { setParams, useParams } from "../state/location";
 import { type Range, useRange, zoom } from "../state/range";
@@ -80,6 +82,7 @@ export function HealthView() {
               <section className="timeline bands card" aria-label="Health">
                 <div className="ruler">
                   <Axis start={start} end={end} />
+                  <Gaps start={start} end={end} />
                   {moment && moment >= start && moment <= end && (
                     <div className="playhead" style={{ left: `${(100 * (moment - start)) / (end - start)}%` }} />
                   )}
@@ -98,6 +101,7 @@ export function HealthView() {
                   ))}
                 </div>
               </section>
+              <NotSeen of={query.data?.pages[0]?.unseen} />
               <p className="legend">
                 {["healthy", "degraded", "down"].map((health) => (
                   <span key={health}>
@@ -142,7 +146,7 @@ function Band({ band, range }: { band: HealthBand; range: Range }) {
         {spansIn(band, range).map((span) => {
           const [from, to] = [startOf(span), endOf(span, range)];
           const length = `${span.health} ${duration(to - from)}`;
-          const label = visible(`${length} from ${clock(from)}${span.symptom && `: ${span.symptom}`}`);
+          const label = visible(`${length} from ${when(span.from)}${span.symptom && `: ${span.symptom}`}`);
           const width = percent(to) - percent(from);
           // At its ends, the fault has not shown yet or is being repaired.
           const at = !span.to && range.follows ? "" : iso(Math.floor((from + to) / 2));
@@ -160,8 +164,8 @@ function Band({ band, range }: { band: HealthBand; range: Range }) {
             </button>
           );
         })}
-        {changes.map(({ revision, time, actor, intentText }) => {
-          const label = visible(`${intentText} by ${actorText(actor)} at ${clock(time)}`);
+        {changes.map(({ revision, time, sourceTime, actor, intentText }) => {
+          const label = visible(`${intentText} by ${actorText(actor)} at ${when({ time, sourceTime })}`);
           return (
             <button
               type="button"

@@ -5,11 +5,12 @@ import { isUnwell, nodeHealth } from "../api/health";
 import { keyOf, NODES, pathOf } from "../api/kinds";
 import type { List } from "../api/kubernetes";
 import { caching, searchChanges, useAt, useGet } from "../api/queries";
-import type { MemberList, Status } from "../api/types";
+import type { MemberList, MirrorStatus, Status } from "../api/types";
 import { useWorkloads } from "../api/workloads";
 import { ChangePanel } from "../components/change-panel";
 import { ChangeTable } from "../components/change-table";
 import { WhatIsWrong } from "../components/faults";
+import { useMirrorGaps } from "../components/gaps";
 import { Badge } from "../components/labels";
 import { Link, ObjectLink } from "../components/link";
 import { Loaded } from "../components/states";
@@ -22,6 +23,7 @@ const ACTS = 10;
 
 export function Overview() {
   const status = useGet<Status>("/reckon/v1/status", {}, true);
+  const isMirror = !!useMirrorGaps();
   return (
     <div className="with-panel">
       <div className="stack">
@@ -35,15 +37,18 @@ export function Overview() {
         <div className="cards">
           <WorkloadsCard />
           <NodesCard />
-          <ServersCard term={status.data?.term} />
-          <section className="card" aria-label="Backup">
-            <h2>
-              Backup <small>now</small>
-            </h2>
-            <Loaded query={status} what="the status">
-              {(data) => <Backup {...data} />}
-            </Loaded>
-          </section>
+          {status.data?.mirror && <SourceCard {...status.data.mirror} />}
+          {!isMirror && <ServersCard term={status.data?.term} />}
+          {(!isMirror || status.data?.archive) && (
+            <section className="card" aria-label="Backup">
+              <h2>
+                Backup <small>now</small>
+              </h2>
+              <Loaded query={status} what="the status">
+                {(data) => <Backup {...data} />}
+              </Loaded>
+            </section>
+          )}
         </div>
         <LatestActs />
       </div>
@@ -106,6 +111,22 @@ function NodesCard() {
           );
         }}
       </Loaded>
+    </section>
+  );
+}
+
+function SourceCard({ source, gaps, namespaces = [], audit, admission }: MirrorStatus) {
+  return (
+    <section className="card" aria-label="Source">
+      <h2>
+        Source <small>now</small>
+      </h2>
+      <p className="figure">{gaps.every(({ to }) => to) ? "Recording" : "Behind"}</p>
+      <p>
+        {source}
+        {namespaces.length > 0 && `: ${namespaces.join(", ")}`}
+      </p>
+      <p className="muted">Authors matched: {(audit?.matched ?? 0) + (admission?.matched ?? 0)}</p>
     </section>
   );
 }

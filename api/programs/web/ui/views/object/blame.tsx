@@ -8,7 +8,7 @@ import { valueText } from "../../components/diff";
 import { ActorName, actorText } from "../../components/labels";
 import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";
-import { clock, visible } from "../../format";
+import { visible, when } from "../../format";
 import { setParams, useParams } from "../../state/location";
 
 interface Row {
@@ -25,7 +25,7 @@ const COLUMNS: Column<Row>[] = [
     value: ({ event }) => (event ? actorText(event.actor) : ""),
     cell: ({ event }) => (event ? <ActorName actor={event.actor} /> : <span className="muted">before the retained history</span>),
   },
-  { title: "Time (UTC)", value: ({ event }) => (event ? clock(event.time) : "") },
+  { title: "Time (UTC)", value: ({ event }) => (event ? when(event) : "") },
   {
     title: "Revision",
     value: ({ event }) => event?.revision ?? 0,

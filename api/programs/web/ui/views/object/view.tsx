@@ -1,5 +1,6 @@
 // One object at the slider's moment, in tabs.
 
+import { useJudge } from "../../api/faults";
 import { healthOf } from "../../api/health";
 import { type Kind, resourceOf, useObject } from "../../api/kinds";
 import { useGet } from "../../api/queries";
@@ -8,6 +9,7 @@ import { CheckField } from "../../components/fields";
 import { Badge } from "../../components/labels";
 import { Link } from "../../components/link";
 import { Loaded } from "../../components/states";
+import { visible } from "../../format";
 import { useParams } from "../../state/location";
 import { Search } from "../history";
 import { Blame } from "./blame";
@@ -36,13 +38,14 @@ function Resolved({ of }: { of: Key }) {
 function Tabs({ kind, of }: { kind: Kind; of: Key }) {
   const { at, tab = "summary" } = useParams();
   const object = useObject(kind, of);
-  const health = object.data && !object.error && healthOf(kind.kind, object.data);
+  const judge = useJudge(of.namespace);
+  const health = object.data && !object.error && judge(of, healthOf(kind.kind, object.data));
   return (
     <>
       <div className="toolbar">
         <h1>
           <small>{of.namespace ? `${kind.kind} in ${of.namespace}` : kind.kind}</small>
-          {of.name} {health && <Badge {...health} />}
+          {visible(of.name)} {health && <Badge {...health} />}
         </h1>
         <div className="actions">
           <Link className="button" to="diff" query={{ ...of, from: at, at: "" }}>

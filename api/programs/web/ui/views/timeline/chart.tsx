@@ -7,9 +7,10 @@ import { type D3ZoomEvent, zoom, zoomIdentity } from "d3-zoom";
 import { type KeyboardEvent, type RefObject, useEffect, useEffectEvent, useRef, useState } from "react";
 import { type Lane, MARK_TYPES, type Mark } from "../../api/marks";
 import { Axis } from "../../components/axis";
+import { Gaps } from "../../components/gaps";
 import { ObjectLink } from "../../components/link";
 import { Notice } from "../../components/states";
-import { clock, visible } from "../../format";
+import { visible } from "../../format";
 import { useParams } from "../../state/location";
 import { type Range, setRange } from "../../state/range";
 import { useThrottle } from "../../state/throttle";
@@ -80,6 +81,7 @@ export function Chart({ lanes: all, range, partialBefore, onSelect }: Props) {
     <section className="timeline card" aria-label="Timeline" ref={area}>
       <div className="ruler" ref={ruler}>
         <Axis start={start} end={end} />
+        <Gaps start={start} end={end} />
         {partialBefore && <div className="partial" style={{ width: `${percent(partialBefore)}%` }} />}
         {moment && moment >= start && moment <= end && <div className="playhead" style={{ left: `${percent(moment)}%` }} />}
       </div>
@@ -90,9 +92,9 @@ export function Chart({ lanes: all, range, partialBefore, onSelect }: Props) {
             const lane = lanes[index];
             if (!lane) return null;
             return (
-              <li key={lane.id} style={{ top, height: LANE_HEIGHT }} aria-label={`${lane.kind} ${lane.name}`}>
+              <li key={lane.id} style={{ top, height: LANE_HEIGHT }} aria-label={visible(`${lane.kind} ${lane.name}`)}>
                 <div className="name">
-                  {lane.key ? <ObjectLink of={lane.key}>{lane.name}</ObjectLink> : <span>{lane.name}</span>}
+                  {lane.key ? <ObjectLink of={lane.key}>{lane.name}</ObjectLink> : <span>{visible(lane.name)}</span>}
                   <small>{lane.namespace ? `${lane.kind} in ${lane.namespace}` : lane.kind}</small>
                 </div>
                 <Marks
@@ -139,7 +141,7 @@ function Marks({ marks, percent, column, onSelect }: MarksProps) {
         const [mark] = group.sort((a, b) => MARK_TYPES.indexOf(a.type) - MARK_TYPES.indexOf(b.type));
         if (!mark) return null;
         const others = group.length > 1 ? `, and ${group.length - 1} more` : "";
-        const label = visible(`${mark.type} by ${mark.actor} at ${clock(mark.time)}: ${mark.text}${others}`);
+        const label = visible(`${mark.type} by ${mark.actor} at ${mark.when}: ${mark.text}${others}`);
         return (
           <button
             type="button"

@@ -1,0 +1,95 @@
+// A team signs in to a mirror that runs with the chart's flags and files, at a real OpenID Connect provider.
+
+import { execFileSync } from "node:child_process";
+import { once } from "node:events";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { createServer } from "node:https";
+import { join } from "node:path";
+import { expect } from "@playwright/test";
+import Provider from "oidc-provider";
+import { parseAllDocuments } from "yaml";
+import { enter, openView, test } from "./fixtures";
+import { deployment, namespace } from "./objects";
+
+const [MIRROR, ISSUER] = ["https://localhost:6490", "https://localhost:6491"];
+const SELF_SIGNED = `req -x509 -newkey rsa:2048 -nodes -keyout tls/tls.key -out tls/tls.crt -days 1 -subj /CN=our-own
+  -addext subjectAltName=DNS:localhost -addext basicConstraints=critical,CA:FALSE`;
+
+async function startProvider(key: string, cert: string) {
+  const provider = new Provider(ISSUER, {
+    clients: [{ client_id: "console", token_endpoint_auth_method: "none", redirect_uris: [`${MIRROR}/console/callback`] }],
+    clientBasedCORS: (_, origin) => origin === MIRROR,
+    claims: { email: ["email", "email_verified"], profile: ["groups"] },
+    conformIdTokenClaims: false,
+    findAccount: (_, sub) => ({
+      accountId: sub,
+      claims: () => ({ sub, email: `${sub}@example.test`, email_verified: true, groups: ["team"] }),
+    }),
+  });
+  // Its sign-in page would load a font from another site.
+  provider.use(async (context, next) => {
+    await next();
+    if (typeof context.body === "string") context.body = context.body.replace(/@import url\(.*?\);/g, "");
+  });
+  const server = createServer({ key, cert }, provider.callback());
+  await once(server.listen(6491, "127.0.0.1"), "listening");
+  return server;
+}
+
+/** Returns the flags of the chart's container, with its mounts below `folder`. */
+function renderChart(folder: string, certificateAuthority: string): string[] {
+  const values = {
+    image: "none",
+    tlsSecret: "own",
+    ingress: { host: "localhost" },
+    oidc: { issuer: ISSUER, clientId: "console", certificateAuthority },
+  };
+  const rendered = execFileSync("helm", ["template", "mirror", "../../../packaging/chart", "-f", "-"], {
+    input: JSON.stringify(values),
+    encoding: "utf8",
+  });
+  const { ConfigMap, Ingress, StatefulSet } = Object.fromEntries(
+    parseAllDocuments(rendered).map((it) => [it.get("kind"), it.toJS()]),
+  );
+  expect(Ingress.spec).toMatchObject({
+    tls: [{ secretName: "own" }],
+    rules: [{ host: "localhost", http: { paths: [{ backend: { service: { name: "mirror" } } }] } }],
+  });
+  writeFileSync(join(folder, "oidc/authentication.json"), ConfigMap.data["authentication.json"]);
+  return StatefulSet.spec.template.spec.containers[0].args.map((flag: string) => flag.replace(/(?<=[=,])\//g, `${folder}/`));
+}
+
+test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster }) => {
+  const { folder } = cluster;
+  for (const name of ["tls", "oidc"]) mkdirSync(join(folder, name));
+  execFileSync("openssl", SELF_SIGNED.split(/\s+/), { cwd: folder, stdio: "pipe" });
+  const [key = "", cert = ""] = ["key", "crt"].map((it) => readFileSync(join(folder, `tls/tls.${it}`), "utf8"));
+  const provider = await startProvider(key, cert);
+  cluster.apply([namespace("team"), deployment("team", "shown", 1)]);
+  cluster.kubectl("-n team create rolebinding team --clusterrole view --group oidc:team");
+  const flags = ["--delegate-auth", ...renderChart(folder, cert)];
+  await (await cluster.mirror(flags)).stop();
+  cluster.kubectl("-n team set image deployment/shown *=a\u202eb");
+  const mirror = await cluster.mirror(flags);
+
+  const response = await page.goto(`${MIRROR}/console/health?ns=team`);
+  expect((await response?.securityDetails())?.subjectName).toBe("our-own");
+  await page.getByRole("button", { name: "Sign in with localhost" }).click();
+  await page.locator("[name=login]").fill("ann");
+  await page.locator("[name=password]").fill("any");
+  await page.getByRole("button", { name: "Sign-in" }).click();
+  await page.getByRole("button", { name: "Continue" }).click();
+  await expect(page.getByTitle("Signed in as ann@example.test")).toBeVisible();
+  const main = page.getByRole("main");
+  for (const view of ["Health", "Timeline", "History", "Workloads"]) {
+    await openView(page, view);
+    await expect(main).toContainText("shown");
+    if (/Health|Timeline/.test(view)) await expect(main.getByRole("img", { name: /Not recorded from/ }).last()).toBeVisible();
+    expect(await main.innerHTML()).not.toContain("\u202e");
+  }
+  await expect(main).toContainText("a\\u202eb");
+  await enter(page, "Namespace", "default");
+  await expect(main).toContainText("You may not see this");
+  await mirror.stop();
+  provider.close().closeAllConnections();
+});
