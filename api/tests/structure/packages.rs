@@ -65,10 +65,6 @@ const LAYERS: &[(&str, &str)] = &[
         "simulations",
         "agent apiserver eventstore eventstore-disk history nodes raft replica seams security server types",
     ),
-    (
-        "adoption",
-        "admission apiserver atomic-file client encoding eventstore kinds protocol replica schema seams security types",
-    ),
     ("benchmarks", ""),
     (
         "fuzz",
@@ -79,6 +75,10 @@ const LAYERS: &[(&str, &str)] = &[
     (
         "client",
         "atomic-file checkpoint encoding eventstore kinds outbound protocol types web",
+    ),
+    (
+        "adoption",
+        "admission apiserver atomic-file client encoding eventstore kinds protocol replica schema seams security types",
     ),
     ("kubectl-reckon", "client types"),
     (

@@ -40,7 +40,7 @@ pub(crate) fn serve(
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     warnings.extend(retention::status::warnings(replica));
     warnings.extend(set_aside_warnings(replica));
-    let mirror = mirror::status(call.registry());
+    let mirror = mirror::status(&view, *call.registry().author_counts().borrow());
     warnings.extend(
         Gap::stored(&view, OPEN_GAPS).map(|(_, gap)| format!("{} ({})", gap.warning(), gap.reason)),
     );

@@ -50,7 +50,7 @@ pub(crate) async fn revision(call: &RequestContext) -> Result<Reply, StatusError
             gaps: call
                 .query
                 .flag("cluster")
-                .then(|| apiserver::registry::mirror::public_gaps(call.registry()))
+                .then(|| apiserver::registry::mirror::public_gaps(&view))
                 .flatten(),
             revision: view.revision,
         },

@@ -278,7 +278,7 @@ async fn prepare(directory: &Path, source: &Source, selection: &Selection) -> Re
 
 fn announce(args: &Args, registry: &Registry, directory: &Path, address: SocketAddr) -> Result<()> {
     let (view, path) = (registry.view(), directory.join(ADMIN_FILE));
-    let status = apiserver::registry::mirror::status(registry).unwrap_or_default();
+    let status = apiserver::registry::mirror::status(&view, Default::default()).unwrap_or_default();
     mirror_note::recording(&status)
         .iter()
         .skip(1)

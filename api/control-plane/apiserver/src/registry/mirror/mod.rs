@@ -122,8 +122,7 @@ impl Gap {
     }
 }
 
-pub fn status(registry: &super::Registry) -> Option<MirrorStatus> {
-    let (view, counts) = (&registry.view(), *registry.author_counts().borrow());
+pub fn status(view: &View, counts: AuthorCounts) -> Option<MirrorStatus> {
     let origin = Origin::of(view)?;
     let gaps = Gap::all(view).map(|gap| MirrorGap {
         from: gap.from.0.milli(),
@@ -147,23 +146,26 @@ pub fn status(registry: &super::Registry) -> Option<MirrorStatus> {
 }
 
 /// Without what may name another team's namespaces and objects.
-pub fn public_gaps(registry: &super::Registry) -> Option<Vec<MirrorGap>> {
-    let gaps = status(registry)?.gaps.into_iter().filter_map(|gap| {
-        let parts = gap
-            .resources
-            .iter()
-            .map(|it| it.split_once('@').unwrap_or((it, "")));
-        let resources = BTreeSet::from_iter(
-            parts
-                .filter(|(_, rest)| !rest.contains('/'))
-                .map(|(resource, _)| resource.to_owned()),
-        );
-        (resources.is_empty() == gap.resources.is_empty()).then(|| MirrorGap {
-            resources,
-            reason: String::new(),
-            ..gap
-        })
-    });
+pub fn public_gaps(view: &View) -> Option<Vec<MirrorGap>> {
+    let gaps = status(view, AuthorCounts::default())?
+        .gaps
+        .into_iter()
+        .filter_map(|gap| {
+            let parts = gap
+                .resources
+                .iter()
+                .map(|it| it.split_once('@').unwrap_or((it, "")));
+            let resources = BTreeSet::from_iter(
+                parts
+                    .filter(|(_, rest)| !rest.contains('/'))
+                    .map(|(resource, _)| resource.to_owned()),
+            );
+            (resources.is_empty() == gap.resources.is_empty()).then(|| MirrorGap {
+                resources,
+                reason: String::new(),
+                ..gap
+            })
+        });
     Some(gaps.collect())
 }
 
