@@ -17,6 +17,8 @@ from typing import Any
 sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
 import launcher
 
+__all__ = ["launcher"]
+
 CLUSTER = pathlib.Path(__file__).parents[3] / "simulations/benchmarks/peers/cluster.sh"
 Json = dict[str, Any]
 
