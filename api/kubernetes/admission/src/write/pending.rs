@@ -32,6 +32,8 @@ pub struct Pending {
     pub(super) is_optional: bool,
     pub(super) options: RequestOptions,
     pub(super) skips_review: bool,
+    /// The mutating stages are over.
+    pub(super) is_validated: bool,
     pub(super) has_stray_version: bool,
     /// Another cluster validates the object, and allocates for it.
     pub(super) is_foreign: bool,
@@ -166,6 +168,7 @@ impl Pending {
         Ok(Self {
             object: object.or_else(old).unwrap_or_default(),
             has_generated_name: key.name.is_empty(),
+            is_validated: false,
             kind,
             key,
             step,

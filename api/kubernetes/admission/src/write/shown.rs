@@ -41,12 +41,17 @@ impl Pending {
             (Some(stored), Operation::Update | Operation::Delete) => self.show(&stored.value)?,
             _ => Value::Null,
         };
+        let mut object = self.shown_object()?;
+        // Apply stamps its own time, which is a little later.
+        if self.is_validated && self.step == Step::Create {
+            object["metadata"]["creationTimestamp"] = env.now.to_string().into();
+        }
         Ok(Review {
             kind: self.kind.clone(),
             key: self.key.clone(),
             subresource: self.subresource,
             operation,
-            object: self.shown_object()?,
+            object,
             old,
             options: match (&self.step, operation) {
                 (Step::Delete(options), _) => delete_options(options, env.dry_run),

@@ -26,6 +26,7 @@ impl Pending {
             .prepare(env, cluster)
             .map_err(|error| Stage::Validation.refuses(error))?;
         self.warnings.extend(warnings);
+        self.is_validated = true;
         self.run_validating_plugins(env, cluster, false)
     }
 

@@ -18,7 +18,7 @@ async fn a_validating_webhook_gets_credentials_and_the_uid_of_a_new_object() {
             let token = request.headers()["authorization"].clone();
             let mut review = body_of(request).await;
             sender
-                .send((token, review["request"]["object"]["metadata"]["uid"].take()))
+                .send((token, review["request"]["object"]["metadata"].take()))
                 .await
                 .unwrap();
             review["response"] = json!({"uid": review["request"]["uid"], "allowed": true});
@@ -67,7 +67,11 @@ async fn a_validating_webhook_gets_credentials_and_the_uid_of_a_new_object() {
     .await;
     let (code, created) = server.post(ADMIN, maps, map.clone()).await;
     assert_eq!(code, 201, "{created}");
-    let (token, uid) = calls.recv().await.unwrap();
+    let (token, mut seen) = calls.recv().await.unwrap();
+    let uid = seen["uid"].take();
+    let [shown, stored] = [&seen, &created["metadata"]]
+        .map(|it| eventstore::Time::parse(it["creationTimestamp"].as_str().unwrap()).unwrap());
+    assert!(stored.since_ms(shown).abs() < 30_000, "{seen}");
     assert_eq!(token, "Bearer own");
     assert_eq!(uid, created["metadata"]["uid"]);
     assert_ne!(uid, chosen);
