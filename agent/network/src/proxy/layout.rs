@@ -120,13 +120,31 @@ pub fn fixed_chains(host: &Host) -> Vec<FixedChain> {
             &masquerade,
         ),
         base("filter-input", "filter hook input priority -10", &check),
-        base("filter-forward", "filter hook forward priority -10", &check),
+        base(
+            "filter-forward",
+            "filter hook forward priority -10",
+            &[
+                "meta l4proto tcp ct state invalid jump invalid-tcp",
+                check[0],
+            ],
+        ),
         base("filter-output", "filter hook output priority -10", &check),
         chain("services", dispatch(host, ADDRESSES, NODE_PORTS)),
         chain("unserved", unserved),
+        chain("invalid-tcp", drop_for_pods(host)),
         chain(MARK_NON_POD, mark_non_pod(host)),
         chain(REFUSE, refuse.map(str::to_owned).to_vec()),
     ]
+}
+
+/// Conntrack does not translate an invalid segment, so its receiver would answer with a reset that ends the real connection. Other
+/// forwarded traffic is left alone, because it is also invalid if the host sees only one direction of it.
+fn drop_for_pods(host: &Host) -> Vec<String> {
+    let ip = host.family.keyword();
+    host.pod_cidrs
+        .iter()
+        .flat_map(|cidr| ["saddr", "daddr"].map(|end| format!("{ip} {end} {cidr} drop")))
+        .collect()
 }
 
 /// A sibling's pods are left to the sibling's table, which knows which endpoints are local to them.

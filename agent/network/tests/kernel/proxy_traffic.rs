@@ -305,13 +305,13 @@ fn agents_that_share_a_host_each_serve_their_own_pods() {
 }
 
 /// A raw socket, because the kernel may lack SCTP sockets. `UdpSocket` is only its wrapper for `send_to` and `recv`.
-fn raw_sctp(namespace: &Namespace) -> UdpSocket {
+fn raw(namespace: &Namespace, protocol: SockProtocol) -> UdpSocket {
     let open = || {
         socket(
             AddressFamily::Inet,
             SockType::Raw,
             SockFlag::SOCK_CLOEXEC,
-            SockProtocol::Sctp,
+            protocol,
         )
     };
     let socket = UdpSocket::from(namespace.enter(open).unwrap());
@@ -336,14 +336,14 @@ fn sctp_init_is_translated_to_an_endpoint() {
     objects.publish(&[&a]);
     // The packet below has no checksum.
     net.a.sysctl("netfilter/nf_conntrack_checksum", "0");
-    let endpoint = raw_sctp(&net.b1);
+    let endpoint = raw(&net.b1, SockProtocol::Sctp);
     for (client, address, port, source) in [
         (&net.a1, "10.96.0.1", 80u16, A1.0),
         (&net.outside, A, 30001, A),
     ] {
         let header = [&5000u16.to_be_bytes()[..], &port.to_be_bytes(), &[0; 8]].concat();
         let init_chunk = [1, 0, 0, 20, 0, 0, 0, 7, 0, 1, 0, 0, 0, 1, 0, 1, 0, 0, 0, 1];
-        raw_sctp(client)
+        raw(client, SockProtocol::Sctp)
             .send_to(&[&header[..], &init_chunk].concat(), (address, 0))
             .unwrap();
         let mut packet = [0; 64];
@@ -351,4 +351,29 @@ fn sctp_init_is_translated_to_an_endpoint() {
         assert_eq!(packet[12..16], source.parse::<Ipv4Addr>().unwrap().octets());
         assert_eq!(packet[22..24], 8080u16.to_be_bytes());
     }
+}
+
+#[test]
+#[ignore = "system"]
+fn an_invalid_segment_does_not_reach_a_pod() {
+    const SYN: u8 = 2;
+    const FIN: u8 = 1;
+    let net = Network::new();
+    let a = Proxy::start(&net.a, "a", A);
+    Objects::new().publish(&[&a]);
+    net.a.sysctl("netfilter/nf_conntrack_checksum", "0");
+    let [sender, receiver] = [&net.b1, &net.a1].map(|it| raw(it, SockProtocol::Tcp));
+    for flags in [SYN | FIN, SYN] {
+        sender
+            .send_to(
+                &[
+                    9, 9, 0, 80, 0, 0, 0, 1, 0, 0, 0, 0, 0x50, flags, 1, 0, 0, 0, 0, 0,
+                ],
+                (A1.0, 0),
+            )
+            .unwrap();
+    }
+    let mut packet = [0; 64];
+    receiver.recv(&mut packet).unwrap();
+    assert_eq!(packet[33], SYN);
 }
