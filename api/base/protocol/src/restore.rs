@@ -58,6 +58,9 @@ pub struct RestoreRequest {
     /// Deleted custom resources return without their last status.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub without_status: bool,
+    /// A claim whose volume is gone is filled from its newest ready VolumeSnapshot before the moment.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub from_snapshots: bool,
     /// Reports the changes without making them.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub dry_run: bool,

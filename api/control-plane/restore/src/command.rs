@@ -172,6 +172,7 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
         ("--skip-conflicts", undo.skip_conflicts),
         ("--include-live-state", request.include_live_state),
         ("--without-status", request.without_status),
+        ("--from-snapshots", request.from_snapshots),
     ];
     words.extend(
         switches

@@ -16,6 +16,15 @@ pub const SNAPSHOTS: [&str; 4] = [
 ];
 pub const POLICY: &str = "persistentVolumeReclaimPolicy";
 const RETAIN: &str = "Retain";
+/// On a claim that a restore has filled from a snapshot: the name of the volume that was gone.
+pub const REPLACES_VOLUME: &str = "reckon.dev/replaces-volume";
+
+/// The snapshot from which a restore fills this claim, as long as it has no volume.
+pub fn refill_source(claim: &Value) -> Option<&str> {
+    claim["spec"]["dataSource"]["name"].as_str().filter(|_| {
+        claim["metadata"]["annotations"][REPLACES_VOLUME].is_string() && volume_of(claim).is_none()
+    })
+}
 
 /// The claim that a volume is bound to or reserved for.
 pub fn claim_of(volume: &Value) -> Option<Key> {

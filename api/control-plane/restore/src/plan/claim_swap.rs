@@ -1,4 +1,4 @@
-//! Gives a claim that was made again its earlier volume. Both volumes are retained first. The claim is then deleted under a finalizer,
+//! Gives a claim that was made again its earlier volume, or a snapshot of it. Both volumes are retained first. The claim is then deleted under a finalizer,
 //! which keeps new pods away, and its pods are stopped. Once their nodes have confirmed that, one event replaces the claim.
 
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::finalizers::{self, REPLACING};
 use crate::history::Read;
 use crate::owners;
 use crate::step::{Action, Ask, Cure, Note, Step};
-use crate::volumes::{CLAIMS, volume_of};
+use crate::volumes::{CLAIMS, refill_source, volume_of};
 
 fn is_allowed(inputs: &Inputs, key: &Key) -> bool {
     let full = format!("{}/{}", key.namespace, key.name);
@@ -98,7 +98,7 @@ fn is_held(claim: &Object) -> bool {
 }
 
 impl Planner<'_> {
-    /// False unless `current` is a claim on another volume than `was`, whose volume still has its data.
+    /// False unless `current` is a claim on another volume than `was`, whose volume or snapshot still has its data.
     pub(super) fn swap_claim(
         &mut self,
         kind: &Kind,
@@ -106,26 +106,38 @@ impl Planner<'_> {
         current: &Arc<Object>,
     ) -> Read<bool> {
         let (inputs, key) = (self.inputs, &current.key);
-        let Some((then, now)) = volume_of(was)
-            .filter(|_| key.resource == CLAIMS)
-            .zip(volume_of(&current.to_value()))
+        let Some(now) = (key.resource == CLAIMS)
+            .then(|| volume_of(&current.to_value()))
+            .flatten()
         else {
             return Ok(false);
+        };
+        let place = match (volume_of(was), refill_source(was)) {
+            (Some(then), _)
+                if then != now
+                    && inputs.view.get(&then).is_some()
+                    && self.volume_problem(key, was).is_none() =>
+            {
+                format!("on {}", then.name)
+            }
+            (_, Some(snapshot))
+                if inputs.request.from_snapshots
+                    && was["metadata"]["uid"] != current.uid().to_string() =>
+            {
+                format!("in the VolumeSnapshot {snapshot}")
+            }
+            _ => return Ok(false),
         };
         // One that nothing uses is about to go by itself.
         let is_going = current.is_terminating()
             && !is_held(current)
             && (!inputs.sets_stamps || pods(inputs, key).is_empty());
-        if then == now
-            || is_going
-            || inputs.view.get(&then).is_none()
-            || self.volume_problem(key, was).is_some()
-        {
+        if is_going {
             return Ok(false);
         }
         let state = format!(
-            "it was made again on the volume {}, and its data is on {}",
-            now.name, then.name
+            "it was made again on the volume {}, and its data is {place}",
+            now.name
         );
         if !inputs.sets_stamps {
             self.skip(key, &format!("{state}; replacing it {NEEDS_LEVEL}"));

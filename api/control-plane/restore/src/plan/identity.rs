@@ -11,6 +11,7 @@ use super::{Inputs, Planner};
 use crate::credentials::{self, ACCOUNT_TOKEN};
 use crate::history::Read;
 use crate::programs::account_of;
+use crate::volumes;
 
 pub(super) const ACCOUNTS: &str = "serviceaccounts";
 /// The pods that one warning names.
@@ -56,6 +57,10 @@ impl Planner<'_> {
         let Some(was) = past.get(key)? else {
             return Ok(None);
         };
+        // A provisioner names the new volume after the uid.
+        if key.resource == volumes::CLAIMS && volumes::refill_source(&was.to_value()).is_some() {
+            return Ok(None);
+        }
         if binds_tokens(key) {
             let latest = writers.changes(key, 0, u64::MAX).next().transpose()?;
             if !(scope.names_object(key) || scope.selected.contains(key))

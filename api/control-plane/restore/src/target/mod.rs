@@ -1,8 +1,9 @@
 //! Adjusts the state that a restore works towards, so that it has what must stay: newer objects whose deletion cannot be taken back
-//! (`newer`), and the changes of programs (`programs`). It also adds the volumes of returning claims.
+//! (`newer`), and the changes of programs (`programs`). It also adds the volumes of returning claims, or their `snapshots`.
 
 mod newer;
 mod programs;
+mod snapshots;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +34,12 @@ pub struct Target {
 impl Target {
     pub fn of(inputs: &Inputs) -> Read<Self> {
         let (mut target, mut pairs) = (Self::default(), differing(inputs)?);
+        let claims = Vec::from_iter(
+            pairs
+                .iter()
+                .filter(|(key, _)| key.resource == CLAIMS)
+                .filter_map(|(_, (was, _))| was.clone()),
+        );
         pairs.retain(|key, _| !inputs.restored.contains_key(key));
         newer::refuse_baseline(inputs, &pairs)?;
         newer::keep_irreversible(inputs, &pairs, &mut target);
@@ -44,6 +51,9 @@ impl Target {
             if let Some(claim) = target.replacements.get(key).unwrap_or(was).clone() {
                 target.add_volume(inputs, &claim)?;
             }
+        }
+        for claim in claims {
+            snapshots::offer(inputs, &claim, &mut target)?;
         }
         Ok(target)
     }

@@ -71,5 +71,6 @@ scripts!(
     pending_deletions,
     cleanup,
     claims,
+    snapshots,
     irreversible
 );

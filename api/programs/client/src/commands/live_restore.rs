@@ -40,6 +40,9 @@ pub struct Flags {
     /// Bring deleted custom resources back without their last status
     #[arg(long)]
     without_status: bool,
+    /// Fill each claim whose volume is gone from its newest ready VolumeSnapshot before the moment
+    #[arg(long)]
+    from_snapshots: bool,
     /// Leave the changes of this program as they are; may be repeated
     #[arg(long, value_name = "NAME")]
     keep_user: Vec<String>,
@@ -79,6 +82,7 @@ pub async fn run(
     request.delete_volume_data = flags.delete_volume_data;
     request.include_live_state = flags.include_live_state;
     request.without_status = flags.without_status;
+    request.from_snapshots = flags.from_snapshots;
     request.keep_users.clone_from(&flags.keep_user);
     request.revert_users.clone_from(&flags.revert_user);
     request.replace_claims.clone_from(&flags.replace_claim);

@@ -14,7 +14,7 @@ use crate::rest::Client;
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
-#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["apply_to", "delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "keep_user", "revert_user", "replace_claim", "run_finalizers"])))]
+#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["apply_to", "delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "from_snapshots", "keep_user", "revert_user", "replace_claim", "run_finalizers"])))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run

@@ -3133,6 +3133,10 @@ export interface RestoreRequest {
    */
   withoutStatus?: boolean;
   /**
+   * A claim whose volume is gone is filled from its newest ready VolumeSnapshot before the moment.
+   */
+  fromSnapshots?: boolean;
+  /**
    * Reports the changes without making them.
    */
   dryRun?: boolean;

@@ -1,0 +1,150 @@
+//! Names the VolumeSnapshot that can stand in for a claim's lost volume and, with `--from-snapshots`, makes it the claim's source.
+
+use std::sync::Arc;
+
+use eventstore::{Key, Object, Time};
+use serde_json::{Value, json};
+use types::json::{ensure_map, text};
+use types::quantity::Quantity;
+use uuid::Uuid;
+
+use super::Target;
+use crate::desired::with_body;
+use crate::history::{Read, retained};
+use crate::inputs::Inputs;
+use crate::owners;
+use crate::step::{Action, Note};
+use crate::volumes::{self, REPLACES_VOLUME, SNAPSHOTS};
+
+/// `claim` is the past version.
+pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Read<()> {
+    let (key, was) = (&claim.key, claim.to_value());
+    let Some(volume) = volumes::volume_of(&was)
+        .filter(|it| inputs.view.get(it).is_none() && !inputs.is_unrecorded(it))
+    else {
+        return Ok(());
+    };
+    if target.replacements.contains_key(key)
+        || owners::is_left_to_controller(inputs.catalog, key, &was)
+    {
+        return Ok(());
+    }
+    let moment = match inputs.since {
+        0 => None,
+        since => retained(inputs.writers.store.event_at(since))?
+            .flatten()
+            .map(|it| it.time),
+    };
+    let Some((taken, snapshot)) = newest(inputs, claim, moment)? else {
+        return Ok(());
+    };
+    // Such a volume returns with its data.
+    if inputs
+        .writers
+        .newest(&volume, u64::MAX, |it| it.record.hash.is_some())?
+        .is_some_and(|it| volumes::is_retained(&it.to_value()))
+    {
+        return Ok(());
+    }
+    let name = text(&snapshot["metadata"]["name"]);
+    let age = moment
+        .map(|it| {
+            format!(
+                ", {} before the moment",
+                kinds::age::human(it.since_ms(taken))
+            )
+        })
+        .unwrap_or_default();
+    let source = format!("the VolumeSnapshot {name} (taken at {taken}{age})");
+    let refilled = inputs.view.get(key).filter(|it| {
+        let live = it.to_value();
+        !it.is_terminating()
+            && live["metadata"]["annotations"][REPLACES_VOLUME] == *volume.name
+            && live["spec"]["dataSource"]["name"] == name
+    });
+    let wanted = match refilled {
+        Some(live) => {
+            target.notes.warnings.push(Note::new(key, format!("its source is {source}, so it lacks what was written to {} after that; check that its driver has filled it", volume.name)));
+            live.clone()
+        }
+        None if inputs.request.from_snapshots => {
+            let mut other = claim.clone();
+            other.stamps.uid = Uuid::max();
+            Arc::new(with_body(&other, &with_source(was, &snapshot))?)
+        }
+        None => {
+            let from = if inputs.is_upload { " --from URL" } else { "" };
+            let command = format!(
+                "reckon restore pvc/{} -n {}{from} --at {} --from-snapshots",
+                key.name,
+                key.namespace,
+                inputs.moment.revision()
+            );
+            target.notes.notices.push(Note::new(key, format!("its volume is gone, and {source} reports that it is ready; to fill the claim from it, use '{command}'")));
+            return Ok(());
+        }
+    };
+    // The volume's object would be bound to the new claim.
+    target
+        .replacements
+        .extend([(key.clone(), Some(wanted)), (volume, None)]);
+    Ok(())
+}
+
+/// A snapshot has only its claim's name, so one that is older than the claim is of another.
+fn newest(inputs: &Inputs, claim: &Object, moment: Option<Time>) -> Read<Option<(Time, Value)>> {
+    let ([snapshots, contents, ..], mut found) = (SNAPSHOTS, Vec::new());
+    for object in inputs
+        .view
+        .list(snapshots, Some(&claim.key.namespace))
+        .filter(|it| !it.is_terminating() && inputs.caller.sees(&it.key))
+    {
+        let snapshot = object.to_value();
+        let status = &snapshot["status"];
+        let taken = Time::parse(text(&status["creationTime"])).unwrap_or(object.stamps.created);
+        let content = Key::new(
+            contents,
+            "",
+            text(&status["boundVolumeSnapshotContentName"]),
+        );
+        let has_content = inputs.is_unrecorded(&content)
+            || inputs
+                .view
+                .get(&content)
+                .is_some_and(|it| !it.is_terminating())
+                && inputs.restored.get(&content) != Some(&Action::Create);
+        if snapshot["spec"]["source"]["persistentVolumeClaimName"] == *claim.key.name
+            && status["readyToUse"] == true
+            && has_content
+            && taken >= claim.stamps.created
+            && moment.is_none_or(|it| taken <= it)
+            && inputs
+                .moment
+                .get(&object.key)?
+                .is_some_and(|it| it.uid() == object.uid())
+        {
+            found.push((taken, snapshot));
+        }
+    }
+    Ok(found.into_iter().max_by_key(|it| it.0))
+}
+
+fn with_source(mut claim: Value, snapshot: &Value) -> Value {
+    claim["metadata"]["annotations"][REPLACES_VOLUME] = ensure_map(&mut claim["spec"])
+        .shift_remove("volumeName")
+        .unwrap_or_default();
+    claim["status"] = json!({"phase": "Pending"});
+    // No volume is provisioned for a claim with a selector.
+    ensure_map(&mut claim["spec"]).shift_remove("selector");
+    for field in ["dataSource", "dataSourceRef"] {
+        claim["spec"][field] = json!({"apiGroup": "snapshot.storage.k8s.io", "kind": "VolumeSnapshot", "name": snapshot["metadata"]["name"]});
+    }
+    let (size, needed) = (
+        &mut claim["spec"]["resources"]["requests"]["storage"],
+        &snapshot["status"]["restoreSize"],
+    );
+    if Quantity::parse(text(size)).ok() < Quantity::parse(text(needed)).ok() {
+        *size = needed.clone();
+    }
+    claim
+}
