@@ -157,6 +157,10 @@ pub fn all(config: &Config) -> Reconcilers {
         // Local volumes.
         Box::new(controllers::local_volume::LocalProvisioner),
         Box::new(controllers::local_volume::LocalReclaimer),
+        // Devices.
+        Box::new(controllers::resource_claim::templates::ClaimTemplates),
+        Box::new(controllers::resource_claim::reservations::Reservations),
+        Box::new(controllers::resource_claim::taints::DeviceTaints),
         // Scheduling.
         Box::new(Scheduler::default()),
         // Policy.

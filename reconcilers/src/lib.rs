@@ -6,6 +6,7 @@
 
 mod config;
 mod controllers;
+mod devices;
 mod runtime;
 pub mod scheduler;
 mod storage;

@@ -1,6 +1,6 @@
 //! Operators' mistakes: a disk that is rolled back, cloned machines, a slow or damaged archive, and old servers that return after a recovery.
 
-mod proved;
+pub(crate) mod proved;
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -66,3 +66,9 @@ fn full_why_and_plan_reach_their_scores_on_published_faults() {
         );
     }
 }
+
+#[test]
+#[ignore = "system"]
+fn why_plan_and_undo_know_resource_claims() {
+    passes("investigation/devices", &[reckon()]);
+}

@@ -24,7 +24,7 @@ COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa"}
 # What was added since each release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
-    "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent"},
+    "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
 }
 # The routes that the last release lacks, and those that only a mirror serves.
 UNCOMPARED_ROUTES = {"GET /reckon/v1/faults", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}

@@ -21,7 +21,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("schema", "encoding types"),
     ("cel", "encoding schema types"),
     ("kinds", "cel encoding eventstore protocol schema types"),
-    ("reconcilers", "encoding eventstore types"),
+    ("reconcilers", "cel encoding eventstore types"),
     ("agent-protocol", "shares"),
     ("agent-network", "tasks types"),
     ("agent-dns", "agent-network"),

@@ -30,6 +30,7 @@ mod owned_pods;
 pub mod persistent_volume;
 pub mod pod_gc;
 pub mod replica_set;
+pub mod resource_claim;
 pub mod resource_quota;
 mod revisions;
 pub mod role_aggregation;

@@ -73,6 +73,8 @@ pub enum Waiting {
     InUse { by: String },
     /// The claim has no volume, or the volume cannot be bound to its claim.
     Unbound { why: String },
+    /// A ResourceClaim of the pod cannot be made.
+    ResourceClaim { why: String },
     /// The volume's claim is gone, and the volume has not been reclaimed.
     Released { why: String },
     /// Objects that remain in the namespace.
@@ -147,6 +149,7 @@ impl Waiting {
             Self::QuotaExceeded { .. } => "QuotaExceeded",
             Self::InUse { .. } => "InUse",
             Self::Unbound { .. } => "Unbound",
+            Self::ResourceClaim { .. } => "ResourceClaim",
             Self::Released { .. } => "Released",
             Self::Content { .. } => "Content",
             Self::AggregatedObjects { .. } => "AggregatedObjects",
@@ -251,6 +254,7 @@ impl fmt::Display for Waiting {
                 write!(f, "usage is above the quota: {}", limits.join(", "))
             }
             Self::InUse { by } => write!(f, "still in use by {by}"),
+            Self::ResourceClaim { why } => f.write_str(why),
             Self::Unbound { why } => write!(f, "not bound: {why}"),
             Self::Released { why } => write!(f, "the volume is released: {why}"),
             Self::AggregatedObjects { services } => write!(

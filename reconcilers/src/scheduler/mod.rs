@@ -59,17 +59,30 @@ impl Scheduler {
         binds: &[(&Key, &str)],
         now: Time,
     ) -> bool {
+        self.reserve_if(world, round, binds, now, &|_| true)
+    }
+
+    fn reserve_if(
+        &self,
+        world: &World,
+        round: &mut RoundState,
+        binds: &[(&Key, &str)],
+        now: Time,
+        accepts: &dyn Fn(&PreBind) -> bool,
+    ) -> bool {
         let framework = self.framework(world, round);
         let reserved = Vec::from_iter(binds.iter().map_while(|(pod, node)| {
             let request = framework.request(world, world.get(pod)?, now)?;
             Some((framework.try_reserve(&request, node)?, request))
         }));
-        if reserved.len() < binds.len() {
+        let holds =
+            reserved.len() == binds.len() && reserved.iter().all(|(it, _)| accepts(&it.pre_bind));
+        if !holds {
             for (placement, request) in reserved.iter().rev() {
                 framework.unreserve(request, placement);
             }
         }
-        reserved.len() == binds.len()
+        holds
     }
 
     fn framework<'a>(&self, world: &World, round: &'a mut RoundState) -> &'a mut Framework {
@@ -102,17 +115,46 @@ impl Reconciler for Scheduler {
     fn confirm(
         &self,
         world: &World,
-        _: &Key,
+        key: &Key,
         drafts: &[Draft],
         round: &mut RoundState,
         now: Time,
     ) -> bool {
         let writes = drafts.iter().flat_map(|draft| &draft.writes);
-        let binds = Vec::from_iter(writes.filter_map(|(key, operation)| match operation {
-            Operation::Bind(pod) => Some((key, text(&pod["spec"]["nodeName"]))),
-            _ => None,
-        }));
-        binds.is_empty() || self.try_reserve(world, round, &binds, now)
+        let is_claim = |write: &&(Key, Operation)| write.0.resource == crate::devices::CLAIMS;
+        let allocates = writes.clone().any(|it| is_claim(&it));
+        let binds = Vec::from_iter(
+            writes
+                .clone()
+                .filter_map(|(key, operation)| match operation {
+                    Operation::Bind(pod) => Some((key, text(&pod["spec"]["nodeName"]))),
+                    Operation::Status(pod) if allocates => {
+                        Some((key, pod["status"]["nominatedNodeName"].as_str()?))
+                    }
+                    _ => None,
+                }),
+        );
+        // Another pod may have got the draft's devices meanwhile.
+        let has_same_devices = |now: &PreBind| {
+            now.writes
+                .iter()
+                .filter(is_claim)
+                .all(|it| writes.clone().any(|own| own == it))
+        };
+        // A pod that waits on its nominated node is not written again.
+        let nominated = world
+            .pod(key)
+            .and_then(|(_, it)| Some((key, it.nominated.as_deref()?)));
+        let binds = if binds.is_empty() && allocates {
+            Vec::from_iter(nominated)
+        } else {
+            binds
+        };
+        if binds.is_empty() {
+            !allocates
+        } else {
+            self.reserve_if(world, round, &binds, now, &has_same_devices)
+        }
     }
 
     fn decide(&self, world: &World, key: &Key, round: &mut RoundState, now: Time) -> Decision {
@@ -123,6 +165,9 @@ impl Reconciler for Scheduler {
             return Decision::wait(Waiting::Gated {
                 gates: pod.gates.iter().map(ToString::to_string).collect(),
             });
+        }
+        if let Some(why) = awaited_claim(world, cached) {
+            return Decision::wait(Waiting::ResourceClaim { why });
         }
         let framework = self.framework(world, round);
         let Some(request) = framework.request(world, cached, now) else {
@@ -157,6 +202,20 @@ fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {
             decision
         }
     }
+}
+
+/// A new pod's claims are made in this round, and a failure written now would conflict with that.
+fn awaited_claim(world: &World, pod: &CachedObject) -> Option<String> {
+    let unmade = crate::devices::entries(pod)
+        .iter()
+        .filter(|it| it.resource_claim_name.is_none());
+    let templates = Option::<Vec<_>>::from_iter(
+        unmade.map(|it| world.get(&crate::devices::template_key(pod, it)?)),
+    )?;
+    Some(format!(
+        "its ResourceClaim has not been made from the template {} yet",
+        templates.first()?.object.key.name
+    ))
 }
 
 /// Whether the pod needs a node from this scheduler.

@@ -2,9 +2,9 @@
 
 use super::plugin::Plugin;
 use super::plugins::{
-    BalancedAllocation, ImageLocality, InterPodAffinity, NodeAffinity, NodePorts, NodeResourcesFit,
-    NodeUnschedulable, NodeVolumeLimits, PodTopologySpread, TaintToleration, VolumeBinding,
-    VolumeRestrictions, VolumeZone,
+    BalancedAllocation, DynamicResources, ImageLocality, InterPodAffinity, NodeAffinity, NodePorts,
+    NodeResourcesFit, NodeUnschedulable, NodeVolumeLimits, PodTopologySpread, TaintToleration,
+    VolumeBinding, VolumeRestrictions, VolumeZone,
 };
 use std::fmt;
 
@@ -35,6 +35,7 @@ impl Default for Profile {
             .with(VolumeZone::default(), 0)
             .with(PodTopologySpread::default(), 2)
             .with(InterPodAffinity::default(), 2)
+            .with(DynamicResources::default(), 2)
             .with(BalancedAllocation, 1)
             .with(ImageLocality::default(), 1)
     }

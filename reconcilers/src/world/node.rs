@@ -26,6 +26,8 @@ pub struct Node {
     pub images: NodeImages,
     /// The ports of Services on which its host listens, like `22/TCP`.
     pub ports_in_use: Vec<Text>,
+    /// Its agent is of release 0.3 or earlier, and would start a pod without its devices.
+    pub ignores_resource_claims: bool,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
@@ -80,6 +82,15 @@ struct StatusJson {
     addresses: Vec<AddressJson>,
     #[serde(deserialize_with = "or_default")]
     images: Vec<ImageJson>,
+    #[serde(rename = "nodeInfo", deserialize_with = "or_default")]
+    info: InfoJson,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct InfoJson {
+    #[serde(deserialize_with = "or_default")]
+    kubelet_version: String,
 }
 
 impl Node {
@@ -121,6 +132,9 @@ impl Node {
             internal_ips: addresses("InternalIP"),
             external_ips: addresses("ExternalIP"),
             images: NodeImages::of(&json.status.images),
+            ignores_resource_claims: ["-reckon-0.1.", "-reckon-0.3."]
+                .iter()
+                .any(|it| json.status.info.kubelet_version.contains(it)),
             ports_in_use,
             unschedulable: json.spec.unschedulable,
             taints: json.spec.taints,

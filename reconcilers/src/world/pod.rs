@@ -6,7 +6,10 @@ use eventstore::{Text, Time};
 use std::collections::BTreeMap;
 use std::ops::Deref;
 use std::sync::Arc;
-use types::pod::{ContainerPort, Fields, NodeTerm, PodCondition, PodPhase, PodSpec, PreferredTerm};
+use types::pod::{
+    ContainerPort, Fields, NodeTerm, PodCondition, PodPhase, PodResourceClaim, PodSpec,
+    PreferredTerm,
+};
 use types::resources::Resources;
 use types::toleration::Toleration;
 
@@ -31,6 +34,7 @@ pub struct Pod {
     pub subdomain: Option<Text>,
     /// The PersistentVolumeClaims of its volumes, each once. They are not in the template, because each pod of a StatefulSet has its own.
     pub claims: Box<[PodClaim]>,
+    pub resource_claims: Box<[PodResourceClaim]>,
     /// Its fields are also reached directly: `pod.requests`.
     pub template: Arc<PodTemplate>,
 }
@@ -156,6 +160,10 @@ impl Pod {
             hostname: non_empty(&spec.hostname),
             subdomain: non_empty(&spec.subdomain),
             claims: pod_volumes::claims(&metadata.name, &spec),
+            resource_claims: PodResourceClaim::resolve(
+                &spec.resource_claims,
+                &status.resource_claim_statuses,
+            ),
             template: Arc::new(PodTemplate::of(spec)),
         })
     }

@@ -229,6 +229,42 @@ fn a_delayed_bind_is_confirmed_only_while_the_node_has_capacity() {
 }
 
 #[test]
+fn a_delayed_bind_is_confirmed_only_while_its_device_is_free() {
+    let mut bed = Bed::new();
+    let put = |bed: &mut Bed, plural: &str, kind: &str, namespace: &str, name: &str, spec| {
+        bed.put(&Key::new(format!("resource.k8s.io/{plural}"), namespace, name), &json!({"apiVersion": "resource.k8s.io/v1", "kind": kind, "metadata": {"name": name, "namespace": namespace}, "spec": spec}));
+    };
+    bed.put(&Key::new(NODES, "", "n1"), &node("n1", "1"));
+    put(
+        &mut bed,
+        "deviceclasses",
+        "DeviceClass",
+        "",
+        "gpu",
+        json!({}),
+    );
+    put(
+        &mut bed,
+        "resourceslices",
+        "ResourceSlice",
+        "",
+        "n1",
+        json!({"driver": "d.test", "nodeName": "n1", "pool": {"name": "n1", "resourceSliceCount": 1}, "devices": [{"name": "x"}, {"name": "y"}]}),
+    );
+    bed.settle();
+    let [a, b] = ["a", "b"].map(|name| {
+put(&mut bed, "resourceclaims", "ResourceClaim", "default", name, json!({"devices": {"requests": [{"name": "r", "exactly": {"deviceClassName": "gpu", "allocationMode": "ExactCount", "count": 1}}]}}));
+let mut pod = pod(name, &json!({}), "1m");
+pod["spec"]["resourceClaims"] = json!([{"name": "gpu", "resourceClaimName": name}]);
+bed.put(&Key::new(PODS, "default", name), &pod);
+delayed(&mut bed).into_iter().find(|it| it.key.name == name).unwrap()
+});
+    assert_eq!(confirmed(&bed, &[&a, &b]), [true, false]);
+    bed.accept(b.reconciler, 0, b.draft).unwrap();
+    assert_eq!(confirmed(&bed, &[&a]), [false]);
+}
+
+#[test]
 fn a_delayed_pod_cidr_is_confirmed_only_while_it_is_free() {
     let mut bed = Bed::new();
     bed.configure(|config| config.cluster_cidr = Some("10.44.0.0/16".parse().unwrap()));

@@ -21,7 +21,9 @@ const FORBIDDEN: [&str; 14] = [
 ];
 
 /// Our own packages that are pure.
-const OURS: [&str; 4] = [
+const OURS: [&str; 6] = [
+    "reckon-cel",
+    "reckon-schema",
     "reckon-reconcilers",
     "reckon-encoding",
     "reckon-eventstore",

@@ -7,6 +7,7 @@ pub mod capacity;
 pub mod complete;
 pub mod converged;
 pub mod defined;
+pub mod devices;
 pub mod digests;
 pub mod durable;
 pub mod fenced;
@@ -63,6 +64,7 @@ pub fn history_invariants() -> Vec<Box<dyn HistoryInvariant>> {
         Box::<capacity::Capacity>::default(),
         Box::<workloads::Workloads>::default(),
         Box::<defined::Defined>::default(),
+        Box::<devices::Devices>::default(),
         Box::<monotonic::Monotonic>::default(),
     ]
 }

@@ -2,6 +2,7 @@
 
 mod clock_jumps;
 mod commits;
+mod devices;
 mod disk_full;
 mod diverged;
 mod early_ack;

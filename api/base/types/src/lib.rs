@@ -36,5 +36,14 @@ pub use k8s_openapi;
 /// The Kubernetes release whose API is served. Servers and nodes both report it.
 pub const KUBERNETES_VERSION: &str = "1.36.2";
 
+/// The second number of [`KUBERNETES_VERSION`].
+pub fn kubernetes_minor() -> u32 {
+    KUBERNETES_VERSION
+        .split('.')
+        .nth(1)
+        .and_then(|it| it.parse().ok())
+        .expect("the version has three numbers")
+}
+
 /// An immutable string that is cheap to clone, and needs no allocation up to 23 bytes.
 pub type Text = smol_str::SmolStr;

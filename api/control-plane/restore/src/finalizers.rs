@@ -9,11 +9,12 @@ use crate::desired::contains;
 /// Holds a claim that a restore replaces until its pods have stopped, so that no controller can take its name in between.
 pub const REPLACING: &str = "reckon.dev/replace-claim";
 
-const BUILT_IN: [&str; 10] = [
+const BUILT_IN: [&str; 11] = [
     FOREGROUND,
     ORPHAN,
     REPLACING,
     types::local_volume::FINALIZER,
+    types::pod::PodResourceClaim::FINALIZER,
     "batch.kubernetes.io/job-tracking",
     "customresourcecleanup.apiextensions.k8s.io",
     "kubernetes.io/pv-protection",

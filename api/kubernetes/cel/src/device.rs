@@ -1,14 +1,19 @@
 //! The environment of device selectors (Dynamic Resource Allocation): the variable `device`, and `cel.bind`.
 
-use super::budget::MAX_EXPRESSION_COST;
+use super::budget::{Budget, MAX_EXPRESSION_COST};
 use super::environment::Environment;
+use super::error::{Error, failed};
 use super::estimate;
 use super::program::Program;
 use super::schema::Schema;
 use super::typing::Type;
-use serde_json::json;
+use super::value::{Entries, Key, Value};
+use serde_json::{Value as Json, json};
+use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 use types::error::FieldError;
+use types::json::{entries, text};
+use types::quantity::Quantity;
 
 static ENVIRONMENT: LazyLock<Environment> = LazyLock::new(|| {
     let by_domain = |value| Type::map(Type::STRING, Type::map(Type::STRING, value));
@@ -49,5 +54,117 @@ pub fn check_selector(expression: &str, path: &str) -> Option<FieldError> {
         Err(detail) => Some(FieldError::invalid(path, expression, detail)),
         Ok(program) => estimate::exceeds(program.estimated_cost, MAX_EXPRESSION_COST)
             .then(|| FieldError::forbidden(path, "too complex, exceeds cost limit")),
+    }
+}
+
+/// Whether all selectors accept a device of a ResourceSlice. It stops at the first that does not.
+pub fn selects(
+    selectors: &[Program],
+    driver: &str,
+    device: &Json,
+    budget: &mut Budget,
+) -> Result<bool, Error> {
+    let attribute = |it: &Json| match entries(it).next()? {
+        (sort, Json::String(text)) if sort == "version" => {
+            Some(Value::Semver(semver::Version::parse(text).ok()?.into()))
+        }
+        (_, Json::String(text)) => Some(Value::string(text.as_str())),
+        (_, Json::Bool(value)) => Some(Value::Bool(*value)),
+        (_, other) => other.as_i64().map(Value::Int),
+    };
+    let capacity = |it: &Json| {
+        Some(Value::Quantity(
+            Quantity::parse(text(&it["value"])).ok()?.into(),
+        ))
+    };
+    let fields = [
+        ("driver", Value::string(driver)),
+        (
+            "allowMultipleAllocations",
+            Value::Bool(device["allowMultipleAllocations"] == true),
+        ),
+        (
+            "attributes",
+            by_domain(driver, &device["attributes"], attribute),
+        ),
+        ("capacity", by_domain(driver, &device["capacity"], capacity)),
+    ];
+    let variables = [Value::map(named(fields))];
+    for selector in selectors {
+        match selector.evaluate(&variables, budget)? {
+            Value::Bool(true) => {}
+            Value::Bool(false) => return Ok(false),
+            other => {
+                return Err(failed(format!(
+                    "the result is of the type {}, not bool",
+                    other.type_name()
+                )));
+            }
+        }
+    }
+    Ok(true)
+}
+
+/// A name without a domain has the driver's.
+fn by_domain<'a>(driver: &str, values: &Json, read: fn(&Json) -> Option<Value<'a>>) -> Value<'a> {
+    let mut domains = BTreeMap::<_, Vec<_>>::new();
+    for (name, value) in entries(values) {
+        let (domain, name) = name.split_once('/').unwrap_or((driver, name));
+        domains
+            .entry(domain)
+            .or_default()
+            .extend(read(value).map(|it| (name, it)));
+    }
+    Value::total_map(named(
+        domains
+            .into_iter()
+            .map(|(domain, values)| (domain, Value::map(named(values)))),
+    ))
+}
+
+fn named<'a, 'b>(values: impl IntoIterator<Item = (&'b str, Value<'a>)>) -> Entries<'a> {
+    values
+        .into_iter()
+        .map(|(name, value)| (Key::String(name.to_owned()), (Value::string(name), value)))
+        .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_selector_sees_typed_attributes_by_domain() {
+        let device = json!({"attributes": {"v": {"version": "1.10.0"}, "b.test/n": {"int": 2}}, "capacity": {"memory": {"value": "1Gi"}}});
+        for (selector, expected) in [
+            (
+                "device.attributes['a.test'].v.isGreaterThan(semver('1.9.0'))",
+                Ok(true),
+            ),
+            (
+                "device.capacity[device.driver].memory.compareTo(quantity('1024Mi')) == 0",
+                Ok(true),
+            ),
+            (
+                "cel.bind(b, device.attributes['b.test'], b.n == 3)",
+                Ok(false),
+            ),
+            ("has(device.attributes['c.test'].n)", Ok(false)),
+            (
+                "device.attributes['c.test'].n == 1",
+                Err(failed("no such key: n")),
+            ),
+        ] {
+            assert_eq!(
+                selects(
+                    &[compile_selector(selector).unwrap()],
+                    "a.test",
+                    &device,
+                    &mut Budget::new(1_000)
+                ),
+                expected,
+                "{selector}"
+            );
+        }
     }
 }

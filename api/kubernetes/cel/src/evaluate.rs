@@ -103,7 +103,7 @@ impl<'a> Evaluator<'a, '_> {
         }
         let key = self.evaluate(&pair[1])?;
         let found = match (&operand, key.whole_number()) {
-            (Value::Map(map), _) => map.get(&key, self.budget)?,
+            (Value::Map(map), _) => map.get(&key, self.budget)?.or_else(|| map.fallback()),
             (Value::Variables, _) => self.scope.variable(&key, self.budget)?,
             (Value::List(list), Some(index)) => {
                 let index = usize::try_from(index).ok().filter(|at| *at < list.len());

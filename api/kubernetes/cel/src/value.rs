@@ -71,6 +71,8 @@ pub enum Map<'a> {
 pub struct Built<T> {
     contents: T,
     depth: usize,
+    /// In a map of maps: an absent key gives an empty map.
+    is_total: bool,
 }
 
 /// Holds each key as it was given, beside its value.
@@ -146,13 +148,33 @@ impl<'a> Value<'a> {
 
     pub(super) fn list_like(contents: Vec<Self>, schema: &'a Schema) -> Self {
         let depth = 1 + contents.iter().map(Self::depth).max().unwrap_or(0);
-        Self::List(List::Built(Rc::new(Built { contents, depth }), schema))
+        Self::List(List::Built(
+            Rc::new(Built {
+                contents,
+                depth,
+                is_total: false,
+            }),
+            schema,
+        ))
     }
 
     pub(super) fn map(contents: Entries<'a>) -> Self {
         let depths = contents.values().map(|(_, value)| value.depth());
         let depth = 1 + depths.max().unwrap_or(0);
-        Self::Map(Map::Built(Rc::new(Built { contents, depth })))
+        Self::Map(Map::Built(Rc::new(Built {
+            contents,
+            depth,
+            is_total: false,
+        })))
+    }
+
+    /// A map of maps that has every key.
+    pub(super) fn total_map(contents: Entries<'a>) -> Self {
+        Self::Map(Map::Built(Rc::new(Built {
+            contents,
+            depth: 2,
+            is_total: true,
+        })))
     }
 
     pub fn optional(value: Option<Self>) -> Self {
@@ -287,6 +309,11 @@ impl<'a> List<'a> {
 }
 
 impl<'a> Map<'a> {
+    /// The value of the keys that it does not list.
+    pub(super) fn fallback(&self) -> Option<Value<'a>> {
+        matches!(self, Self::Built(built) if built.is_total).then(|| Value::map(Entries::new()))
+    }
+
     pub(super) fn len(&self) -> usize {
         match self {
             Self::Json(entries, _) => entries.len(),

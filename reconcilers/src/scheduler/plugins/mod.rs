@@ -2,6 +2,7 @@
 
 mod balanced_allocation;
 mod counts;
+mod dynamic_resources;
 mod image_locality;
 mod inter_pod_affinity;
 mod node_affinity;
@@ -18,6 +19,7 @@ mod volume_restrictions;
 mod volume_zone;
 
 pub use balanced_allocation::BalancedAllocation;
+pub use dynamic_resources::DynamicResources;
 pub use image_locality::ImageLocality;
 pub use inter_pod_affinity::InterPodAffinity;
 pub use node_affinity::NodeAffinity;

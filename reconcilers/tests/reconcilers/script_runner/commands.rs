@@ -17,6 +17,7 @@
 //! | `delete KEY [finalizer]` | the API's DELETE; the finalizer is the propagation policy's |
 //! | `ready [N]`, `unready N` | that many bound pods (all) become ready, in the order of names |
 //! | `storage …` | claims, volumes and classes: see `storage.rs` |
+//! | `devices …` | ResourceClaims and their devices: see `devices.rs` |
 //! | `gone` | agents confirm that deleted pods are gone |
 //! | `advance SECONDS`, `round`, `settle` | time, one round, rounds until rest; these print what was done |
 //! | `step-clock SECONDS` | calendar time is stepped; a negative number steps it back |
@@ -141,6 +142,7 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
         ] => super::batch::run(bed, &words, out),
         ["backends" | "published", ..] => super::endpoints::run(bed, &words, out),
         ["hpa", ref rest @ ..] => super::autoscaling::run(bed, rest, out),
+        ["devices", ref words @ ..] => super::devices::run(bed, words, out),
         ["gone"] => bed.confirm_gone(),
         ["advance", seconds] => bed.advance(seconds.parse::<i64>().unwrap() * 1000),
         ["round"] => {

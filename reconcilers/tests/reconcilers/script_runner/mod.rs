@@ -7,6 +7,7 @@
 mod autoscaling;
 mod batch;
 mod commands;
+mod devices;
 mod endpoints;
 mod nodes;
 mod scheduling;

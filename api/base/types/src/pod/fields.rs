@@ -40,6 +40,7 @@ impl Fields {
             ("volumes", VOLUME),
             ("nodeName", ALL),
             ("overhead", ALL),
+            ("resourceClaims", ALL),
             ("resources", ALL),
             ("hostNetwork", ALL),
             ("priority", ALL),

@@ -105,6 +105,34 @@ impl PodSpec {
     }
 }
 
+/// A pod's use of a ResourceClaim. In the status it names the claim that was made from the template, or none if none is needed.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct PodResourceClaim {
+    pub name: crate::Text,
+    pub resource_claim_name: Option<crate::Text>,
+    pub resource_claim_template_name: Option<crate::Text>,
+}
+
+impl PodResourceClaim {
+    /// Holds an allocated claim until its devices are given back.
+    pub const FINALIZER: &str = "resource.kubernetes.io/delete-protection";
+
+    /// The spec's entries, with the names that the status has for them so far.
+    pub fn resolve(spec: &[Self], statuses: &[Self]) -> Box<[Self]> {
+        spec.iter()
+            .cloned()
+            .filter_map(|mut entry| {
+                if let Some(status) = statuses.iter().find(|it| {
+                    it.name == entry.name && entry.resource_claim_template_name.is_some()
+                }) {
+                    entry.resource_claim_name = Some(status.resource_claim_name.clone()?);
+                }
+                Some(entry)
+            })
+            .collect()
+    }
+}
 #[cfg(test)]
 mod tests {
     use super::super::Pod;

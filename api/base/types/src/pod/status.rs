@@ -7,6 +7,7 @@ use crate::Text;
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct PodStatus {
+    pub resource_claim_statuses: Vec<super::PodResourceClaim>,
     pub phase: PodPhase,
     pub qos_class: Text,
     pub nominated_node_name: Text,

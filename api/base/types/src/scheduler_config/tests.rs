@@ -42,7 +42,7 @@ fn warns_about_settings_without_effect() {
     let mut object = object(json!({
         "schedulerName": "other",
         "plugins": {
-            "multiPoint": {"enabled": [{"name": "DynamicResources"}], "disabled": [{"name": "SchedulingGates"}]},
+            "multiPoint": {"enabled": [{"name": "NodeDeclaredFeatures"}], "disabled": [{"name": "SchedulingGates"}]},
             "preFilter": {"disabled": [{"name": "NodePorts"}]},
         },
         "pluginConfig": [{"name": "VolumeBinding", "args": {"bindTimeoutSeconds": 5}}],
@@ -54,7 +54,7 @@ fn warns_about_settings_without_effect() {
         [
             "leaderElection has no effect, because the scheduler is part of the server",
             "no profile is named default-scheduler, so pods without spec.schedulerName will stay pending",
-            "profiles[0]: the plugin DynamicResources is not implemented",
+            "profiles[0]: the plugin NodeDeclaredFeatures is not implemented",
             "profiles[0]: disabling a plugin at preFilter has no effect unless it is also disabled at filter",
             "profiles[0]: SchedulingGates cannot be disabled, and stays enabled",
             "profiles[0]: the args of VolumeBinding have no effect",

@@ -45,7 +45,7 @@ const PLUGINS: &[(&str, &str)] = &[
     ("VolumeRestrictions", "preFilter filter"),
     ("VolumeZone", "preFilter filter"),
 ];
-const NOT_IMPLEMENTED: [&str; 2] = ["DynamicResources", "NodeDeclaredFeatures"];
+const NOT_IMPLEMENTED: [&str; 1] = ["NodeDeclaredFeatures"];
 
 const POINTS: [&str; 13] = [
     "bind",

@@ -1,6 +1,7 @@
 //! The dependency graph, as a table of the ways in which one object depends on others. An edge's target need not exist.
 
 mod addresses;
+mod devices;
 mod edge;
 pub mod facts;
 mod governors;
@@ -48,6 +49,8 @@ const NEEDS: &[Row] = &[
     (Pods, &[Admission, Start, Runtime], references::account),
     (Pods, &[Admission, Scheduling], references::classes),
     (Pods, &[Scheduling, Start], references::claims),
+    (Pods, &[Scheduling], devices::claims),
+    (Of(&devices::REQUESTS), &[Scheduling], devices::classes),
     (Pods, &[Admission], governors::webhooks),
     (Pods, &[Runtime, Connection], addresses::services),
     (Of(&[SERVICES, BUDGETS]), Stage::ALL, selectors::selected),
@@ -74,6 +77,7 @@ const INFLUENCES: &[Row] = &[
     (Pods, &[Status], selectors::selectors),
     (Pods, &[Node], facts::node),
     (Pods, &[Scheduling], selectors::nodes),
+    (Of(&[devices::CLASSES]), &[Scheduling], devices::slices),
     (Pods, &[Scheduling, Image, Start, Runtime], facts::mutators),
     (Of(&[SERVICE_ACCOUNTS]), &[Runtime], governors::bindings),
     (

@@ -6,17 +6,17 @@ use types::build::Build;
 
 /// The release whose API is served.
 const MAJOR: &str = "1";
-const MINOR: &str = "36";
 
 /// The document; `platform` is written as `linux/amd64`.
 pub fn document(build: &Build, platform: &str) -> Value {
+    let minor = types::kubernetes_minor();
     json!({
         "major": MAJOR,
-        "minor": MINOR,
+        "minor": minor.to_string(),
         "emulationMajor": MAJOR,
-        "emulationMinor": MINOR,
+        "emulationMinor": minor.to_string(),
         "minCompatibilityMajor": MAJOR,
-        "minCompatibilityMinor": "35",
+        "minCompatibilityMinor": (minor - 1).to_string(),
         "gitVersion": git_version(build.version),
         "gitCommit": build.commit,
         "gitTreeState": if build.is_modified { "dirty" } else { "clean" },
@@ -44,7 +44,10 @@ mod tests {
         };
         let document = document(&build, "linux/amd64");
         assert_eq!(document["gitVersion"], "v1.36.2+reckon.0.1.0");
-        assert!(KUBERNETES_VERSION.starts_with(&format!("{MAJOR}.{MINOR}.")));
+        assert_eq!(
+            [&document["minor"], &document["minCompatibilityMinor"]],
+            ["36", "35"]
+        );
         let Some(reference) = crate::resources::recorded::reference("version.json") else {
             return;
         };

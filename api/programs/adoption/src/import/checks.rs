@@ -11,19 +11,17 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use types::json::{items, text};
 
-/// The minor version of Kubernetes whose schemas Reckon has.
-const MINOR: u32 = 36;
-
 pub(super) fn version(version: &Value, report: &mut Report) {
+    let served = types::kubernetes_minor();
     if text(&version["minor"])
         .trim_end_matches('+')
         .parse()
-        .is_ok_and(|minor: u32| minor > MINOR)
+        .is_ok_and(|minor: u32| minor > served)
     {
         report.refuse(
             "version",
             format!(
-                "the source is {}, and Reckon drops the fields that Kubernetes 1.{MINOR} lacks",
+                "the source is {}, and Reckon drops the fields that Kubernetes 1.{served} lacks",
                 text(&version["gitVersion"])
             ),
         );
@@ -92,7 +90,7 @@ pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
         .chain(snapshot.list("resource.k8s.io/resourceclaimtemplates"));
     report.refuse_for(
         "resource-claims",
-        "Reckon has no dynamic resource allocation",
+        "Reckon allocates only whole devices: it has no shared counters or capacity, binding conditions, or extended resources from classes",
         claims.map(|(key, _)| key),
     );
     let outside = snapshot.list("services").filter(|(_, service)| {

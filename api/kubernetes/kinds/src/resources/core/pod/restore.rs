@@ -25,10 +25,10 @@ impl RestoreHooks for PodRestore {
         }
     }
 
-    /// The claim of a generic ephemeral volume lives and dies with its pod.
+    /// The claim of a generic ephemeral volume, or from a ResourceClaimTemplate, lives and dies with its pod.
     fn dependents(&self, resource: &str) -> Dependents {
         match resource {
-            "persistentvolumeclaims" => Dependents::Managed,
+            "persistentvolumeclaims" | types::quota::RESOURCE_CLAIMS => Dependents::Managed,
             _ => Dependents::Restored,
         }
     }

@@ -1,5 +1,6 @@
 //! ResourceClaim, a request for devices, and ResourceClaimTemplate, from which each pod gets a claim of its own.
 
+mod restore;
 mod spec;
 mod status;
 #[cfg(test)]
@@ -30,6 +31,7 @@ pub static KIND: KindRow = KindRow {
         validate,
         validate_update,
         validate_status: status::validate,
+        restore: &restore::ClaimRestore,
         cells,
         ..Hooks::NONE
     },

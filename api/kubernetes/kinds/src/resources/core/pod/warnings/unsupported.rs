@@ -144,7 +144,6 @@ mod tests {
             [
                 "spec.containers[1].lifecycle.stopSignal: not supported; the image's stop signal is sent",
                 "spec.ephemeralContainers[0].securityContext.windowsOptions: not supported; the field is ignored on Linux",
-                "spec.resourceClaims: not supported; the pod gets no devices",
                 "spec.volumes[0].projected.sources[1].podCertificate: not supported; the file will be missing",
             ]
         );
