@@ -1,11 +1,13 @@
 //! Compiles the protocols with protox, so that this crate needs no `protoc`.
 
-const FILES: [&str; 6] = [
+const FILES: [&str; 8] = [
     "agent.proto",
     "storage.proto",
     "plugins/csi.proto",
     "plugins/devices.proto",
+    "plugins/dra.proto",
     "plugins/pod_resources.proto",
+    "plugins/pod_resources_alpha.proto",
     "plugins/registration.proto",
 ];
 

@@ -1,5 +1,6 @@
-//! Asks the host's name servers, in their order, and moves on when one fails or is slow.
+//! Asks the host's name servers or a stub domain's, in their order, and moves on when one fails or is slow.
 
+mod cache;
 mod exchange;
 
 use std::collections::VecDeque;
@@ -12,9 +13,12 @@ use futures::stream::FuturesUnordered;
 use hickory_proto::op::{Message, ResponseCode};
 use tokio::time::{Instant, sleep, timeout};
 
+use crate::StubDomain;
 use crate::slots::Slots;
+use crate::wire::PORT;
+use cache::Cache;
+use hickory_proto::rr::Name;
 
-const PORT: u16 = 53;
 /// After this long without a reply the next server is asked too. The earlier ones may still answer.
 const NEXT_SERVER_DELAY: Duration = Duration::from_secs(1);
 /// Shorter than the 5 s after which libc gives up.
@@ -28,18 +32,27 @@ pub(crate) struct Forwarder {
     own_address: SocketAddr,
     upstreams: Mutex<Vec<Upstream>>,
     slots: Arc<Slots>,
+    cache: Mutex<Cache>,
 }
 
 struct Upstream {
+    /// The root for the host's servers.
+    domain: Name,
     address: SocketAddr,
     demoted_until: Option<Instant>,
 }
 
 impl Forwarder {
-    pub fn new(own_address: SocketAddr) -> Self {
+    pub fn new(own_address: SocketAddr, stubs: &[StubDomain], cache_s: u32) -> Self {
+        let stubs = stubs.iter().map(|it| Upstream {
+            domain: it.name.clone(),
+            address: it.server,
+            demoted_until: None,
+        });
         Self {
             own_address,
-            upstreams: Mutex::default(),
+            upstreams: Mutex::new(stubs.collect()),
+            cache: Mutex::new(Cache::new(cache_s)),
             slots: Slots::new(MAX_QUERIES, MAX_QUERIES_PER_CLIENT),
         }
     }
@@ -62,23 +75,34 @@ impl Forwarder {
             tracing::info!(upstreams = ?addresses, "forwarding DNS queries for names outside the cluster");
         }
         let upstreams = addresses.into_iter().map(|address| Upstream {
+            domain: Name::root(),
             address,
             demoted_until: None,
         });
-        *self.upstreams() = upstreams.collect();
+        let mut all = self.upstreams();
+        all.retain(|it| !it.domain.is_root());
+        all.extend(upstreams);
+        self.cache().clear();
     }
 
     /// Returns the first reply that is not a server's failure, or else the last failure. `None` if no server replied in time, or if
     /// too many queries are in flight.
     pub async fn ask(&self, query: Message, client: IpAddr) -> Option<Vec<u8>> {
+        if let Some(reply) = self.cache().get(&query, Instant::now()) {
+            return Some(reply);
+        }
         let _slot = self.slots.try_acquire(client)?;
         let mut failure = None;
         let answer = timeout(QUERY_TIMEOUT, self.ask_in_turn(&query, &mut failure)).await;
-        answer.ok().flatten().or(failure)
+        answer
+            .ok()
+            .flatten()
+            .inspect(|reply| self.cache().put(&query, reply, Instant::now()))
+            .or(failure)
     }
 
     async fn ask_in_turn(&self, query: &Message, failure: &mut Option<Vec<u8>>) -> Option<Vec<u8>> {
-        let mut waiting = self.ordered_servers();
+        let mut waiting = self.ordered_servers(&query.queries.first()?.name);
         let mut running = FuturesUnordered::new();
         loop {
             let started = waiting.pop_front();
@@ -103,10 +127,17 @@ impl Forwarder {
         }
     }
 
-    fn ordered_servers(&self) -> VecDeque<SocketAddr> {
+    /// Those of the longest domain that has the name.
+    fn ordered_servers(&self, name: &Name) -> VecDeque<SocketAddr> {
         let now = Instant::now();
         let upstreams = self.upstreams();
-        let mut ordered: Vec<_> = upstreams.iter().collect();
+        let mut ordered: Vec<_> = upstreams
+            .iter()
+            .filter(|it| it.domain.zone_of(name))
+            .collect();
+        let longest = ordered.iter().map(|it| it.domain.num_labels()).max();
+        ordered
+            .retain(|it| Some(it.domain.num_labels()) == longest && it.address != self.own_address);
         ordered.sort_by_key(|upstream| upstream.demoted_until.filter(|until| *until > now));
         ordered.iter().map(|upstream| upstream.address).collect()
     }
@@ -117,6 +148,10 @@ impl Forwarder {
                 upstream.demoted_until = demoted.then(|| Instant::now() + DEMOTION);
             }
         }
+    }
+
+    fn cache(&self) -> MutexGuard<'_, Cache> {
+        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn upstreams(&self) -> MutexGuard<'_, Vec<Upstream>> {

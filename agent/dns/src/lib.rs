@@ -10,6 +10,7 @@ mod resolver;
 mod server;
 pub mod service_env;
 mod slots;
+mod stub_domain;
 mod wire;
 mod zone;
 
@@ -19,3 +20,4 @@ mod objects;
 
 pub use host_resolver::HostResolver;
 pub use server::{Server, ServerConfig};
+pub use stub_domain::StubDomain;

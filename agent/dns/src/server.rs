@@ -30,12 +30,15 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// Keeps a lasting error, such as a lack of file descriptors, from becoming a busy loop.
 const SOCKET_ERROR_PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub struct ServerConfig {
     /// For example `cluster.local`.
     pub domain: String,
     /// Names the upstream servers, as for [`HostResolver::read`]. Changes to the file take effect while the server runs.
     pub resolv_conf: Option<PathBuf>,
+    pub stub_domains: Vec<crate::StubDomain>,
+    /// The longest that an upstream reply is kept. 0 turns the cache off.
+    pub cache_s: u32,
 }
 
 pub struct Server {
@@ -68,7 +71,7 @@ impl Server {
             let message = format!("failed to listen for DNS on {address}: {error}");
             io::Error::new(error.kind(), message)
         })?;
-        let forwarder = Forwarder::new(udp.local_addr()?);
+        let forwarder = Forwarder::new(udp.local_addr()?, &config.stub_domains, config.cache_s);
         forwarder.set_servers(&host_servers);
         Ok(Server {
             udp,

@@ -7,6 +7,7 @@ use hickory_proto::serialize::binary::{BinDecodable, BinEncodable, BinEncoder};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
 
+pub(crate) const PORT: u16 = 53;
 /// The largest UDP payload that is sent or advertised: it needs no fragmentation at an MTU of 1280.
 pub(crate) const MAX_UDP_PAYLOAD: u16 = 1232;
 /// Larger than [`MAX_UDP_PAYLOAD`], because some name servers ignore the advertised size.

@@ -19,3 +19,16 @@ pub mod devices {
 pub mod pod_resources {
     tonic::include_proto!("v1");
 }
+
+#[allow(clippy::all)]
+pub mod dra {
+    tonic::include_proto!("k8s.io.kubelet.pkg.apis.dra.v1");
+}
+
+// The generated code refers to it by its package's name.
+use pod_resources as v1;
+
+#[allow(clippy::all)]
+pub mod pod_resources_alpha {
+    tonic::include_proto!("v1alpha1");
+}

@@ -126,7 +126,7 @@ impl NodeNetwork {
     fn publish(&self, attachment: Attachment) {
         let dns = attachment
             .dns_address()
-            .filter(|_| self.config.cluster_dns.is_empty());
+            .filter(|own| self.config.cluster_dns.is_empty() || self.earlier_pods.still_ask(*own));
         self.dns.send_replace(dns);
         if let Some(policies) = &self.policies {
             policies.set_dns(dns);

@@ -3,6 +3,8 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
+pub use agent_dns::StubDomain;
+
 /// How pods reach the pods of other nodes.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub enum PodNetworkMode {
@@ -41,6 +43,9 @@ pub struct NetworkConfig {
     pub cluster_domain: String,
     /// Names the upstream name servers. `None`: the host's file, or systemd-resolved's list where that is a stub.
     pub resolv_conf: Option<PathBuf>,
+    pub stub_domains: Vec<StubDomain>,
+    /// The longest that an upstream DNS reply is kept.
+    pub dns_cache_s: u32,
 }
 
 impl Default for NetworkConfig {
@@ -57,6 +62,8 @@ impl Default for NetworkConfig {
             cluster_dns: Vec::new(),
             cluster_domain: "cluster.local".to_owned(),
             resolv_conf: None,
+            stub_domains: Vec::new(),
+            dns_cache_s: 30,
         }
     }
 }

@@ -5,6 +5,7 @@
 mod attach;
 pub mod cni;
 pub mod config;
+mod dns;
 mod host;
 pub mod pod_network;
 mod route_table;
@@ -13,13 +14,13 @@ mod watch;
 pub use route_table::{HostRoute, host_routes};
 
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use agent_dns::{HostResolver, Server, ServerConfig};
-use agent_network::cluster::{Cluster, ClusterWatch, LINK_LOCAL_DNS};
+use agent_dns::HostResolver;
+use agent_network::cluster::{Cluster, LINK_LOCAL_DNS};
 use agent_network::nft;
 use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
 use agent_network::policy::{self, Policies, PolicyConfig};
@@ -35,9 +36,7 @@ use crate::network::pod_network::{Attachment, PodNetwork};
 use crate::session::Seen;
 use crate::session::dial::Dialer;
 
-const DNS_PORT: u16 = 53;
 const LINK_INTERVAL: Duration = Duration::from_secs(2);
-const BIND_RETRY: Duration = Duration::from_secs(5);
 
 pub(crate) struct NodeNetwork {
     config: NetworkConfig,
@@ -49,6 +48,7 @@ pub(crate) struct NodeNetwork {
     plugin_dirs: Vec<PathBuf>,
     /// The address of the agent's DNS server.
     dns: Sender<Option<IpAddr>>,
+    earlier_pods: dns::EarlierPods,
     /// `None` with an existing CNI configuration.
     routes: Option<PodRoutes>,
     cluster: Sender<Option<Cluster>>,
@@ -96,6 +96,7 @@ impl NodeNetwork {
             cni: CniDir::open(dir, config.cni_config_dir.as_deref())?,
             plugin_dirs: Vec::new(),
             dns: Sender::default(),
+            earlier_pods: dns::EarlierPods::default(),
             node_name: node_name.to_owned(),
             node_ip,
             names,
@@ -108,6 +109,11 @@ impl NodeNetwork {
                 "the node has no pod CIDR yet".to_owned(),
             )),
         })
+    }
+
+    /// Under `--cluster-dns`, the agent's own server stays up for the pods that were given its address.
+    pub fn find_earlier_pods(&mut self, containerd_root: &Path) {
+        self.earlier_pods = dns::EarlierPods::find(containerd_root, &self.config.cluster_dns);
     }
 
     /// Where containerd finds the CNI configuration.
@@ -215,20 +221,21 @@ impl NodeNetwork {
                 }
             })),
         };
-        if self.config.cluster_dns.is_empty() {
-            let (config, cluster) = (self.config.clone(), self.cluster.subscribe());
-            tasks.spawn(tasks::endless(
-                "cluster-dns",
-                keep_dns(config, cluster, self.attachment.subscribe()),
-            ));
-        }
+        tasks.spawn(tasks::endless(
+            "cluster-dns",
+            dns::keep(
+                self.config.clone(),
+                self.cluster.subscribe(),
+                self.dns.subscribe(),
+            ),
+        ));
     }
 
     /// Takes the links, routes and rules out of the kernel. The sandboxes must be gone, and the tasks stopped.
     pub async fn remove(&self) {
         let own = match &self.routes {
             Some(routes) => routes.remove().await,
-            None if self.config.cluster_dns.is_empty() => {
+            None if self.config.cluster_dns.is_empty() || self.dns.borrow().is_some() => {
                 pods::set_loopback_address(LINK_LOCAL_DNS, false).await
             }
             None => Ok(()),
@@ -241,48 +248,5 @@ impl NodeNetwork {
         let names = self.names.clone();
         let _ = tokio::task::spawn_blocking(move || cni::iptables::remove_all(&names)).await;
         self.cni.forget();
-    }
-}
-
-/// Serves DNS at the node's current address for it.
-async fn keep_dns(
-    config: NetworkConfig,
-    cluster: ClusterWatch,
-    mut attachment: Receiver<Attachment>,
-) {
-    loop {
-        let address = attachment.borrow_and_update().dns_address();
-        let serve = async {
-            match address {
-                Some(address) => serve_dns(address, &config, &cluster).await,
-                None => std::future::pending().await,
-            }
-        };
-        tokio::select! {
-            () = serve => return,
-            moved = attachment.wait_for(|now| now.dns_address() != address) => {
-                if moved.is_err() {
-                    return;
-                }
-            }
-        }
-    }
-}
-
-async fn serve_dns(address: IpAddr, config: &NetworkConfig, cluster: &ClusterWatch) {
-    let address = SocketAddr::from((address, DNS_PORT));
-    loop {
-        let config = ServerConfig {
-            domain: config.cluster_domain.clone(),
-            resolv_conf: config.resolv_conf.clone(),
-        };
-        match Server::bind(address, config).await {
-            Ok(server) => return server.run(cluster.clone()).await,
-            Err(error) => tracing::error!(
-                %address, %error,
-                "failed to start the cluster DNS server; bind the host's own DNS server to specific addresses, or use --cluster-dns"
-            ),
-        }
-        sleep(BIND_RETRY).await;
     }
 }

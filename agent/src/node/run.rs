@@ -262,6 +262,12 @@ impl Agent {
             }
         };
         let runtime: Arc<dyn ContainerRuntime> = Arc::new(service.client(&names));
+        if !config.network.cluster_dns.is_empty()
+            && let Ok(Some(snapshots)) = runtime.image_filesystem().await
+            && let Some(root) = snapshots.mountpoint.parent()
+        {
+            network.find_earlier_pods(root);
+        }
         let (importer, pause_archive) = service.import_images(&config, &*runtime).await?;
         let node_resources = resources::open(&config, &*runtime, &names.cgroup_parent()).await?;
         let mut machine = Self::machine(&config, node_resources.clone(), runtime.version().await?);
@@ -283,7 +289,11 @@ impl Agent {
             .and_then(|it| it.local_addr().ok())
             .map_or(0, |it| it.port());
         machine.runtime_features = features.node_status();
+        let pulled = data.join("private-images.json");
         let context = Arc::new(NodeContext {
+            private_images: images::private::PrivateImages::open(pulled.clone(), &*runtime)
+                .await
+                .map_err(io(&pulled))?,
             runtime,
             runtime_name: machine.runtime_name().to_owned(),
             archives: tokio::sync::Mutex::new(importer),

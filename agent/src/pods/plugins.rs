@@ -1,5 +1,6 @@
 //! A node's plugins: the kubelet's root directory in which they find the agent, and what CSI drivers and device plugins add to the Node.
 
+pub mod claims;
 mod registry;
 mod root;
 
@@ -18,6 +19,7 @@ use crate::session::dial::Dialer;
 use crate::storage::csi::Csi;
 use crate::storage::volumes::{self, PodDirs};
 use crate::{WallClock, unix_grpc};
+use claims::Claims;
 pub use registry::watch_sockets;
 
 const DEVICE_PLUGINS: &str = "device-plugins";
@@ -28,6 +30,7 @@ const REGISTRY: &str = "plugins_registry";
 pub struct Plugins {
     pub csi: Arc<Csi>,
     pub devices: Arc<Devices>,
+    pub claims: Arc<Claims>,
     root: PathBuf,
     /// The root directory is not the agent's private one.
     is_public: bool,
@@ -62,7 +65,9 @@ impl Plugins {
         let (csi_file, devices_file) = (data_dir.join("csi.json"), data_dir.join("devices.json"));
         let csi = Csi::open(&dir, &csi_file, node_name, changed.clone());
         let devices = Devices::open(&devices_file, changed.clone());
+        let claims_file = data_dir.join("claims.json");
         Ok(Plugins {
+            claims: Arc::new(Claims::open(&claims_file).map_err(|error| (claims_file, error))?),
             csi: Arc::new(csi.map_err(|error| (csi_file, error))?),
             devices: Arc::new(devices.map_err(|error| (devices_file, error))?),
             is_public: dir != data_dir.join("kubelet"),
@@ -89,12 +94,22 @@ impl Plugins {
         clock: WallClock,
         sessions: watch::Receiver<Seen>,
     ) {
+        self.claims.connect(dialer.clone());
         self.csi.connect(dialer, clock);
         let (csi, devices) = (self.csi.clone(), self.devices.clone());
         tasks.spawn(tasks::endless(
             "plugin-registry",
-            watch_sockets(self.root.join(REGISTRY), csi.clone(), devices.clone()),
+            watch_sockets(
+                self.root.join(REGISTRY),
+                csi.clone(),
+                devices.clone(),
+                self.claims.clone(),
+            ),
         ));
+        let claims = self.claims.clone();
+        tasks.spawn(tasks::endless("resource-slices", async move {
+            claims.remove_stale_slices().await
+        }));
         tasks.spawn(tasks::endless("csi-drivers", async move {
             csi.keep_drivers_reported(sessions).await
         }));
@@ -128,6 +143,7 @@ impl Plugins {
     pub fn pods(&self) -> BTreeSet<String> {
         let mut uids = self.csi.pods();
         uids.extend(self.devices.pods());
+        uids.extend(self.claims.pods());
         uids
     }
 
@@ -148,6 +164,12 @@ impl Plugins {
     /// Frees the devices and unmounts the volumes of a pod whose containers have stopped for good.
     pub async fn release(&self, uid: &str, dirs: &PodDirs) -> Result<(), String> {
         self.devices.release(uid);
+        let (unprepared, unmounted) =
+            tokio::join!(self.claims.release(uid), self.unmount(uid, dirs));
+        unprepared.and(unmounted)
+    }
+
+    async fn unmount(&self, uid: &str, dirs: &PodDirs) -> Result<(), String> {
         if !self.csi.has_pod(uid) {
             return Ok(());
         }

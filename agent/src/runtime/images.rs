@@ -6,6 +6,7 @@
 mod archive;
 pub mod credentials;
 mod import;
+pub mod private;
 pub mod providers;
 pub(crate) mod report;
 

@@ -24,7 +24,7 @@ async fn images_come_from_private_registries_and_mirrors() {
         return;
     }
     with_node(async |node| {
-        let _registry = Registry::start(&node.root.join("registry")).await;
+        let registry = Registry::start(&node.root.join("registry")).await;
         let ca = node.root.join("registry/ca.crt");
         push(node, &ca);
         let login = |password: &str| json!({"auth": STANDARD.encode(format!("user:{password}"))});
@@ -106,14 +106,35 @@ async fn images_come_from_private_registries_and_mirrors() {
         fs::write(mirrored.join("hosts.toml"), trusted).unwrap();
         pull(node, "mirrored", UPSTREAM, &["legacy"]);
         assert_eq!(node.output("mirrored").await, "private\n");
+
+        // The image is on the node now, but only for the pods that could pull it.
+        run_image(node, "stranger", REGISTRY, &[], "IfNotPresent");
+        assert!(
+            node.waiting("stranger", "ErrImagePull")
+                .await
+                .contains("401 Unauthorized")
+        );
+        run_image(node, "never", REGISTRY, &[], "Never");
+        assert!(
+            node.waiting("never", "ErrImageNeverPull")
+                .await
+                .contains("credentials that this pod lacks")
+        );
+        drop(registry);
+        run_image(node, "cached", REGISTRY, &["right"], "IfNotPresent");
+        assert_eq!(node.output("cached").await, "private\n");
     })
     .await;
 }
 
 fn pull(node: &Node, name: &str, registry: &str, secrets: &[&str]) {
+    run_image(node, name, registry, secrets, "Always");
+}
+
+fn run_image(node: &Node, name: &str, registry: &str, secrets: &[&str], policy: &str) {
     let mut container = container("c", "cat /www/version");
     container["image"] = json!(format!("{registry}/team/app:1"));
-    container["imagePullPolicy"] = json!("Always");
+    container["imagePullPolicy"] = json!(policy);
     let secrets: Vec<Value> = secrets.iter().map(|name| json!({"name": name})).collect();
     node.run_once(
         name,

@@ -50,3 +50,17 @@ fn full_kube_prometheus_rules_have_their_series() {
 fn full_real_projects_pod_templates_start() {
     passes_with_manifests("ecosystem/pod-templates", "helm");
 }
+
+#[test]
+#[ignore = "system"]
+fn older_pods_keep_their_dns_after_a_move_to_another_server() {
+    passes("ecosystem/cluster-dns", &[reckon()]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_containerd_2_gives_pods_their_claimed_devices() {
+    if program("containerd-2").is_some() && program("python-grpc").is_some() {
+        passes("ecosystem/containerd-2", &[reckon()]);
+    }
+}

@@ -14,7 +14,7 @@ use crate::wire::Transport;
 fn resolver() -> Resolver {
     let address = IpAddr::from([10, 244, 0, 1]);
     let zone = Zone::new("Cluster.local", address).unwrap();
-    Resolver::new(zone, Forwarder::new((address, 53).into()))
+    Resolver::new(zone, Forwarder::new((address, 53).into(), &[], 0))
 }
 
 fn ask(resolver: &Resolver, question: &str) -> Option<Message> {

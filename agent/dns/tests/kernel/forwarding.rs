@@ -181,3 +181,46 @@ async fn upstreams_are_reloaded_when_the_file_changes() {
     write_upstreams(&dns.config, "127.1.7.3");
     dns.wait_for("A www.test", "NoError A 127.1.7.3").await;
 }
+
+#[tokio::test]
+#[ignore = "system"]
+async fn stub_domains_have_their_own_servers_and_replies_are_cached() {
+    let outside = upstream::start("127.1.20.2", Behaviour::Normal).await;
+    upstream::start("127.1.20.3", Behaviour::Normal).await;
+    // Nothing listens at the fourth address.
+    let stub_domains = [
+        "corp.test=127.1.20.4",
+        "corp.test=127.1.20.3",
+        "lab.corp.test=127.1.20.4",
+        "loop.test=127.1.20.1",
+    ]
+    .map(|it| it.parse().unwrap())
+    .into();
+    let dns = Dns::start_with(
+        "127.1.20.1",
+        "127.1.20.2",
+        cluster(),
+        agent_dns::ServerConfig {
+            stub_domains,
+            cache_s: 30,
+            ..Default::default()
+        },
+    )
+    .await;
+    for (question, expected) in [
+        ("A db.CORP.test", "NoError A 127.1.20.3"),
+        ("A db.lab.corp.test", "ServFail"),
+        ("A loop.test", "ServFail"),
+        ("A acorp.test", "NoError A 127.1.20.2"),
+        ("A ACORP.test", "NoError A 127.1.20.2"),
+    ] {
+        let (response, _) = dns.udp(&query(question)).await;
+        assert_eq!(summary(&response), expected);
+        assert!(
+            response.queries[0]
+                .name
+                .eq_case(&query(question).queries[0].name)
+        );
+    }
+    assert_eq!(outside.lock().unwrap().len(), 1);
+}

@@ -33,10 +33,20 @@ pub struct Dns {
 
 impl Dns {
     pub async fn start(ip: &str, upstreams: &str, cluster: Option<Cluster>) -> Self {
+        Self::start_with(ip, upstreams, cluster, ServerConfig::default()).await
+    }
+
+    pub async fn start_with(
+        ip: &str,
+        upstreams: &str,
+        cluster: Option<Cluster>,
+        config: ServerConfig,
+    ) -> Self {
         let dir = tempfile::tempdir().unwrap();
         let config = ServerConfig {
             domain: "cluster.local".into(),
             resolv_conf: Some(dir.path().join("resolv.conf")),
+            ..config
         };
         write_upstreams(&config, upstreams);
         let address = port_53(ip);

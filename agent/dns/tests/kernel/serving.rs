@@ -220,6 +220,7 @@ async fn bind_errors_name_the_cause() {
         let config = ServerConfig {
             domain: domain.into(),
             resolv_conf: Some(file),
+            ..ServerConfig::default()
         };
         let error = Server::bind(address, config).await.err().unwrap();
         assert!(error.to_string().contains(expected), "{error}");

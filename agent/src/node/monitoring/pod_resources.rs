@@ -9,6 +9,7 @@ use agent_protocol::plugins::pod_resources::pod_resources_lister_server::{
 use agent_protocol::plugins::pod_resources::{
     Allocatable, Container, Devices, Empty, FoundPod, Pod, PodName, Pods,
 };
+use agent_protocol::plugins::pod_resources_alpha::pod_resources_lister_server as alpha;
 use tonic::{Request, Response, Status};
 
 use super::Monitor;
@@ -19,6 +20,7 @@ pub(crate) async fn serve(monitor: Arc<Monitor>, socket: PathBuf) {
     let serving = async {
         let incoming = unix_grpc::incoming(unix_grpc::bind(&socket)?);
         let router = tonic::transport::Server::builder()
+            .add_service(alpha::PodResourcesListerServer::from_arc(monitor.clone()))
             .add_service(PodResourcesListerServer::from_arc(monitor));
         router
             .serve_with_incoming(incoming)
@@ -50,6 +52,7 @@ fn active_pods(monitor: &Monitor) -> impl Iterator<Item = Pod> {
             .chain(&spec.containers);
         let containers = lasting.map(|it| Container {
             name: it.name.clone(),
+            claims: monitor.context.plugins.claims.listed(&meta.uid, &it.name),
             devices: devices(
                 monitor
                     .context
@@ -91,5 +94,12 @@ impl PodResourcesLister for Monitor {
         Ok(Response::new(Allocatable {
             devices: devices(self.context.plugins.devices.allocatable()),
         }))
+    }
+}
+
+#[tonic::async_trait]
+impl alpha::PodResourcesLister for Monitor {
+    async fn list(&self, request: Request<Empty>) -> Result<Response<Pods>, Status> {
+        PodResourcesLister::list(self, request).await
     }
 }

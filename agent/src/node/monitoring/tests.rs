@@ -208,6 +208,11 @@ async fn the_pod_resources_api_lists_and_finds_pods() {
     let mut client = PodResourcesListerClient::new(crate::unix_grpc::channel(&socket));
     let pods = client.list(api::Empty {}).await.unwrap().into_inner().pods;
     assert_eq!((&*pods[0].name, &*pods[0].containers[1].name), ("web", "b"));
+    let mut alpha = agent_protocol::plugins::pod_resources_alpha::pod_resources_lister_client::PodResourcesListerClient::new(crate::unix_grpc::channel(&socket));
+    assert_eq!(
+        alpha.list(api::Empty {}).await.unwrap().into_inner().pods,
+        pods
+    );
     for (name, expected) in [
         ("web", Ok(Some(pods[0].clone()))),
         ("other", Err(tonic::Code::NotFound)),

@@ -58,7 +58,7 @@ async fn follow(context: Arc<NodeContext>, uid: String) {
                     tracing::warn!(
                         uid,
                         error,
-                        "failed to unmount a pod's CSI volumes; retrying"
+                        "failed to release a pod's CSI volumes or ResourceClaims; retrying"
                     )
                 };
                 released.inspect_err(warn).is_ok()

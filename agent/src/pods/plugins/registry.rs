@@ -13,6 +13,7 @@ use agent_protocol::plugins::registration::{InfoRequest, RegistrationStatus};
 use tokio::time::sleep;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::claims::Claims;
 use crate::resources::devices::Devices;
 use crate::storage::csi::Csi;
 use crate::unix_grpc::{channel, describe, within};
@@ -28,14 +29,24 @@ const RETRY_LONGEST: Duration = Duration::from_secs(120);
 type Socket = (PathBuf, u64, i64, i64);
 
 /// Never returns.
-pub async fn watch_sockets(dir: PathBuf, csi: Arc<Csi>, devices: Arc<Devices>) {
+pub async fn watch_sockets(
+    dir: PathBuf,
+    csi: Arc<Csi>,
+    devices: Arc<Devices>,
+    claims: Arc<Claims>,
+) {
     let mut tasks = BTreeMap::new();
     loop {
         let mut found = BTreeSet::new();
         scan(&dir, 0, &mut found);
         tasks.retain(|socket, _| found.contains(socket));
         for socket in found {
-            let kept = keep_registered(socket.0.clone(), csi.clone(), devices.clone());
+            let kept = keep_registered(
+                socket.0.clone(),
+                csi.clone(),
+                devices.clone(),
+                claims.clone(),
+            );
             let start =
                 || AbortOnDropHandle::new(tokio::spawn(tasks::finite("plugin-registration", kept)));
             tasks.entry(socket).or_insert_with(start);
@@ -58,10 +69,15 @@ fn scan(dir: &Path, depth: usize, found: &mut BTreeSet<Socket>) {
     }
 }
 
-async fn keep_registered(socket: PathBuf, csi: Arc<Csi>, devices: Arc<Devices>) {
+async fn keep_registered(
+    socket: PathBuf,
+    csi: Arc<Csi>,
+    devices: Arc<Devices>,
+    claims: Arc<Claims>,
+) {
     let mut delay = RETRY_FIRST;
     loop {
-        match register(&socket, &csi, &devices).await {
+        match register(&socket, &csi, &devices, &claims).await {
             Ok(()) => delay = RETRY_FIRST,
             Err(error) => {
                 tracing::warn!(socket = %socket.display(), error, "failed to register a plugin; retrying")
@@ -73,7 +89,12 @@ async fn keep_registered(socket: PathBuf, csi: Arc<Csi>, devices: Arc<Devices>) 
 }
 
 /// Returns without an error only when a device plugin has disconnected.
-async fn register(socket: &Path, csi: &Csi, devices: &Arc<Devices>) -> Result<(), String> {
+async fn register(
+    socket: &Path,
+    csi: &Csi,
+    devices: &Arc<Devices>,
+    claims: &Claims,
+) -> Result<(), String> {
     let mut client = RegistrationClient::new(channel(socket));
     let info = client.get_info(within(InfoRequest {}, CALL_TIMEOUT)).await;
     let info = info.map_err(|status| describe(&status))?.into_inner();
@@ -82,7 +103,7 @@ async fn register(socket: &Path, csi: &Csi, devices: &Arc<Devices>) -> Result<()
         endpoint => Path::new(endpoint),
     };
     let (name, versions) = (&info.name, &info.supported_versions);
-    let (mut driver, mut connection) = (None, None);
+    let (mut driver, mut connection, mut dra_driver) = (None, None, None);
     let outcome = match info.r#type.as_str() {
         "CSIPlugin" => {
             let registered = csi.register(name, endpoint, versions).await;
@@ -92,6 +113,9 @@ async fn register(socket: &Path, csi: &Csi, devices: &Arc<Devices>) -> Result<()
             let connected = devices.connect(name, endpoint, versions).await;
             connected.map(|connected| connection = Some(connected))
         }
+        "DRAPlugin" => claims
+            .register(name, endpoint, versions)
+            .map(|it| dra_driver = Some(it)),
         other => Err(format!("plugins of the type {other:?} are not supported")),
     };
     let status = RegistrationStatus {
@@ -106,6 +130,6 @@ async fn register(socket: &Path, csi: &Csi, devices: &Arc<Devices>) -> Result<()
         Some(connection) => connection.watch().await,
         None => pending().await,
     }
-    drop(driver);
+    drop((driver, dra_driver));
     Ok(())
 }

@@ -16,6 +16,7 @@ use crate::resources::admission::Admission;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::configs::NodeFacts;
 use crate::runtime::images::Importer;
+use crate::runtime::images::private::PrivateImages;
 use crate::runtime::images::providers::Providers;
 use crate::runtime::observed::Observed;
 use crate::session::objects::Objects;
@@ -34,6 +35,7 @@ pub struct NodeContext {
     /// Set if the runtime's sandboxes use the agent's pause image.
     pub pause_archive: Option<PathBuf>,
     pub credential_providers: Arc<Providers>,
+    pub private_images: PrivateImages,
     pub instruments: Instruments,
     pub admission: Admission,
     pub outbox: Outbox,
@@ -129,6 +131,7 @@ impl NodeContext {
             )),
             pause_archive: None,
             credential_providers: Arc::default(),
+            private_images: PrivateImages::default(),
             instruments: Instruments::default(),
             admission: Admission::default(),
             outbox: Outbox::default(),

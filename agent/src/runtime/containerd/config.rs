@@ -56,6 +56,10 @@ pub(super) fn render(settings: &Settings<'_>) -> String {
     // The agent sends huge page limits only if the kernel has the controller.
     config.set(&runtime, "disable_hugetlb_controller", false);
     config.set(&runtime, "enable_selinux", settings.se_linux);
+    // Earlier versions lack CDI, and later ones have it on.
+    if version == (1, 7) {
+        config.set(&runtime, "enable_cdi", true);
+    }
 
     let (containerd, cni) = (format!("{runtime}.containerd"), format!("{runtime}.cni"));
     let runc = format!("{containerd}.runtimes.runc");
@@ -187,7 +191,7 @@ mod tests {
             assert_eq!(config["version"], 2);
             assert_eq!(config["root"], "/d \"x\"/root");
             assert_eq!(config["grpc"]["address"], "/d/c.sock");
-            let expected = json!({"io.containerd.service.v1.diff-service": {"sync_fs": true}, "io.containerd.grpc.v1.cri": {
+            let mut expected = json!({"io.containerd.service.v1.diff-service": {"sync_fs": true}, "io.containerd.grpc.v1.cri": {
                 "image_pull_with_sync_fs": true,
                 "sandbox_image": "localhost/pause:1", "restrict_oom_score_adj": false, "enable_selinux": true, "disable_hugetlb_controller": false,
                 "stream_server_address": "127.0.0.1", "stream_server_port": "0",
@@ -195,6 +199,9 @@ mod tests {
                 "cni": {"bin_dir": "/usr/lib/cni", "conf_dir": "/d/cni", "max_conf_num": 1},
                 "registry": {"config_path": "/d/registries"},
             }});
+            if minor == 7 {
+                expected["io.containerd.grpc.v1.cri"]["enable_cdi"] = json!(true);
+            }
             assert_eq!(config["plugins"], expected);
         }
     }

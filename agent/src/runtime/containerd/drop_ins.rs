@@ -16,6 +16,8 @@ const FIXED: [&[&str]; 5] = [
     &["grpc", "address"],
 ];
 
+const NRI: &str = "io.containerd.nri.v1.nri";
+
 /// In the order of their names.
 pub(super) fn files(dir: &Path) -> Vec<PathBuf> {
     let paths = fs::read_dir(dir)
@@ -58,6 +60,11 @@ pub(super) fn apply(generated: &str, dir: &Path) -> Result<Table, ContainerdErro
         }
         merge(&mut config, more);
     }
+    if get(&config, &["plugins", NRI, "disable"]) == Some(&Value::Boolean(false))
+        && let Some(Value::Array(disabled)) = config.get_mut("disabled_plugins")
+    {
+        disabled.retain(|it| it.as_str() != Some(NRI));
+    }
     Ok(config)
 }
 
@@ -99,6 +106,22 @@ fn merge(into: &mut Table, more: Table) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_setting_of_nri_loads_its_plugin() {
+        for (disable, left) in [(false, vec!["opt"]), (true, vec!["opt", NRI])] {
+            let dir = tempfile::tempdir().unwrap();
+            fs::write(
+                dir.path().join("nri.toml"),
+                format!("plugins.'{NRI}'.disable = {disable}"),
+            )
+            .unwrap();
+            assert_eq!(
+                apply(&format!("disabled_plugins = ['opt', '{NRI}']"), dir.path()).unwrap()["disabled_plugins"],
+                left.into()
+            );
+        }
+    }
 
     #[test]
     fn tables_are_merged_and_the_agents_keys_are_kept() {

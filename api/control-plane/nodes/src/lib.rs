@@ -12,6 +12,7 @@ mod outbound;
 mod own_node;
 mod pods;
 mod report;
+mod resource_claims;
 mod route;
 mod service;
 mod session;

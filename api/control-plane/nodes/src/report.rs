@@ -11,6 +11,7 @@ mod mirror;
 mod node;
 mod pod;
 mod queue;
+mod slices;
 mod validate;
 mod volume;
 

@@ -53,6 +53,19 @@ impl Hub {
             Some(Kind::Volume(asked)) => {
                 response.volume = Some(self.describe_volume(&view, node, &asked)?);
             }
+            Some(Kind::ResourceClaims(asked)) => {
+                let found = crate::resource_claims::of_pod(
+                    &|resource, name| get(&view, resource, &asked.namespace, name),
+                    node,
+                    &asked,
+                );
+                response.resource_claims = found.map_err(Status::failed_precondition)?;
+            }
+            Some(Kind::SliceRemoval(asked)) => self
+                .writer(node)?
+                .remove_slices(&asked)
+                .await
+                .map_err(status)?,
             Some(Kind::Drivers(drivers)) => {
                 let results = self.writer(node)?.write_csi_drivers(&drivers).await;
                 response.drivers = results.map_err(status)?;

@@ -26,6 +26,29 @@ impl ActionRunner {
             present = self.context.runtime.image(reference).await.map_err(look)?;
         }
         let known_id = present.as_ref().map(|image| image.id.clone());
+        let (runtime, private, uid) = (
+            &*self.context.runtime,
+            &self.context.private_images,
+            &self.pod.metadata.uid,
+        );
+        let credentials = || {
+            self.keyring()
+                .map(|it| it.lookup(reference))
+                .map_err(|missing| ("ContainerCreating", "ContainerCreating", missing.into()))
+        };
+        // A pod waits for its pull secrets only if the image is private.
+        if let Some(id) = &known_id
+            && !private
+                .allows(runtime, reference, id, &[])
+                .await
+                .map_err(look)?
+            && !private
+                .allows(runtime, reference, id, &credentials()?)
+                .await
+                .map_err(look)?
+        {
+            present = None;
+        }
         match (present, spec.pull_policy()) {
             (Some(image), "IfNotPresent" | "Never") => {
                 let message = format!("Container image \"{reference}\" already present on machine");
@@ -33,16 +56,18 @@ impl ActionRunner {
                 return Ok(image);
             }
             (None, "Never") => {
-                let message = format!(
-                    "Container image \"{reference}\" is not present with pull policy of Never"
-                );
+                let state = if known_id.is_some() {
+                    "was pulled with credentials that this pod lacks, and cannot be used"
+                } else {
+                    "is not present"
+                };
+                let message =
+                    format!("Container image \"{reference}\" {state} with pull policy of Never");
                 return Err(("ErrImageNeverPull", "ErrImageNeverPull", message.into()));
             }
             _ => {}
         }
-        let keyring = self
-            .keyring()
-            .map_err(|missing| ("ContainerCreating", "ContainerCreating", missing.into()))?;
+        let credentials = credentials()?;
         self.event(
             "Normal",
             "Pulling",
@@ -50,10 +75,17 @@ impl ActionRunner {
             &spec.name,
         );
         let failed = |message: String| ("ErrImagePull", "ImagePullBackOff", message.into());
+        if !credentials.is_empty() {
+            private.begin(runtime, uid, reference).await.map_err(look)?;
+        }
         let pulled = tokio::select! {
-            pulled = self.pull(reference, keyring.lookup(reference)) => pulled,
-            () = self.interrupt.cancelled() => return Err(failed("the pod is being deleted".to_owned())),
+            pulled = self.pull(reference, &credentials) => pulled,
+            () = self.interrupt.cancelled() => Err("the pod is being deleted".to_owned()),
         };
+        private
+            .finish(runtime, uid, reference, &pulled)
+            .await
+            .map_err(look)?;
         if let Err(error) = pulled {
             self.event(
                 "Warning",
@@ -101,21 +133,31 @@ impl ActionRunner {
     }
 
     /// Tries each credential in turn, the pod's before those of the node's providers. The pull is anonymous only if there is none.
-    async fn pull(&self, reference: &str, credentials: Vec<AuthConfig>) -> Result<(), String> {
+    /// Returns the credential that was accepted, if it is the pod's.
+    async fn pull(
+        &self,
+        reference: &str,
+        credentials: &[AuthConfig],
+    ) -> Result<Option<AuthConfig>, String> {
         let (provided, mut errors) = self.context.credential_providers.lookup(reference).await;
-        let mut attempts: Vec<_> = credentials.into_iter().chain(provided).map(Some).collect();
+        let mut attempts: Vec<_> = credentials
+            .iter()
+            .cloned()
+            .chain(provided)
+            .map(Some)
+            .collect();
         if attempts.is_empty() {
             attempts.push(None);
         }
 
-        for auth in attempts {
+        for (number, auth) in attempts.into_iter().enumerate() {
             match self
                 .context
                 .runtime
                 .pull(reference, auth, self.sandbox_config(0))
                 .await
             {
-                Ok(()) => return Ok(()),
+                Ok(()) => return Ok(credentials.get(number).cloned()),
                 Err(error) => errors.push(error.to_string()),
             }
         }

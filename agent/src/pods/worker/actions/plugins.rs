@@ -28,6 +28,9 @@ impl ActionRunner {
                 });
                 (reason, message.into())
             }
+            Ok(()) if let Err(why) = self.set_up_claims().await => {
+                ("FailedPrepareDynamicResources", why.into())
+            }
             Ok(()) => {
                 let event = |kind: &str, reason: &str, message: String| {
                     self.event(kind, reason, message, "");
@@ -50,7 +53,26 @@ impl ActionRunner {
         Some(Outcome::BackingOff)
     }
 
-    /// The pod stays until its drivers have unmounted its volumes, unless the node is stopping, and the drivers with it.
+    async fn set_up_claims(&self) -> Result<(), String> {
+        if self.had_sandbox || self.pod.spec.resource_claims.is_empty() {
+            return Ok(());
+        }
+        let runtime = self
+            .context
+            .runtime
+            .version()
+            .await
+            .map_err(|error| error.to_string())?;
+        // It would start the container without its devices.
+        if (0..7).any(|minor| runtime.starts_with(&format!("containerd://1.{minor}."))) {
+            return Err(format!(
+                "{runtime} does not support CDI devices; install containerd 1.7 or later"
+            ));
+        }
+        self.context.plugins.claims.set_up(&self.pod).await
+    }
+
+    /// The pod stays until its drivers have released its volumes and claims, unless the node is stopping, and the drivers with it.
     pub(super) async fn release_plugins(&self) -> Outcome {
         let plugins = &self.context.plugins;
         match plugins.release(&self.pod.metadata.uid, &self.dirs).await {
@@ -58,7 +80,7 @@ impl ActionRunner {
                 tracing::debug!(
                     pod = self.pod.path(),
                     error,
-                    "failed to unmount the pod's CSI volumes"
+                    "failed to release the pod's CSI volumes or ResourceClaims"
                 );
                 Outcome::Failed
             }

@@ -4,6 +4,7 @@
 use super::stop::POST_START_ERROR;
 use super::{ActionRunner, Outcome};
 use crate::storage::setup_error::SetupError;
+use k8s_cri::v1 as cri;
 use types::pod::Container;
 
 /// (reason, reason once its back-off is waited for, cause)
@@ -76,6 +77,16 @@ impl ActionRunner {
         let (devices, uid) = (&self.context.plugins.devices, &self.pod.metadata.uid);
         let configured = devices.configure(uid, &spec.name, &mut config).await;
         configured.map_err(|message| (refused, refused, message.into()))?;
+        let claimed = self
+            .context
+            .plugins
+            .claims
+            .of_container(uid, &spec.name)
+            .await;
+        let claimed = claimed.map_err(|message| (refused, refused, message.into()))?;
+        config
+            .cdi_devices
+            .extend(claimed.into_iter().map(|name| cri::CdiDevice { name }));
         let runtime = &self.context.runtime;
         let id = runtime
             .create_container(sandbox_id, config, self.sandbox_config(0))

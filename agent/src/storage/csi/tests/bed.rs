@@ -93,6 +93,9 @@ impl Dialer for Server {
                 });
                 cluster.drivers = report.drivers;
             }
+            Kind::ResourceClaims(_) | Kind::SliceRemoval(_) => {
+                unreachable!("CSI asks for no ResourceClaim")
+            }
             Kind::Expansion(expansion) => cluster.steps.push(expansion.step()),
         }
         Ok(Some(response))
@@ -163,6 +166,7 @@ impl Bed {
         let watch = watch_sockets(
             self.root().join("plugins_registry"),
             self.csi.clone(),
+            Arc::default(),
             Arc::default(),
         );
         self.watcher = Some(AbortOnDropHandle::new(tokio::spawn(watch)));

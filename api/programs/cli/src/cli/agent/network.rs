@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::path::PathBuf;
 
-use agent::network::config::{NetworkConfig, PodNetworkMode};
+use agent::network::config::{NetworkConfig, PodNetworkMode, StubDomain};
 
 use super::defaults::{CNI_CONFIG_DIR, Defaults};
 
@@ -58,6 +58,12 @@ pub struct Flags {
     /// file points to its stub resolver]
     #[arg(long, value_name = "FILE")]
     resolv_conf: Option<PathBuf>,
+    /// Forward the names of this domain to this DNS server; may be repeated, also for one domain
+    #[arg(long, value_name = "DOMAIN=ADDRESS[:PORT]", value_delimiter = ',')]
+    dns_stub_domain: Vec<StubDomain>,
+    /// The longest that the built-in DNS server caches an upstream reply, or 0 for no cache
+    #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = client::input::duration::seconds)]
+    dns_cache_ttl: u64,
 }
 
 /// The value of `--node-ip`.
@@ -120,6 +126,8 @@ impl Flags {
             cluster_dns: self.cluster_dns,
             cluster_domain: self.cluster_domain,
             resolv_conf: self.resolv_conf,
+            stub_domains: self.dns_stub_domain,
+            dns_cache_s: self.dns_cache_ttl.try_into().unwrap_or(u32::MAX),
         }
     }
 }
