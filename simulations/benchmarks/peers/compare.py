@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule] [--runs N] [--json OUT] [--chart SVG].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule|devices] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
@@ -43,6 +43,9 @@ LOADS = {
         ("1,000 replicas bound, s", "rollout -ns rolled -replicas 1000", "seconds_all_bound", False),
         ("rollout to 1,000 node watches, s", "nodewatch -nodes 1000 -replicas 1000", "seconds", False),
         ("pod list by node, 7,000 pods, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
+    ],
+    "devices": [
+        ("pods with a claim bound/s, 500 nodes of 8 devices", "schedule -nodes 500 -devices 8 -pods 2000 -c 64", "bound_per_sec", True),
     ],
 }
 
