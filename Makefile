@@ -113,7 +113,7 @@ check-tiers:
 	@$(WITH_ROCKSDB) .ci/tiers
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob
+	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob containerd-2 python-grpc
 	@$(WITH_ROCKSDB) cargo check --locked --package reckon
 	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
@@ -167,6 +167,7 @@ docs: target
 
 reference:
 	@UPDATE_GOLDEN=1 make quick P=reckon ARGS='--bins reference::'
+	@UPDATE_GOLDEN=1 make quick P=reckon ARGS='--test structure feature_gates::'
 
 check-platforms: packages-build
 	@.ci/check-platforms $(ARGS)

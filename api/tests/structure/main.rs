@@ -5,6 +5,7 @@
     reason = "clippy does not count the functions of an integration test as test code"
 )]
 
+mod feature_gates;
 mod folders;
 mod module_tree;
 mod packages;
