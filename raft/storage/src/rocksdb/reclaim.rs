@@ -206,7 +206,7 @@ impl Reclaimer {
 
     fn compact(&self, family: &ColumnFamily, piece: &Piece, bottom: BottommostLevelCompaction) {
         let mut options = CompactOptions::default();
-        options.set_exclusive_manual_compaction(false);
+        options.set_exclusive_manual_compaction(self.budget().is_exclusive());
         options.set_bottommost_level_compaction(bottom);
         self.db
             .compact_range_cf_opt(family, Some(&piece.first), Some(&piece.last), &options);

@@ -20,6 +20,8 @@ const OVERWRITE_DIVISOR: u64 = 32;
 const NEW_BLOB_DIVISOR: u64 = 8;
 /// The free space that Raft needs for a snapshot. Without a new one, the last snapshot keeps all replaced files.
 const SNAPSHOT_WRITE_BUFFERS: u64 = 2;
+/// With room for fewer compactions than this, a piece runs alone.
+const CONCURRENT_ROOM_COMPACTIONS: u64 = 4;
 
 /// The disk space that reclaiming may use.
 #[derive(Debug, Clone, Copy)]
@@ -77,6 +79,12 @@ impl Budget {
     /// The most live blobs to rewrite in one cycle. Their old files go only at its end, so the tables need the rest of the room.
     pub fn blob_bytes(self) -> u64 {
         self.room() / 2
+    }
+
+    /// Whether automatic compactions must wait for a piece. A running compaction keeps every file that was live at its start, so beside a slow
+    /// one, a piece frees nothing of what it replaces.
+    pub fn is_exclusive(self) -> bool {
+        self.room() < CONCURRENT_ROOM_COMPACTIONS * self.sizes.compaction
     }
 
     pub fn fits(self, piece: &Piece) -> bool {
