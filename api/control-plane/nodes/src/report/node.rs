@@ -10,11 +10,14 @@ use eventstore::{Expectation, Expected, Intent, Key, View};
 use history::restore::new_cluster::fork;
 use serde_json::{Map, Value, json};
 use types::events::{InvolvedObject, Severity};
+use types::json::ensure_map;
 use types::write::Operation;
 
 const NODES: &str = "nodes";
 /// Refused labels of one Hello that are reported.
 const REFUSALS_MAX: usize = 10;
+/// The seconds for which a node may use a cached Secret or ConfigMap. An agent is sent each change.
+const CACHE_TTL_ANNOTATION: &str = "node.alpha.kubernetes.io/ttl";
 
 /// Checks that the certificate of simulated nodes does not take over a real node. The session must open under the returned
 /// expectation, because the view may be stale.
@@ -44,6 +47,15 @@ pub(crate) fn check_simulated(view: &View, name: &str) -> Result<Expectation, St
         None => Expected::Absent,
     };
     Ok(Expectation { key, is })
+}
+
+/// In Kubernetes every Node has annotations, and node add-ons rely on that: Flannel panics if the map is missing.
+fn ensure_annotated(node: &mut Value, hello: &Hello) {
+    if !hello.simulated {
+        ensure_map(&mut node["metadata"]["annotations"])
+            .entry(CACHE_TTL_ANNOTATION)
+            .or_insert_with(|| json!("0"));
+    }
 }
 
 impl Writer {
@@ -87,7 +99,7 @@ impl Writer {
                     "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
                     "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
                 });
-                cloud.prepare_new(&mut node);
+                cloud.prepare_new(&mut node);ensure_annotated(&mut node, hello);
                 return Some((Intent::Create, vec![Operation::Create(node)]));
             };
             let mut node = object.to_value();
@@ -106,7 +118,7 @@ impl Writer {
             if let Some(status) = &status {
                 node["status"] = cloud.merge_first_status(&node["status"], status);
             }
-            cloud.annotate(&mut node);
+            cloud.annotate(&mut node);ensure_annotated(&mut node, hello);
             let mut operations = Vec::new();
             let (stored, wanted) = (node["spec"].get("providerID"), spec.get("providerID"));
             match (stored, wanted) {

@@ -304,6 +304,22 @@ async fn a_status_is_validated() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_node_has_annotations_after_each_hello() {
+    let (server, path) = (server().await, "/api/v1/nodes/a");
+    for _ in 0..2 {
+        let _agent = Agent::open(&server, "a", false, json!({})).await.unwrap();
+        let (_, mut node) = server.get(path).await;
+        assert_eq!(
+            node["metadata"]["annotations"],
+            json!({"node.alpha.kubernetes.io/ttl": "0"})
+        );
+        // As release 0.3 registered it.
+        node["metadata"] = json!({"name": "a"});
+        assert_eq!(server.json("PUT", path, node).await.0, 200);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn a_refused_label_is_left_out_and_reported() {
     let server = server().await;
     let mut labels = json!({"disk": "ssd", "node-restriction.kubernetes.io/pci": "true"});
