@@ -62,12 +62,20 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
             && live["metadata"]["annotations"][REPLACES_VOLUME] == *volume.name
             && live["spec"]["dataSource"]["name"] == name
     });
+    // The snapshot came back together with the claim, which a run does not write twice.
+    let has_returned_lost = matches!(
+        inputs.restored.get(key),
+        Some(Action::Create | Action::Update)
+    ) && inputs
+        .view
+        .get(key)
+        .is_some_and(|it| volumes::volume_of(&it.to_value()).as_ref() == Some(&volume));
     let wanted = match refilled {
         Some(live) => {
             target.notes.warnings.push(Note::new(key, format!("its source is {source}, so it lacks what was written to {} after that; check that its driver has filled it", volume.name)));
             live.clone()
         }
-        None if inputs.request.from_snapshots => {
+        None if inputs.request.from_snapshots && !has_returned_lost => {
             let mut other = claim.clone();
             other.stamps.uid = Uuid::max();
             Arc::new(with_body(&other, &with_source(was, &snapshot))?)
