@@ -3,16 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::network::NodeNetwork;
-use crate::network::cni::portmap::{Mapping, Rules};
+use crate::network::cni::portmap::{Mapping, Portmap, Rules};
 use crate::pods::worker::NodeContext;
 use crate::runtime::configs::port_mappings;
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Returns at once unless the pod network is the built-in one.
-pub(super) async fn run(context: Arc<NodeContext>, network: Arc<NodeNetwork>) {
-    let Some(portmap) = network.portmap() else {
+/// Returns at once unless the pod network is the built-in one, which has a `portmap`, and the runtime is containerd. CRI-O maps host
+/// ports itself, and would leave the rules of the plugin behind when their pod ends.
+pub(super) async fn run(context: Arc<NodeContext>, portmap: Option<Portmap>) {
+    let Some(portmap) = portmap.filter(|_| context.runtime_name == "containerd") else {
         return;
     };
     loop {
@@ -56,6 +56,28 @@ pub(super) async fn run(context: Arc<NodeContext>, network: Arc<NodeNetwork>) {
             if let Err(error) = outcome {
                 tracing::warn!(pod = view.pod.path(), %error, "failed to write the rules of a host port");
             }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::fake::FakeRuntime;
+
+    #[tokio::test(start_paused = true)]
+    async fn host_ports_are_repaired_only_for_containerd() {
+        let dir = tempfile::tempdir().unwrap();
+        for (runtime, keeps_checking) in [("containerd", true), ("cri-o", false)] {
+            let mut context = NodeContext::for_tests(Arc::new(FakeRuntime::default()), dir.path());
+            context.runtime_name = runtime.into();
+            let portmap = Portmap {
+                bin_dir: dir.path().into(),
+                network: "test".into(),
+            };
+            let task = run(Arc::new(context), Some(portmap));
+            let ended = tokio::time::timeout(2 * CHECK_INTERVAL, task).await;
+            assert_eq!(ended.is_err(), keeps_checking, "{runtime}");
         }
     }
 }

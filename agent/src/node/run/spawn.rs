@@ -48,7 +48,7 @@ impl Agent {
     pub(super) fn spawn_upkeep(&self, tasks: &mut JoinSet<()>) -> Result<(), AgentError> {
         tasks.spawn(tasks::finite(
             "host-ports",
-            host_ports::run(self.context.clone(), self.network.clone()),
+            host_ports::run(self.context.clone(), self.network.portmap()),
         ));
         tasks.spawn(tasks::finite(
             "policy-events",
