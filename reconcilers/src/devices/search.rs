@@ -135,13 +135,7 @@ pub fn on_node<'a>(
     requests: &'a [Vec<Choice>],
     node: &CachedObject,
 ) -> Result<Vec<Pick<'a>>, Reason> {
-    let mut search = Search {
-        devices: &inventory.devices,
-        reachable: inventory.reachable(node),
-        picks: Vec::new(),
-        steps: 0,
-        obstacle: None,
-    };
+    let mut search = Search::new(inventory, node);
     match search.satisfy(requests)? {
         true => Ok(search.picks),
         false => Err(search
@@ -151,6 +145,24 @@ pub fn on_node<'a>(
     }
 }
 
+/// Whether a selector fails for any device of the cluster.
+pub fn has_selector_errors(requests: &[Vec<Choice>]) -> bool {
+    requests
+        .iter()
+        .flatten()
+        .any(|it| it.matches.iter().any(Result::is_err))
+}
+
+/// Whether the search on this node ends at a device for which a selector fails.
+pub fn meets_selector_error(
+    inventory: &Inventory,
+    requests: &[Vec<Choice>],
+    node: &CachedObject,
+) -> bool {
+    let mut search = Search::new(inventory, node);
+    search.satisfy(requests).is_err() && search.met_selector_error
+}
+
 struct Search<'a> {
     devices: &'a [Device],
     reachable: Vec<usize>,
@@ -158,28 +170,49 @@ struct Search<'a> {
     steps: usize,
     /// Of a device that would have matched.
     obstacle: Option<&'static str>,
+    met_selector_error: bool,
 }
 
 impl<'a> Search<'a> {
+    fn new(inventory: &'a Inventory, node: &CachedObject) -> Self {
+        Self {
+            devices: &inventory.devices,
+            reachable: inventory.reachable(node),
+            picks: Vec::new(),
+            steps: 0,
+            obstacle: None,
+            met_selector_error: false,
+        }
+    }
+
+    /// As in Kubernetes, a selector's error counts only for a free device, and only if the devices before it do not suffice.
     fn satisfy(&mut self, requests: &'a [Vec<Choice>]) -> Result<bool, Reason> {
         let Some((choices, rest)) = requests.split_first() else {
             return Ok(true);
         };
         for choice in choices {
-            let (mut free, mut matching) = (Vec::new(), 0);
+            let wants_all = choice.asked.allocation_mode == "All";
+            let (mut free, mut matching, mut error) = (Vec::new(), 0, None);
             for number in &self.reachable {
                 let device = &self.devices[*number];
-                if *choice.matches[*number]
-                    .as_ref()
-                    .map_err(|why| format!("request {}: CEL runtime error: {why}", choice.name))?
-                {
-                    matching += 1;
-                    self.obstacle = self.obstacle.or(device.obstacle);
-                    free.extend(choice.may_have(device).then_some(*number));
+                match &choice.matches[*number] {
+                    Ok(true) => {
+                        matching += 1;
+                        self.obstacle = self.obstacle.or(device.obstacle);
+                        free.extend(choice.may_have(device).then_some(*number));
+                    }
+                    Err(why) if wants_all || !device.is_taken || choice.asked.admin_access => {
+                        error = Some(why);
+                        break;
+                    }
+                    Ok(false) | Err(_) => {}
                 }
             }
+            if wants_all && error.is_some() {
+                free.clear();
+            }
             self.steps += self.reachable.len() / MAX_RESULTS;
-            let count = if choice.asked.allocation_mode == "All" {
+            let count = if wants_all {
                 matching
             } else {
                 choice.asked.count
@@ -198,6 +231,10 @@ impl<'a> Search<'a> {
                 self.obstacle = Some("a claim can have 32 devices, and a pod 256 new ones");
             } else if self.pick(choice, &free, count, rest)? {
                 return Ok(true);
+            }
+            if let Some(why) = error {
+                self.met_selector_error = true;
+                return Err(format!("request {}: CEL runtime error: {why}", choice.name).into());
             }
         }
         Ok(false)

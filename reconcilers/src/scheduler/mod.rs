@@ -204,18 +204,20 @@ fn decide_member(request: &Request<'_>, outcome: GangOutcome) -> Decision {
     }
 }
 
-/// A new pod's claims are made in this round, and a failure written now would conflict with that.
+/// The pod's status is about to name its claims, and a failure written now would conflict with that. If the template does not exist,
+/// another controller may still do so.
 fn awaited_claim(world: &World, pod: &CachedObject) -> Option<String> {
     let unmade = crate::devices::entries(pod)
         .iter()
         .filter(|it| it.resource_claim_name.is_none());
-    let templates = Option::<Vec<_>>::from_iter(
-        unmade.map(|it| world.get(&crate::devices::template_key(pod, it)?)),
-    )?;
-    Some(format!(
-        "its ResourceClaim has not been made from the template {} yet",
-        templates.first()?.object.key.name
-    ))
+    let templates = Vec::from_iter(unmade.filter_map(|it| crate::devices::template_key(pod, it)));
+    Some(match templates.iter().find(|it| world.get(it).is_none()) {
+        Some(missing) => format!("the ResourceClaimTemplate {} does not exist", missing.name),
+        None => format!(
+            "its ResourceClaim has not been made from the template {} yet",
+            templates.first()?.name
+        ),
+    })
 }
 
 /// Whether the pod needs a node from this scheduler.

@@ -39,6 +39,12 @@ pub trait Plugin {
         Ok(())
     }
 
+    /// The nodes for which `filter` reports a mistake in the pod's request. If one of them passes the earlier filters, the pod gets no
+    /// node at all, so that the mistake is noticed. Not called if `pre_filter` returned `Skip`.
+    fn nodes_with_errors<'a>(&self, _nodes: &'a [NodeInfo]) -> Vec<&'a NodeInfo> {
+        Vec::new()
+    }
+
     /// Whether what the pod waited for on its nominated node has failed. That node is then chosen only if no other fits.
     /// Not called if `pre_filter` returned `Skip`.
     fn nomination_failed(&self) -> bool {

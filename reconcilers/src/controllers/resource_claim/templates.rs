@@ -11,9 +11,9 @@ use crate::controllers::generated_name;
 use crate::devices::{self, CLAIMS, TEMPLATES, USERS};
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{
-    absent, active_namespace, controller_reference, create, unchanged, update_status,
+    Write, absent, active_namespace, controller_reference, create, unchanged, update_status,
 };
-use crate::runtime::events::record_event;
+use crate::runtime::events::{record_event, record_event_once};
 use crate::runtime::{
     Decision, Draft, Reconciler, Refusal, RoundState, Triggers, Waiting, truncated,
 };
@@ -47,7 +47,7 @@ impl Reconciler for ClaimTemplates {
         vec![USERS]
     }
 
-    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, _: Time) -> Decision {
+    fn decide(&self, world: &World, key: &Key, _: &mut RoundState, now: Time) -> Decision {
         let Some(pod) = world.get(key).filter(|it| {
             missing(world, it).next().is_some() && world.namespace_is_active(&key.namespace)
         }) else {
@@ -73,9 +73,11 @@ impl Reconciler for ClaimTemplates {
             let claim = match (made, world.get(&template)) {
                 (Some(made), _) => made.object.key.clone(),
                 (None, None) => {
-                    return Decision::wait(Waiting::ResourceClaim {
-                        why: format!("the ResourceClaimTemplate {} does not exist", template.name),
-                    });
+                    let why = format!("the ResourceClaimTemplate {} does not exist", template.name);
+                    let event = record_event_once(world, pod, &failure(why.clone()), now);
+                    let mut decision = Decision::wait(Waiting::ResourceClaim { why });
+                    decision.drafts.extend(event.map(report));
+                    return decision;
                 }
                 (None, Some(template)) if !budget.admits(template.weight()) => break,
                 (None, Some(template)) => {
@@ -102,22 +104,30 @@ impl Reconciler for ClaimTemplates {
     }
 
     fn refused(&self, world: &World, key: &Key, refusal: &Refusal, now: Time) -> Vec<Draft> {
-        let event = EventSpec {
-            component: "resource_claim",
-            severity: Severity::Warning,
-            reason: "FailedResourceClaimCreation",
-            message: truncated(refusal.message.to_string()),
-        };
+        let event = failure(refusal.message.to_string());
         let write = world
             .get(key)
             .and_then(|pod| record_event(world, pod, &event, now));
-        Vec::from_iter(write.map(|it| Draft {
-            intent: Intent::Reconcile {
-                what: "report FailedResourceClaimCreation".into(),
-            },
-            expectations: Vec::new(),
-            writes: vec![it],
-        }))
+        Vec::from_iter(write.map(report))
+    }
+}
+
+fn failure(message: String) -> EventSpec<'static> {
+    EventSpec {
+        component: "resource_claim",
+        severity: Severity::Warning,
+        reason: "FailedResourceClaimCreation",
+        message: truncated(message),
+    }
+}
+
+fn report(event: Write) -> Draft {
+    Draft {
+        intent: Intent::Reconcile {
+            what: "report FailedResourceClaimCreation".into(),
+        },
+        expectations: Vec::new(),
+        writes: vec![event],
     }
 }
 

@@ -44,6 +44,10 @@ pub struct Prepared {
 }
 
 impl Prepared {
+    fn allows(&self, node: usize) -> bool {
+        self.only.as_ref().is_none_or(|only| only.contains(&node))
+    }
+
     /// The reason for the nodes that are not in `only`.
     pub fn excluded_reason(&self) -> String {
         let mut names = self.narrowed_by.clone();
@@ -102,7 +106,27 @@ impl Pipeline {
         }
         let find = |name: Text| cycle.cluster.find(&name);
         prepared.only = only.map(|names| names.into_iter().filter_map(find).collect());
+        if let Some((number, unfit)) = self.first_error(cycle, &prepared) {
+            prepared.narrowed_by = vec![self.plugin(number).name()];
+            prepared.rejected = Some(unfit);
+            prepared.only = Some(Vec::new());
+        }
         prepared
+    }
+
+    /// See [`Plugin::nodes_with_errors`].
+    fn first_error(&self, cycle: &Cycle<'_>, prepared: &Prepared) -> Option<(usize, Unfit)> {
+        prepared.active.iter().find_map(|number| {
+            let mut nodes = self
+                .plugin(*number)
+                .nodes_with_errors(cycle.cluster.nodes());
+            nodes.retain(|node| prepared.allows(node.index));
+            nodes.into_iter().find_map(|node| {
+                let (first, unfit) = self.check(cycle, prepared, node).err()?;
+                let why = format!("node {}: {}", node.name, unfit.reasons.join(", "));
+                (first == *number).then(|| (first, Unfit::unresolvable(why)))
+            })
+        })
     }
 
     /// Runs the filters on one node. The error names the first plugin that rejects it.
@@ -135,7 +159,7 @@ impl Pipeline {
 
     /// Like `check`, and the pre-filters must allow the node.
     pub fn fits(&self, cycle: &Cycle<'_>, prepared: &Prepared, node: usize) -> bool {
-        let is_allowed = (prepared.only.as_ref()).is_none_or(|only| only.contains(&node));
+        let is_allowed = prepared.allows(node);
         let node = &cycle.cluster.nodes()[node];
         is_allowed && self.check(cycle, prepared, node).is_ok()
     }
