@@ -17,6 +17,7 @@ use agent_protocol::plugins::dra::{self, dra_plugin_client::DraPluginClient};
 use agent_protocol::plugins::pod_resources;
 use serde::{Deserialize, Serialize};
 use tonic::transport::Channel;
+use tower::util::MapRequest;
 use types::pod::Pod;
 
 use crate::proto::storage_request::Kind;
@@ -26,9 +27,12 @@ use crate::state_file;
 use crate::unix_grpc::{channel, describe, within};
 
 const SERVICE: &str = "v1.DRAPlugin";
+/// It has the same messages.
+const BETA_SERVICE: &str = "v1beta1.DRAPlugin";
 const CALL_TIMEOUT: Duration = Duration::from_secs(45);
 
-type Driver = DraPluginClient<Channel>;
+type Call = http::Request<tonic::body::Body>;
+type Driver = DraPluginClient<MapRequest<Channel, fn(Call) -> Call>>;
 
 #[derive(Default)]
 pub struct Claims {
@@ -37,6 +41,8 @@ pub struct Claims {
     held: Mutex<BTreeMap<String, Held>>,
     /// Oldest first. During its upgrade a driver is registered twice.
     drivers: Mutex<Vec<(String, Weak<Driver>, PathBuf)>>,
+    /// The drivers that have registered since `remove_stale_slices` last looked. They may already be gone.
+    arrivals: Mutex<BTreeSet<String>>,
     server: OnceLock<Arc<dyn Dialer>>,
 }
 
@@ -69,6 +75,12 @@ struct Prepared {
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn rename_service(mut call: Call, from: &str, to: &str) -> Call {
+    let uri = call.uri().to_string().replace(from, to);
+    *call.uri_mut() = uri.parse().expect("a service's name is valid in a path");
+    call
 }
 
 impl Held {
@@ -133,14 +145,20 @@ impl Claims {
         socket: &Path,
         services: &[String],
     ) -> Result<Arc<Driver>, String> {
-        if !services.iter().any(|it| it == SERVICE) {
+        let route: fn(Call) -> Call = if services.iter().any(|it| it == SERVICE) {
+            |call| call
+        } else if services.iter().any(|it| it == BETA_SERVICE) {
+            |call| rename_service(call, SERVICE, BETA_SERVICE)
+        } else {
             return Err(format!(
-                "the driver serves {services:?}, and only {SERVICE} is supported"
+                "the driver serves {services:?}, and only {SERVICE} and {BETA_SERVICE} are supported"
             ));
-        }
-        let (driver, mut drivers) = (Arc::new(Driver::new(channel(socket))), lock(&self.drivers));
+        };
+        let driver = Arc::new(Driver::new(MapRequest::new(channel(socket), route)));
+        let mut drivers = lock(&self.drivers);
         drivers.retain(|it| it.1.strong_count() > 0);
         drivers.push((name.to_owned(), Arc::downgrade(&driver), socket.to_owned()));
+        lock(&self.arrivals).insert(name.to_owned());
         Ok(driver)
     }
 
@@ -219,7 +237,11 @@ impl Claims {
                 drivers
                     .iter()
                     .try_for_each(|it| self.driver(it).map(drop))?;
-                if all.iter().any(|(other, it)| {
+// A driver may know a claim by its name. The message is the kubelet's.
+if let Some((old, _)) = all.iter().find(|(other, it)| **other != uid && it.namespace == namespace && it.name == name) {
+return Err(format!("old ResourceClaim with same name {name} and different UID {old} still exists"));
+}
+if all.iter().any(|(other, it)| {
                     if *other == uid {
                         it.devices != devices || it.drivers != drivers
                     } else {

@@ -21,6 +21,8 @@ impl Claims {
             (BTreeMap::new(), Instant::now() + GRACE, true);
         loop {
             sleep(CHECK_INTERVAL).await;
+            let arrivals = std::mem::take(&mut *lock(&self.arrivals));
+            last_seen.extend(arrivals.into_iter().map(|name| (name, Instant::now())));
             let drivers = lock(&self.drivers).clone();
             for (name, registration, socket) in drivers {
                 // A driver that has crashed leaves its socket behind.

@@ -4,10 +4,11 @@ use agent_protocol::plugins::dra::dra_plugin_server::{DraPlugin, DraPluginServer
 use tonic::{Request, Response, Status};
 
 use super::*;
-use crate::proto::ClaimUse;
+use crate::proto::{ClaimUse, StorageResponse};
+use crate::session::dial::{Connection, DialError};
 use crate::unix_grpc;
 
-/// Records `+UID` and `-UID`.
+/// As a driver it records `+UID` and `-UID`, and as a server the drivers whose slices are removed.
 #[derive(Clone, Default)]
 struct Recorder(Arc<Mutex<String>>);
 
@@ -52,6 +53,22 @@ impl DraPlugin for Recorder {
         Ok(Response::new(dra::UnpreparedClaims {
             claims: [(self.note('-', request), dra::Unprepared::default())].into(),
         }))
+    }
+}
+
+#[tonic::async_trait]
+impl Dialer for Recorder {
+    async fn dial(&self, _: &str) -> Result<Connection, DialError> {
+        Err(DialError::Config("this mock has no sessions".to_owned()))
+    }
+
+    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+        if let Some(Kind::SliceRemoval(removal)) = request.kind
+            && !removal.of_all_others
+        {
+            lock(&self.0).extend(removal.drivers);
+        }
+        Ok(Some(StorageResponse::default()))
     }
 }
 
@@ -133,4 +150,55 @@ async fn a_shared_claim_keeps_its_device_until_its_last_pod_is_gone_also_across_
     claims.release("two").await.unwrap();
     claims.hold("ns", "three", claim("b", "")).unwrap();
     assert_eq!(*lock(&calls.0), "+a+a-a");
+}
+
+#[tokio::test]
+async fn a_beta_driver_unprepares_a_claim_before_it_gets_another_of_that_name() {
+    let (folder, calls) = (tempfile::tempdir().unwrap(), Recorder::default());
+    let socket = folder.path().join("dra.sock");
+    let incoming = unix_grpc::incoming(unix_grpc::bind(&socket).unwrap());
+    let only_beta: fn(Call) -> Call = |call| {
+        rename_service(
+            rename_service(call, SERVICE, "unserved"),
+            BETA_SERVICE,
+            SERVICE,
+        )
+    };
+    tokio::spawn(
+        tonic::transport::Server::builder()
+            .layer(tower::util::MapRequestLayer::new(only_beta))
+            .add_service(DraPluginServer::new(calls.clone()))
+            .serve_with_incoming(incoming),
+    );
+    let claims = Claims::open(&folder.path().join("claims.json")).unwrap();
+    assert!(claims.register("d", &socket, &["1.0.0".into()]).is_err());
+    let _driver = claims
+        .register("d", &socket, &[BETA_SERVICE.into()])
+        .unwrap();
+    claims.hold("ns", "one", claim("a", "")).unwrap();
+    claims.of_container("one", "main").await.unwrap();
+
+    let mut namesake = claim("a", "");
+    namesake[0].uid = "b".into();
+    namesake[0].devices = vec!["d/p/1".into()];
+    let error = claims.hold("ns", "two", namesake.clone()).unwrap_err();
+    assert!(error.contains("same name a and different UID a"), "{error}");
+    claims.release("one").await.unwrap();
+    claims.hold("ns", "two", namesake).unwrap();
+    claims.of_container("two", "main").await.unwrap();
+    assert_eq!(*lock(&calls.0), "+a-a+b");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_driver_that_is_gone_before_the_next_check_loses_its_slices() {
+    let (claims, removed) = (Arc::new(Claims::default()), Recorder::default());
+    claims.connect(Arc::new(removed.clone()));
+    let checker = claims.clone();
+    tokio::spawn(async move { checker.remove_stale_slices().await });
+    tokio::time::sleep(Duration::from_secs(61)).await;
+    drop(claims.register("d", Path::new("gone.sock"), &[SERVICE.into()]));
+    for expected in ["", "d", "d"] {
+        tokio::time::sleep(Duration::from_secs(25)).await;
+        assert_eq!(*lock(&removed.0), expected);
+    }
 }
