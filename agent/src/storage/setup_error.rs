@@ -9,6 +9,8 @@ pub struct SetupError {
     pub message: String,
     /// The server is about to send what is missing. The pod's status says so, but it gets no Event.
     pub waits_for_server: bool,
+    /// If set, retrying on this node is useless, and a pod that has not started fails with this reason.
+    pub rejection: Option<&'static str>,
 }
 
 impl SetupError {
@@ -24,6 +26,7 @@ impl From<String> for SetupError {
         Self {
             message,
             waits_for_server: false,
+            rejection: None,
         }
     }
 }
@@ -33,6 +36,7 @@ impl From<Missing> for SetupError {
         Self {
             message: missing.to_string(),
             waits_for_server: matches!(missing, Missing::NotYet(..)),
+            rejection: None,
         }
     }
 }

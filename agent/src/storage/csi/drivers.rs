@@ -173,6 +173,14 @@ impl Csi {
         }
     }
 
+    /// Asks the driver for its volume limit and reports it, so that the scheduler sends no more volumes than fit.
+    pub(super) async fn correct_limit(&self, name: &str) {
+        self.refresh_limit(name).await;
+        if self.report_drivers(false).await.is_err() {
+            self.drivers.changed.notify_one();
+        }
+    }
+
     async fn refresh_limit(&self, name: &str) {
         let endpoint = self.drivers.lock().get(name).map(|it| it.endpoint.clone());
         let Some(endpoint) = endpoint else { return };

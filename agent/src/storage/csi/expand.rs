@@ -51,6 +51,12 @@ fn need(claim: &Value, volume: &Value, known_bytes: i64) -> Option<Need> {
     }
 }
 
+/// Whether the claim now requests another size than the resizer began with.
+fn is_superseded(claim: &Value) -> bool {
+    let allocated = bytes(&claim["status"]["allocatedResources"]);
+    allocated > 0 && allocated != bytes(&claim["spec"]["resources"]["requests"])
+}
+
 /// By the objects that the session has delivered, so that an unchanged volume costs no call.
 pub(super) fn may_be_due(at: &PodContext<'_>, volume: &Volume, record: &Record) -> bool {
     let metadata = &at.pod.metadata;
@@ -112,6 +118,10 @@ impl Csi {
             let why = describe(&status);
             let step = match status.code() {
                 Code::InvalidArgument | Code::OutOfRange | Code::NotFound => {
+                    ExpansionStep::Infeasible
+                }
+                // The resizer takes up the new request only once the node has given up on the old one.
+                code if code != Code::FailedPrecondition && is_superseded(&details.claim) => {
                     ExpansionStep::Infeasible
                 }
                 _ => ExpansionStep::Failed,

@@ -92,7 +92,7 @@ impl Csi {
         volume: &Volume,
         source: &Source,
         interrupt: &CancellationToken,
-    ) -> Result<(), String> {
+    ) -> Result<(), SetupError> {
         let failed = |step: &'static str| {
             let name = &source.spec_name;
             move |why: String| format!("MountVolume.{step} failed for volume {name:?} : {why}")
@@ -107,12 +107,15 @@ impl Csi {
         let record = self.claim(at, volume, source, &details);
         let record = record.map_err(failed("SetUp"))?;
         if record.is_attached {
-            let attached = self.wait_for_attachment(at, volume, details, interrupt);
-            details = attached.await.map_err(failed("WaitForAttach"))?;
+            let attached = self.wait_for_attachment(at, volume, source, details, interrupt);
+            details = attached.await.map_err(|error| SetupError {
+                message: failed("WaitForAttach")(error.message),
+                ..error
+            })?;
         }
         let locked = self.records.lock(&record).await;
         let locked = locked.filter(|_| !interrupt.is_cancelled());
-        let (mut record, _lock) = locked.ok_or(DELETED)?;
+        let (mut record, _lock) = locked.ok_or_else(|| DELETED.to_owned())?;
         let requests = Requests {
             pod: at.pod,
             source,
@@ -150,7 +153,7 @@ impl Csi {
             self.server
                 .remember(at.pod, &volume.name, Arc::new(details));
         }
-        self.records.put(&record)
+        Ok(self.records.put(&record)?)
     }
 
     /// Records the volume, which puts it into the Node's `volumesInUse`.
@@ -185,9 +188,10 @@ impl Csi {
         &self,
         at: &PodContext<'_>,
         volume: &Volume,
+        source: &Source,
         mut details: Details,
         interrupt: &CancellationToken,
-    ) -> Result<Details, String> {
+    ) -> Result<Details, SetupError> {
         let (deadline, mut delay) = (Instant::now() + ATTACH_TIMEOUT, POLL_FIRST);
         loop {
             let attachment = &details.attachment;
@@ -203,18 +207,29 @@ impl Csi {
                 return Ok(details);
             };
             if Instant::now() >= deadline {
+                if exceeds_limit(&details) {
+                    self.correct_limit(&source.driver).await;
+                    return Err(SetupError {
+                        message: "the node cannot attach more volumes of this driver".to_owned(),
+                        waits_for_server: false,
+                        rejection: Some("VolumeAttachmentLimitExceeded"),
+                    });
+                }
                 let name = &details.attachment_name;
                 return Err(format!(
                     "timed out waiting for the condition: VolumeAttachment {name} {why}"
-                ));
+                )
+                .into());
             }
             tokio::select! {
                 () = sleep(delay) => delay = (delay * 3 / 2).min(POLL_LONGEST),
-                () = interrupt.cancelled() => return Err(DELETED.to_owned()),
+                () = interrupt.cancelled() => return Err(DELETED.to_owned().into()),
             }
             details = self.server.details(at.pod, &volume.name).await?;
             if !types::csi::requires_attachment(&details.driver) {
-                return Err("the driver no longer attaches volumes; retrying".to_owned());
+                return Err("the driver no longer attaches volumes; retrying"
+                    .to_owned()
+                    .into());
             }
         }
     }
@@ -282,6 +297,13 @@ impl Csi {
         }
         Ok(())
     }
+}
+
+/// Only for a driver whose limit can be corrected (KEP-4876), because otherwise the pod's replacement would come here again.
+fn exceeds_limit(details: &Details) -> bool {
+    let code = &details.attachment["status"]["attachError"]["errorCode"];
+    details.driver["spec"]["nodeAllocatableUpdatePeriodSeconds"].is_number()
+        && *code == tonic::Code::ResourceExhausted as i32
 }
 
 async fn create_dir(dir: &Path) -> Result<(), String> {

@@ -3,6 +3,7 @@
 mod bed;
 
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 use tonic::Code;
@@ -209,12 +210,33 @@ async fn a_grown_volume_is_expanded_while_in_use() {
         cluster.volume["spec"]["capacity"]["storage"] = json!("2Ki");
         cluster.claim["status"]["allocatedResourceStatuses"] =
             json!({"storage": "NodeResizePending"});
+        cluster.claim["status"]["allocatedResources"] = json!({"storage": "2Ki"});
     });
-    for (code, reason, step) in [
-        (Some(Code::Internal), "VolumeResizeFailed", Failed),
-        (Some(Code::OutOfRange), "VolumeResizeFailed", Infeasible),
-        (None, "FileSystemResizeSuccessful", Finished),
+    for (request, code, reason, step) in [
+        ("2Ki", Some(Code::Internal), "VolumeResizeFailed", Failed),
+        (
+            "1500",
+            Some(Code::Internal),
+            "VolumeResizeFailed",
+            Infeasible,
+        ),
+        (
+            "1500",
+            Some(Code::FailedPrecondition),
+            "VolumeResizeFailed",
+            Failed,
+        ),
+        (
+            "2Ki",
+            Some(Code::OutOfRange),
+            "VolumeResizeFailed",
+            Infeasible,
+        ),
+        ("2Ki", None, "FileSystemResizeSuccessful", Finished),
     ] {
+        bed.edit(|cluster| {
+            cluster.claim["spec"]["resources"] = json!({"requests": {"storage": request}})
+        });
         bed.driver
             .log()
             .failures
@@ -257,4 +279,35 @@ async fn a_volume_that_waits_or_fails_delays_no_other() {
         .iter()
         .map(|((_, name), usage)| (name.as_str(), usage[0].used));
     assert_eq!(Vec::from_iter(used), [("data", 900), ("last", 900)]);
+}
+
+#[tokio::test]
+async fn a_full_node_rejects_the_pod_if_its_limit_can_be_corrected() {
+    for (period, code, expected, reported) in [
+        (
+            Some(10),
+            Code::ResourceExhausted,
+            "VolumeAttachmentLimitExceeded",
+            1,
+        ),
+        (None, Code::ResourceExhausted, "is not attached", 0),
+        (Some(10), Code::Internal, "is not attached", 0),
+    ] {
+        let bed = Bed::start().await;
+        bed.edit(|cluster| {
+            cluster.drivers.clear();
+            cluster.driver = json!({"spec": {"nodeAllocatableUpdatePeriodSeconds": period}});
+            cluster.attachment = json!({"status": {"attachError": {"errorCode": code as i32}}});
+        });
+        let time_out = async {
+            eventually(|| bed.csi.volumes_in_use().contains(IN_USE)).await;
+            tokio::time::pause();
+            tokio::time::advance(Duration::from_secs(121)).await;
+            tokio::time::resume();
+        };
+        let (mounted, ()) = tokio::join!(bed.set_up("a", claim_volume(), false), time_out);
+        let error = mounted.unwrap_err();
+        assert!(error.ends_with(expected), "{error}");
+        assert_eq!(bed.cluster().drivers.len(), reported);
+    }
 }

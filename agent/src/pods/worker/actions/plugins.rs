@@ -20,13 +20,14 @@ impl ActionRunner {
             Err(AllocationError::Failed(why)) => {
                 let reason = "UnexpectedAdmissionError";
                 let message = format!("Allocate failed due to {why}, which is unexpected");
-                self.memory.ended = true;
-                self.memory.failure = Some(Failure {
-                    reason: reason.to_owned(),
-                    message: format!("Pod was rejected: {message}"),
-                    ..Failure::default()
-                });
-                (reason, message.into())
+                (
+                    reason,
+                    SetupError {
+                        message,
+                        waits_for_server: false,
+                        rejection: Some(reason),
+                    },
+                )
             }
             Ok(()) if let Err(why) = self.set_up_claims().await => {
                 ("FailedPrepareDynamicResources", why.into())
@@ -45,6 +46,14 @@ impl ActionRunner {
                 ("FailedMount", mounted.await.err()?)
             }
         };
+        if let Some(reason) = error.rejection.filter(|_| !self.had_sandbox) {
+            self.memory.ended = true;
+            self.memory.failure = Some(Failure {
+                reason: reason.to_owned(),
+                message: format!("Pod was rejected: {}", error.message),
+                ..Failure::default()
+            });
+        }
         if !self.interrupt.is_cancelled() && !error.waits_for_server {
             self.event("Warning", reason, error.message.clone(), "");
         }

@@ -93,8 +93,11 @@ impl Dialer for Server {
                 });
                 cluster.drivers = report.drivers;
             }
-            Kind::ResourceClaims(_) | Kind::SliceRemoval(_) => {
-                unreachable!("CSI asks for no ResourceClaim")
+            Kind::ResourceClaims(_)
+            | Kind::SliceRemoval(_)
+            | Kind::TrustBundles(_)
+            | Kind::Certificate(_) => {
+                unreachable!("CSI asks only about volumes and drivers")
             }
             Kind::Expansion(expansion) => cluster.steps.push(expansion.step()),
         }
@@ -214,6 +217,7 @@ impl Bed {
         std::mem::take(&mut self.driver.log().calls).join(" ")
     }
 
+    /// The error is the reason if the pod is rejected, and otherwise the message.
     pub async fn set_up(&self, uid: &str, volume: Value, is_running: bool) -> Result<(), String> {
         let at = PodContext {
             pod: &pod(uid, volume),
@@ -224,7 +228,7 @@ impl Bed {
         self.csi
             .set_up(&at, is_running, &CancellationToken::new())
             .await
-            .map_err(|error| error.message)
+            .map_err(|error| error.rejection.map_or(error.message, str::to_owned))
     }
 
     /// Returns the reasons of the Events.
