@@ -161,6 +161,12 @@ pub fn all(config: &Config) -> Reconcilers {
         Box::new(controllers::resource_claim::templates::ClaimTemplates),
         Box::new(controllers::resource_claim::reservations::Reservations),
         Box::new(controllers::resource_claim::taints::DeviceTaints),
+        Box::new(controllers::resource_claim::taint_rules::TaintRules),
+        // Certificates.
+        Box::new(controllers::pod_certificate_cleaner::PodCertificateCleaner),
+        Box::new(controllers::trust_bundle_publisher::TrustBundlePublisher {
+            root_ca_pem: config.root_ca_pem.clone(),
+        }),
         // Scheduling.
         Box::new(Scheduler::default()),
         // Policy.
@@ -181,6 +187,7 @@ pub fn all(config: &Config) -> Reconcilers {
         }),
         Box::new(controllers::garbage_collector::GarbageCollector { kinds: kinds() }),
         Box::new(controllers::definition::CustomDefinitions { kinds: kinds() }),
+        Box::new(controllers::storage_migration::StorageMigrations { kinds: kinds() }),
         Box::new(controllers::flow_schema::FlowSchemas),
         Box::new(controllers::pod_gc::PodGc {
             threshold: config.finished_pods_max,

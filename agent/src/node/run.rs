@@ -199,37 +199,48 @@ struct Agent {
     listener: Option<tokio::net::TcpListener>,
 }
 
+fn io(path: &Path) -> impl FnOnce(std::io::Error) -> AgentError {
+    move |error| AgentError::Io {
+        path: path.to_owned(),
+        error,
+    }
+}
+
+/// Creates them, and locks the data directory. Returns the lock, and the directory of the logs.
+fn open_directories(
+    config: &mut AgentConfig,
+) -> Result<(fs::File, std::path::PathBuf), AgentError> {
+    for dir in [&config.data_dir, &config.images_dir] {
+        fs::create_dir_all(dir).map_err(io(dir))?;
+    }
+    // Absolute: containerd and CNI run elsewhere.
+    config.data_dir = config
+        .data_dir
+        .canonicalize()
+        .map_err(io(&config.data_dir))?;
+    config.images_dir = config
+        .images_dir
+        .canonicalize()
+        .map_err(io(&config.images_dir))?;
+    let data = config.data_dir.clone();
+    let lock_path = data.join("agent.lock");
+    let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
+    lock.try_lock()
+        .map_err(|_| AgentError::InUse(data.clone()))?;
+    for private in ["pods", "logs", "kept-logs"].map(|name| data.join(name)) {
+        crate::storage::volumes::create_private_dir(&private).map_err(io(&private))?;
+    }
+    let logs_dir = config.logs.dir.clone().unwrap_or_else(|| data.join("logs"));
+    let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
+    crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs")).map_err(io(&logs_dir))?;
+    Ok((lock, logs_dir))
+}
+
 impl Agent {
     /// Brings up what the node stands on.
     async fn prepare(mut config: AgentConfig, choice: Choice) -> Result<Self, AgentError> {
-        let io = |path: &Path| {
-            let path = path.to_owned();
-            move |error| AgentError::Io { path, error }
-        };
-        for dir in [&config.data_dir, &config.images_dir] {
-            fs::create_dir_all(dir).map_err(io(dir))?;
-        }
-        // Absolute: containerd and CNI run elsewhere.
-        config.data_dir = config
-            .data_dir
-            .canonicalize()
-            .map_err(io(&config.data_dir))?;
-        config.images_dir = config
-            .images_dir
-            .canonicalize()
-            .map_err(io(&config.images_dir))?;
+        let (lock, logs_dir) = open_directories(&mut config)?;
         let data = config.data_dir.clone();
-        let lock_path = data.join("agent.lock");
-        let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
-        lock.try_lock()
-            .map_err(|_| AgentError::InUse(data.clone()))?;
-        for private in ["pods", "logs", "kept-logs"].map(|name| data.join(name)) {
-            crate::storage::volumes::create_private_dir(&private).map_err(io(&private))?;
-        }
-        let logs_dir = config.logs.dir.clone().unwrap_or_else(|| data.join("logs"));
-        let logs_dir = std::path::absolute(&logs_dir).map_err(io(&logs_dir))?;
-        crate::runtime::logs::files::prepare(&logs_dir, &data.join("logs"))
-            .map_err(io(&logs_dir))?;
         let plugins = Plugins::open(config.root_dir.as_deref(), &data, &config.node_name).await;
         let plugins = plugins.map_err(|(path, error)| AgentError::Io { path, error })?;
         let names = Names::derive(&config.cluster, &config.node_name);

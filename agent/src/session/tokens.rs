@@ -2,6 +2,9 @@
 //!
 //! A token is replaced after 80 % of its lifetime or a day, when its signing key is retired, or when the cluster's clock is stepped.
 //! Until the new one arrives the old one stays. Tokens are kept only in memory and in the volume's tmpfs.
+//! `certificates` keeps a pod's certificates and trust bundles in the same way.
+
+mod certificates;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
@@ -11,6 +14,7 @@ use futures::future::join_all;
 use serde_json::Value;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{sleep, timeout};
+use types::certificates::PATH_FIELDS;
 use types::json::text;
 use types::pod::{Pod, Volume};
 
@@ -28,26 +32,49 @@ const KEY_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// Requests of one node in flight.
 const CALLS_MAX: usize = 4;
 
-/// What a `serviceAccountToken` source asks for.
+/// A projected file whose content comes from a server.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub struct TokenSource {
-    audience: String,
-    lifetime_s: i64,
+pub enum TokenSource {
+    /// The audience, and the lifetime in seconds.
+    Account(String, i64),
+    /// A file of a `podCertificate` or a `clusterTrustBundle`.
+    Pem { volume: String, path: String },
 }
 
 impl TokenSource {
     /// Each with the path of its file.
     pub fn of(volume: &Volume) -> impl Iterator<Item = (&str, Self)> {
         let sources = volume.projected.iter().flat_map(|it| &it.sources);
-        let tokens = sources.filter_map(|source| source.service_account_token.as_ref());
-        tokens.map(|token: &Value| {
-            let lifetime_s = token["expirationSeconds"].as_i64();
-            let source = Self {
-                audience: text(&token["audience"]).to_owned(),
-                lifetime_s: lifetime_s.unwrap_or(DEFAULT_LIFETIME_S),
-            };
-            (text(&token["path"]), source)
+        sources.flat_map(|source| {
+            let token = source.service_account_token.iter().map(|it| {
+                (
+                    text(&it["path"]),
+                    Self::Account(
+                        text(&it["audience"]).to_owned(),
+                        it["expirationSeconds"]
+                            .as_i64()
+                            .unwrap_or(DEFAULT_LIFETIME_S),
+                    ),
+                )
+            });
+            let paths = source
+                .pod_certificate
+                .iter()
+                .flat_map(|it| PATH_FIELDS.map(|field| &it[field]))
+                .chain(source.cluster_trust_bundle.iter().map(|it| &it["path"]));
+            token.chain(
+                paths
+                    .filter_map(Value::as_str)
+                    .map(|path| (path, Self::pem(&volume.name, path))),
+            )
         })
+    }
+
+    fn pem(volume: &str, path: &str) -> Self {
+        Self::Pem {
+            volume: volume.to_owned(),
+            path: path.to_owned(),
+        }
     }
 
     pub fn all(pod: &Pod) -> BTreeSet<Self> {
@@ -67,10 +94,15 @@ pub enum TokenState {
 /// A source is absent until its first request has ended.
 pub type PodTokens = BTreeMap<TokenSource, TokenState>;
 
+/// Sets the states of several files at once. A failure does not replace what was issued.
+type Publish<'a> = &'a (dyn Fn(Vec<(TokenSource, TokenState)>) + Sync);
+
 /// A node's way to ask for tokens.
 pub struct TokenClient {
     dialer: OnceLock<Arc<dyn Dialer>>,
     calls: Semaphore,
+    /// One private key is generated at a time.
+    key_generation: Semaphore,
     /// The keys that the cluster accepts, and the last step of its clock.
     keys: watch::Sender<TokenKeys>,
 }
@@ -80,6 +112,7 @@ impl Default for TokenClient {
         Self {
             dialer: OnceLock::new(),
             calls: Semaphore::new(CALLS_MAX),
+            key_generation: Semaphore::new(1),
             keys: watch::Sender::default(),
         }
     }
@@ -119,36 +152,43 @@ impl TokenClient {
         tokens: &watch::Sender<PodTokens>,
         changed: &(dyn Fn() + Sync),
     ) {
-        let sources = TokenSource::all(pod).into_iter();
-        join_all(sources.map(|source| self.keep_one(pod, source, tokens, changed))).await;
-    }
-
-    async fn keep_one(
-        &self,
-        pod: &Pod,
-        source: TokenSource,
-        tokens: &watch::Sender<PodTokens>,
-        changed: &(dyn Fn() + Sync),
-    ) {
-        let set = |state: TokenState| {
+        let publish = |states: Vec<(TokenSource, TokenState)>| {
+            let is_issued = |state: &TokenState| matches!(state, TokenState::Issued(_));
             let is_modified = tokens.send_if_modified(|tokens| {
-                let held = tokens.get(&source);
-                let is_issued = |state: &TokenState| matches!(state, TokenState::Issued(_));
-                if held
-                    .is_some_and(|held| *held == state || (is_issued(held) && !is_issued(&state)))
-                {
-                    return false;
-                }
-                tokens.insert(source.clone(), state);
-                true
+                let mut states = states;
+                states.retain(|(source, new)| {
+                    tokens
+                        .get(source)
+                        .is_none_or(|held| held != new && (is_issued(new) || !is_issued(held)))
+                });
+                let is_modified = !states.is_empty();
+                tokens.extend(states);
+                is_modified
             });
             if is_modified {
                 changed();
             }
         };
+        let accounts = join_all(
+            TokenSource::all(pod)
+                .into_iter()
+                .map(|source| self.keep_token(pod, source, &publish)),
+        );
+        tokio::join!(
+            accounts,
+            self.keep_trust_bundles(pod, &publish),
+            self.keep_certificates(pod, &publish)
+        );
+    }
+
+    async fn keep_token(&self, pod: &Pod, source: TokenSource, publish: Publish<'_>) {
+        let TokenSource::Account(audience, lifetime_s) = &source else {
+            return;
+        };
+        let set = |state| publish(vec![(source.clone(), state)]);
         let (mut jitter, mut retry) = (Jitter::of(0, &pod.metadata.uid), RETRY_FIRST);
         loop {
-            match self.request(pod, &source).await {
+            match self.request(pod, audience, *lifetime_s).await {
                 Ok(Some(token)) => {
                     set(TokenState::Issued(token.token.clone()));
                     let lifetime = Duration::from_secs(token.expiration_seconds.unsigned_abs());
@@ -175,14 +215,19 @@ impl TokenClient {
         }
     }
 
-    async fn request(&self, pod: &Pod, source: &TokenSource) -> Result<Option<Token>, String> {
+    async fn request(
+        &self,
+        pod: &Pod,
+        audience: &str,
+        lifetime_s: i64,
+    ) -> Result<Option<Token>, String> {
         let dialer = self.dialer.get().ok_or("the agent is not connected")?;
         let request = TokenRequest {
             namespace: pod.metadata.namespace.clone(),
             pod: pod.metadata.name.clone(),
             uid: pod.metadata.uid.clone(),
-            audience: source.audience.clone(),
-            expiration_seconds: source.lifetime_s,
+            audience: audience.to_owned(),
+            expiration_seconds: lifetime_s,
         };
         let _turn = self.calls.acquire().await;
         let answer = timeout(CALL_TIMEOUT, dialer.issue_token(request)).await;

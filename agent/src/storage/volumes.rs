@@ -64,8 +64,8 @@ pub enum VolumeError {
     Unsupported(String),
     #[error("PersistentVolumeClaim {0:?}: {1}")]
     Claim(String, String),
-    #[error("volume {0:?}: failed to fetch token: {1}")]
-    Token(String, String),
+    #[error("volume {0:?}: failed to fetch {1}: {2}")]
+    Fetch(String, &'static str, String),
     #[error("volume mount {0:?} does not match any volume of the pod")]
     NoVolume(String),
     #[error("volume {0:?} is not mounted")]

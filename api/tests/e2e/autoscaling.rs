@@ -188,7 +188,16 @@ fn check_reads(cluster: &Cluster) {
             .iter()
             .any(|group| group["name"] == "metrics.k8s.io")
     );
-    assert_eq!(api.get(API).body["resources"][1]["kind"], "PodMetrics");
+    for version in ["metrics.k8s.io/v1beta1", "metrics.k8s.io/v1"] {
+        let get = |path: &str| api.get(&format!("/apis/{version}{path}")).body;
+        assert_eq!(get("")["resources"][1]["kind"], "PodMetrics");
+        assert_eq!(get("/nodes")["apiVersion"], version);
+        let pod = get(&format!("/namespaces/default/pods/{name}"));
+        assert_eq!(
+            [&pod["apiVersion"], &pod["containers"][0]["usage"]["memory"]],
+            [version, "3Mi"]
+        );
+    }
 }
 
 fn check_errors(cluster: &Cluster) {

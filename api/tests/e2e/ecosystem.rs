@@ -58,6 +58,18 @@ fn older_pods_keep_their_dns_after_a_move_to_another_server() {
 }
 
 #[test]
+#[ignore = "system"]
+fn the_kinds_of_1_37_take_every_verb() {
+    passes("compatibility/unrecorded-kinds", &[reckon()]);
+}
+
+#[test]
+#[ignore = "system"]
+fn pods_get_trust_bundles_and_certificates() {
+    passes("ecosystem/pod-certificates", &[reckon()]);
+}
+
+#[test]
 #[ignore = "long"]
 fn full_containerd_2_gives_pods_their_claimed_devices() {
     if program("containerd-2").is_some() && program("python-grpc").is_some() {

@@ -28,6 +28,7 @@ pub mod node_ipam;
 pub mod node_lease;
 mod owned_pods;
 pub mod persistent_volume;
+pub mod pod_certificate_cleaner;
 pub mod pod_gc;
 pub mod replica_set;
 pub mod resource_claim;
@@ -39,7 +40,9 @@ pub mod service_account;
 pub mod service_cidr;
 mod share;
 pub mod stateful_set;
+pub mod storage_migration;
 pub mod storage_protection;
 pub mod taint_eviction;
+pub mod trust_bundle_publisher;
 
 use crate::world::selector_index;

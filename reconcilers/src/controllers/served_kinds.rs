@@ -101,6 +101,7 @@ pub struct Spec {
 struct Version {
     name: String,
     served: bool,
+    storage: bool,
 }
 
 #[derive(Default, Deserialize)]
@@ -140,6 +141,14 @@ impl Definition {
 
     pub fn read(cached: &CachedObject) -> Option<Self> {
         Self::decode(cached).ok()
+    }
+
+    pub fn storage_version(&self) -> Option<&str> {
+        self.spec
+            .versions
+            .iter()
+            .find(|it| it.storage)
+            .map(|it| &*it.name)
     }
 
     pub fn is_established(&self) -> bool {

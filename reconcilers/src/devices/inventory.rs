@@ -7,9 +7,10 @@ use cel::Budget;
 use eventstore::Text;
 use serde::Deserialize;
 use serde_json::Value;
-use types::json::{items, text};
+use types::json::{ensure_list, items, text};
 
 use super::claim::NodeSelector;
+use super::taint_rule::TaintRule;
 use super::{HOLDERS, SLICES, device_id};
 use crate::world::{CachedObject, World};
 
@@ -98,6 +99,7 @@ impl Inventory {
                 .or_default()
                 .push(slice);
         }
+        let rules = TaintRule::all(world);
         for mut slices in pools.into_values() {
             let newest = slices.iter().map(|it| it.pool.generation).max();
             slices.retain(|it| Some(it.pool.generation) == newest);
@@ -110,7 +112,12 @@ impl Inventory {
                         .all(|it| names.insert(text(&it["name"])))
             });
             for mut slice in slices {
-                for json in std::mem::take(&mut slice.devices) {
+                for mut json in std::mem::take(&mut slice.devices) {
+                    for rule in &rules {
+                        if rule.selects(&slice.driver, &slice.pool.name, text(&json["name"])) {
+                            ensure_list(&mut json["taints"]).push(rule.taint.clone());
+                        }
+                    }
                     inventory.add(Device {
                         driver: slice.driver.clone(),
                         pool: slice.pool.name.clone(),

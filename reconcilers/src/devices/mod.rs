@@ -5,6 +5,7 @@ pub mod allocation;
 pub mod claim;
 pub mod inventory;
 pub mod search;
+pub mod taint_rule;
 
 use std::sync::Arc;
 
@@ -47,6 +48,24 @@ pub const HOLDERS: Index = Index {
                     it.id()
                 }
             })
+            .collect()
+    },
+};
+
+/// By the extended resources that Kubernetes would serve from them (KEP-5004).
+pub const EXTENDED: Index = Index {
+    resource: CLASSES,
+    name: "by-extended-resource",
+    keys: |class| {
+        let implicit = format!(
+            "deviceclass.resource.kubernetes.io/{}",
+            class.object.key.name
+        );
+        class.object.to_value()["spec"]["extendedResourceName"]
+            .as_str()
+            .into_iter()
+            .chain([&*implicit])
+            .map(Text::from)
             .collect()
     },
 };

@@ -53,6 +53,7 @@ fn write_draft(buffer: &mut Vec<u8>, draft: &Draft) {
             Operation::Scale(object) => (b'n', object),
             Operation::Bind(object) => (b'b', object),
             Operation::Finalize(object) => (b'f', object),
+            Operation::Migrate => (b'm', &serde_json::Value::Null),
             Operation::Record(object) => (b'r', object),
             Operation::Delete(DeleteOptions {
                 grace_s,

@@ -39,7 +39,8 @@ impl Verb {
             | Operation::Status(_)
             | Operation::Scale(_)
             | Operation::Bind(_)
-            | Operation::Finalize(_) => Self::Update,
+            | Operation::Finalize(_)
+            | Operation::Migrate => Self::Update,
         }
     }
 

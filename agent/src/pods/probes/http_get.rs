@@ -51,7 +51,7 @@ pub(super) async fn send(
     Err(format!("Get \"{url}\": {cause}"))
 }
 
-/// `kube-probe/1.36`.
+/// `kube-probe/` and Kubernetes' major and minor version.
 pub(super) fn user_agent(product: &str) -> String {
     let version = types::KUBERNETES_VERSION;
     let minor = version.rsplit_once('.').map_or(version, |(minor, _)| minor);

@@ -41,7 +41,7 @@ async fn web(request: Request<Incoming>) -> Result<http::Response<Full<Bytes>>, 
     let agents = request.headers().get_all("user-agent").iter();
     let agents: Vec<&str> = agents.map(|value| value.to_str().unwrap()).collect();
     let (status, location) = match request.uri().path() {
-        "/default" if agents == ["kube-probe/1.36"] => (200, ""),
+        "/default" if agents == ["kube-probe/1.37"] => (200, ""),
         "/custom" if agents == ["mine"] && !request.headers().contains_key("accept") => (200, ""),
         "/query" if request.uri().query() == Some("a=b") => (204, ""),
         "/to-good" => (302, "/default"),

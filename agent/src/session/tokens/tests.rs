@@ -6,7 +6,8 @@ use async_trait::async_trait;
 use serde_json::json;
 
 use super::*;
-use crate::proto::TokenKeys;
+use crate::proto::storage_request::Kind;
+use crate::proto::{PodCertificate, StorageRequest, StorageResponse, TokenKeys, TrustFile};
 use crate::session::dial::{Connection, DialError};
 
 #[derive(Clone, Copy, PartialEq)]
@@ -42,6 +43,28 @@ impl Dialer for Server {
                 }))
             }
         }
+    }
+
+    async fn storage(&self, request: StorageRequest) -> Result<Option<StorageResponse>, DialError> {
+        let Mode::Up(key, _) = self.0.lock().unwrap().0 else {
+            return Err(DialError::Refused("down".to_owned()));
+        };
+        let mut response = StorageResponse::default();
+        match request.kind {
+            Some(Kind::Certificate(_)) => {
+                response.certificate = Some(PodCertificate {
+                    chain: key.to_owned(),
+                    refresh_in_ms: 1_000_000,
+                })
+            }
+            _ => response.trust_bundles.push(TrustFile {
+                volume: "v".to_owned(),
+                path: "roots".to_owned(),
+                pem: key.to_owned(),
+                ..TrustFile::default()
+            }),
+        }
+        Ok(Some(response))
     }
 
     async fn token_keys(&self) -> Result<Option<TokenKeys>, DialError> {
@@ -93,5 +116,45 @@ async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
         () = check => {}
         () = client.keep(&pod, &tokens, &|| ()) => panic!("the refresh ended"),
         () = client.follow_keys() => panic!("the check of keys ended"),
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_certificate_and_its_key_are_replaced_together_and_roots_follow_their_bundles() {
+    let certificate =
+        json!({"keyType": "ED25519", "keyPath": "key", "certificateChainPath": "chain"});
+    let sources =
+        json!([{"podCertificate": certificate}, {"clusterTrustBundle": {"path": "roots"}}]);
+    let pod = json!({"spec": {"volumes": [{"name": "v", "projected": {"sources": sources}}]}});
+    let (pod, client) = (Pod::parse(&pod).unwrap(), TokenClient::default());
+    let server = Arc::new(Server(Mutex::new((Mode::Down, 0))));
+    client.connect(server.clone());
+    let (tokens, mut keys) = (watch::Sender::<PodTokens>::default(), BTreeSet::new());
+    let file = |path| match &tokens.borrow()[&TokenSource::pem("v", path)] {
+        TokenState::Issued(pem) => Some(pem.clone()),
+        _ => None,
+    };
+    let check = async {
+        // The server's mode and for how many seconds; then the chain, the roots, and how many keys the pod has seen.
+        for (mode, seconds, expected, key_count) in [
+            (Mode::Down, 1, ["", ""], 0),
+            (Mode::Up("a", 0), 11, ["a", "a"], 1),
+            (Mode::Up("b", 0), 900, ["a", "b"], 1),
+            (Mode::Down, 900, ["a", "b"], 1),
+            (Mode::Up("c", 0), 11, ["c", "c"], 2),
+        ] {
+            server.0.lock().unwrap().0 = mode;
+            sleep(Duration::from_secs(seconds)).await;
+            keys.extend(file("key"));
+            assert_eq!(
+                ["chain", "roots"].map(|it| file(it).unwrap_or_default()),
+                expected
+            );
+            assert_eq!(keys.len(), key_count);
+        }
+    };
+    tokio::select! {
+        () = check => {}
+        () = client.keep(&pod, &tokens, &|| ()) => panic!("the refresh ended"),
     }
 }

@@ -1,4 +1,4 @@
-//! Adds a projected volume's service account tokens to its files.
+//! Adds a projected volume's service account tokens, certificates and trust bundles to its files.
 
 use std::path::Path;
 
@@ -28,6 +28,10 @@ pub(super) fn add(
         false => mode(volume.projected.as_ref().and_then(|it| it.default_mode)),
     };
     for (path, source) in TokenSource::of(volume) {
+        let what = match source {
+            TokenSource::Account(..) => "token",
+            TokenSource::Pem { .. } => "certificate",
+        };
         match tokens.get(&source) {
             Some(TokenState::Issued(token)) => {
                 insert(files, path, token.clone().into_bytes(), mode)?;
@@ -37,9 +41,9 @@ pub(super) fn add(
             Some(TokenState::Unsupported) => {}
             _ if in_use => {}
             Some(TokenState::Failed(why)) => {
-                return Err(VolumeError::Token(volume.name.clone(), why.clone()));
+                return Err(VolumeError::Fetch(volume.name.clone(), what, why.clone()));
             }
-            None => return Err(Missing::NotYet("token", path.to_owned()).into()),
+            None => return Err(Missing::NotYet(what, path.to_owned()).into()),
         }
     }
     Ok(Some(owners))

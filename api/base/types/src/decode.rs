@@ -29,3 +29,10 @@ decoders! {
     service: Service,
     stateful_set: StatefulSet,
 }
+
+/// k8s-openapi decodes a required spec that is missing as an empty one.
+pub fn present<T: Default + PartialEq>(spec: T) -> Result<T, &'static str> {
+    Some(spec)
+        .filter(|it| *it != T::default())
+        .ok_or("missing field `spec`")
+}

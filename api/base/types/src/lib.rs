@@ -5,6 +5,7 @@
 pub mod access;
 pub mod audit;
 pub mod build;
+pub mod certificates;
 pub mod conditions;
 pub mod cron;
 pub mod csi;
@@ -34,7 +35,7 @@ pub mod write;
 pub use k8s_openapi;
 
 /// The Kubernetes release whose API is served. Servers and nodes both report it.
-pub const KUBERNETES_VERSION: &str = "1.36.2";
+pub const KUBERNETES_VERSION: &str = "1.37.0";
 
 /// The second number of [`KUBERNETES_VERSION`].
 pub fn kubernetes_minor() -> u32 {

@@ -17,6 +17,8 @@ pub enum Operation {
     Bind(Value),
     /// Changes a namespace's `spec.finalizers`.
     Finalize(Value),
+    /// Stores a custom resource again, in its storage version.
+    Migrate,
     Delete(DeleteOptions),
     /// Creates or updates an Event. It has no preconditions and is dropped if it is refused, so it never blocks the writes beside it.
     Record(Value),
@@ -26,7 +28,11 @@ impl Operation {
     /// The subresource that a client would use; `""` for the object itself.
     pub const fn subresource(&self) -> &'static str {
         match self {
-            Self::Create(_) | Self::Update(_) | Self::Delete(_) | Self::Record(_) => "",
+            Self::Create(_)
+            | Self::Update(_)
+            | Self::Delete(_)
+            | Self::Migrate
+            | Self::Record(_) => "",
             Self::Status(_) => "status",
             Self::Scale(_) => "scale",
             Self::Bind(_) => "binding",
@@ -34,7 +40,7 @@ impl Operation {
         }
     }
 
-    /// None for a deletion.
+    /// None for a deletion and a migration.
     pub fn object(&self) -> Option<&Value> {
         match self {
             Self::Create(object)
@@ -44,7 +50,7 @@ impl Operation {
             | Self::Bind(object)
             | Self::Finalize(object)
             | Self::Record(object) => Some(object),
-            Self::Delete(_) => None,
+            Self::Delete(_) | Self::Migrate => None,
         }
     }
 }

@@ -21,6 +21,7 @@ mod static_pod;
 mod storage;
 mod streams;
 mod tokens;
+mod trust_bundles;
 mod unreadable_secrets;
 mod usage;
 mod volumes;

@@ -10,6 +10,7 @@ mod labels;
 mod mirror;
 mod node;
 mod pod;
+mod pod_certificate;
 mod queue;
 mod slices;
 mod validate;

@@ -36,6 +36,12 @@ struct Resolved {
     volume: Value,
 }
 
+fn own_pod(view: &View, node: &str, asked: &PodVolume) -> Result<Value, Status> {
+    Some(get(view, "pods", &asked.namespace, &asked.pod))
+        .filter(|pod| pod["spec"]["nodeName"] == node && pod["metadata"]["uid"] == *asked.uid)
+        .ok_or_else(|| Status::permission_denied("this node has no such pod"))
+}
+
 impl Hub {
     pub(super) async fn serve_storage(
         &self,
@@ -60,6 +66,20 @@ impl Hub {
                     &asked,
                 );
                 response.resource_claims = found.map_err(Status::failed_precondition)?;
+            }
+            Some(Kind::TrustBundles(asked)) => {
+                let pod = own_pod(&view, node, &asked)?;
+                response.trust_bundles =
+                    seams::blocking(|| crate::trust_bundles::files(&pod, &view));
+            }
+            Some(Kind::Certificate(order)) => {
+                let pod = own_pod(&view, node, &order.pod.clone().unwrap_or_default())?;
+                response.certificate = Some(
+                    self.writer(node)?
+                        .order_certificate(&pod, &order)
+                        .await
+                        .map_err(status)?,
+                );
             }
             Some(Kind::SliceRemoval(asked)) => self
                 .writer(node)?

@@ -149,7 +149,8 @@ pub fn deletions(
     let is_wanted = |it: &Version| {
         !it.is_alive()
             && !it.is_restore()
-            && ![LEASES, VOLUMES, RECORDS[0], RECORDS[1]].contains(&&*it.record.key.resource)
+            && !RECORDS.contains(&&*it.record.key.resource)
+            && ![LEASES, VOLUMES].contains(&&*it.record.key.resource)
     };
     let versions = scan::changes(&**writers.store, range, |it| {
         Ok(is_wanted(it) && it.user().is_some_and(|user| !roots(&user, it).is_empty()))

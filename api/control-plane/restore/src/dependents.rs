@@ -13,7 +13,11 @@ use types::json::{items, text};
 use uuid::Uuid;
 
 /// They tell what happened, and writing them again would not make it so. A signing request also names who sent it.
-pub const RECORDS: [&str; 2] = ["events", "certificates.k8s.io/certificatesigningrequests"];
+pub const RECORDS: [&str; 3] = [
+    "events",
+    "certificates.k8s.io/certificatesigningrequests",
+    types::certificates::POD_REQUESTS,
+];
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Link {

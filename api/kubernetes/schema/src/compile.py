@@ -2,7 +2,7 @@
 """Compiles Kubernetes' OpenAPI v3 documents into data/schemas.json: what the engine needs of each schema, without the prose.
 
     compile.py OPENAPI_V3_DIR                  writes data/schemas.json
-    compile.py OPENAPI_V3_DIR --check          compares, and fails where they differ
+    compile.py OPENAPI_V3_DIR --check          compares, and fails where they differ outside data/newer_than_reference.txt
     compile.py --go ROOT [ROOT ...]            writes data/go.json and data/protobuf.json, from checkouts of k8s.io/api, apimachinery, …
 
 OPENAPI_V3_DIR holds one document a group version as kube-apiserver serves it at /openapi/v3/…, gzipped (`apis__apps__v1.json.gz`).
@@ -35,11 +35,29 @@ def main(arguments):
     facts, numbers = (json.loads((DATA / f"{name}.json").read_text()) for name in ("go", "protobuf"))
     schemas = compile_documents(pathlib.Path(arguments[0]), facts, numbers)
     if "--check" in arguments:
-        same = schemas == json.loads((DATA / "schemas.json").read_text())
+        same = without_newer(schemas) == without_newer(json.loads((DATA / "schemas.json").read_text()))
         print("schemas.json is what the documents say" if same else "schemas.json differs from the documents: run compile.py")
         return 0 if same else 1
+    # What Kubernetes has removed stays accepted.
+    for name, known in json.loads((DATA / "schemas.json").read_text()).items():
+        kept = schemas.setdefault(name, known)
+        for field, row in known.get("fields", {}).items():
+            kept["fields"].setdefault(field, row)
     write(DATA / "schemas.json", schemas)
     return 0
+
+
+def without_newer(schemas: dict[str, dict]) -> dict[str, dict]:
+    for name, *fields in map(str.split, (DATA / "newer_than_reference.txt").read_text().splitlines()):
+        if name == "#" or fields == ["*"]:
+            schemas.pop(name, None)
+            continue
+        for field in fields:
+            if field == ".":
+                schemas[name].pop("required", None)
+            else:
+                schemas[name]["fields"].pop(field, None)
+    return schemas
 
 
 def write(path, table):

@@ -106,6 +106,63 @@ fn versions_are_converted() {
     do_without_the_webhook(&cluster, &api, &webhook, &full);
 }
 
+#[test]
+#[ignore = "system"]
+fn objects_are_migrated_to_the_storage_version() {
+    let cluster = Cluster::three_servers();
+    let (api, webhook) = (
+        cluster.api(2),
+        WebhookServer::start("127.0.0.1", "127.0.0.1", false),
+    );
+    define(&cluster, "v1", &json!({"strategy": "None"}));
+    for number in 0..105 {
+        let old = route("v1", &format!("r{number}"), json!({"hostPort": "a:1"}));
+        assert_eq!(send(&api, Method::POST, V1, JSON, &old).code, 201);
+    }
+    define(&cluster, "v2", &by_url(&webhook, &webhook.ca_bundle));
+    let [r0, r1, r2] = [0, 1, 2].map(|it| format!("{V2}/r{it}"));
+    let converted = json!({"host": "a", "port": "1"});
+    wait::until("the new definition to be served", 30, || {
+        (api.get(&r0).body["spec"] == converted)
+            .then_some(())
+            .ok_or(())
+    });
+
+    // Other tools migrate with writes that change nothing. What is stored in v2 can then be read without the webhook.
+    send(&api, Method::PUT, &r0, JSON, &api.get(&r0).body);
+    let patched = send(&api, Method::PATCH, &r1, MERGE, &json!({}));
+    assert_eq!(
+        send(&api, Method::PATCH, &r1, MERGE, &json!({})).body,
+        patched.body
+    );
+    webhook.behave(Behaviour::Refuse);
+    assert_eq!([&r0, &r1, &r2].map(|it| api.get(it).code), [200, 200, 500]);
+
+    cluster.apply("apiVersion: storagemigration.k8s.io/v1\nkind: StorageVersionMigration\nmetadata: {name: m}\nspec: {resource: {group: example.com, resource: routes}}");
+    wait::until("the refusal to be reported", 30, || {
+        kubectl(&cluster, "events --for storageversionmigration/m")
+            .contains("not today")
+            .then_some(())
+            .ok_or(())
+    });
+    let stored = || {
+        kubectl(
+            &cluster,
+            &format!("get {CRD} -o jsonpath={{.status.storedVersions[*]}}"),
+        )
+    };
+    assert_eq!(stored(), "v1 v2");
+    webhook.behave(Behaviour::Convert);
+    kubectl(
+        &cluster,
+        "wait --for=condition=Succeeded storageversionmigration/m --timeout=90s",
+    );
+    webhook.behave(Behaviour::Refuse);
+    assert_eq!((api.get(V2).code, &*stored()), (200, "v2"));
+    assert_spec(&api.get(&r2), converted);
+    assert_eq!(api.get(&r2).body["metadata"]["generation"], 1);
+}
+
 fn write_and_read(cluster: &Cluster, api: &Api, webhook: &WebhookServer) {
     let (from, a) = (revision(cluster), format!("{V1}/a"));
     let mut created = send(

@@ -82,6 +82,7 @@ pub fn take(
     query: Result<Query, String>,
     answers: &Answers,
     pods: &[TargetPod],
+    replicas: i64,
 ) -> Result<Sample, String> {
     let (source, name) = (&metric.source, &metric.source.metric.name);
     let values = values(metric, query, answers).map_err(|why| match metric.r#type {
@@ -105,7 +106,7 @@ pub fn take(
     };
     sample.measured.count = match source.target.average_value {
         Some(_) => pods.len(),
-        None if pods.is_empty() => {
+        None if pods.is_empty() && replicas > 0 => {
             let why = "no pods returned by selector while calculating replica count";
             return Err(format!("unable to calculate ready pods: {why}"));
         }

@@ -98,7 +98,7 @@ fn allowed_change(rules: &Rules, reading: &Reading, direction: i64) -> i64 {
         let share = policy.value as f64 / 100.0;
         let limit = match (policy.r#type.as_str(), direction) {
             ("Pods", _) => start + direction * policy.value,
-            (_, 1) => (start as f64 * (1.0 + share)).ceil() as i64,
+            (_, 1) => (start as f64 * (1.0 + share)).ceil().max(1.0) as i64,
             _ => (start as f64 * (1.0 - share)) as i64,
         };
         (limit - current) * direction

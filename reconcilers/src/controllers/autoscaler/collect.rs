@@ -125,7 +125,7 @@ impl<'a> Autoscaler<'a> {
             let pods = target.selector.as_ref().ok()?;
             Some(adapter::query(world, kinds, namespace, metric, pods))
         }));
-        (target.replicas != 0).then_some(Self {
+        (!status::is_disabled(cached, target.replicas)).then_some(Self {
             cached,
             spec,
             target,
@@ -182,7 +182,14 @@ impl<'a> Autoscaler<'a> {
         metrics
             .map(|(metric, query)| match query {
                 None => sample::take(&metric.source, &pods, now),
-                Some(query) => adapter::take(metric, namespace, query, answers, &pods),
+                Some(query) => adapter::take(
+                    metric,
+                    namespace,
+                    query,
+                    answers,
+                    &pods,
+                    self.target.replicas,
+                ),
             })
             .collect()
     }

@@ -108,7 +108,7 @@ impl Reconciler for Autoscalers {
                 return report(status, Some(why));
             }
         };
-        if target.replicas == 0 {
+        if status::is_disabled(autoscaler, target.replicas) {
             let why = "scaling is disabled since the replica count of the target is zero";
             status.set(&found_target());
             status.set(&Condition::new(

@@ -17,10 +17,15 @@ pub fn replicas(spec: &Spec, metric: &Metric, sample: &Sample, current: i64) -> 
     if metric.is_total()
         && let Some(target) = &metric.source.target.average_value
     {
-        return match spec.tolerates(measured) {
+        return match current > 0 && spec.tolerates(measured) {
             true => current,
             false => scaled(sample.usage as f64 / target.milli_value().max(1) as f64, 1),
         };
+    }
+    // Otherwise a target with work to do, and no ready pod yet, would get no replicas.
+    if metric.is_total() && spec.min_replicas() == 0 && (current == 0 || sample.measured.count == 0)
+    {
+        return scaled(measured, 1);
     }
     if missing.count == 0 && (unready.count == 0 || measured <= 1.0) {
         return match spec.tolerates(measured) {

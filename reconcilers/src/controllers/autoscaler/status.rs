@@ -15,6 +15,7 @@ use types::events::{EventSpec, Severity};
 use types::json::{ensure_map, set_unless_zero};
 
 const RESCALED: &str = "SucceededRescale";
+const SCALED_TO_ZERO: &str = "ScaledToZero";
 
 pub struct Status<'a> {
     world: &'a World,
@@ -24,6 +25,13 @@ pub struct Status<'a> {
     pub object: Value,
     status: Value,
     events: Vec<Write>,
+}
+
+/// A target that someone else has scaled to zero stays there.
+pub fn is_disabled(autoscaler: &CachedObject, replicas: i64) -> bool {
+    replicas == 0
+        && conditions::find(&autoscaler.object.to_value()["status"], SCALED_TO_ZERO)
+            .is_none_or(|it| it["status"] != "True")
 }
 
 /// The status shows a rescale until the next reading, which takes it over for the scaling policies.
@@ -69,6 +77,9 @@ impl<'a> Status<'a> {
             .for_each(|condition| self.set(condition));
         let desired = outcome.desired.filter(|desired| *desired == current);
         self.set_sizes(current, desired, outcome.metrics.clone());
+        if current > 0 {
+            self.leave_zero();
+        }
         for Failure { reason, message } in &outcome.warnings {
             self.record(Severity::Warning, reason, message.clone());
         }
@@ -78,10 +89,30 @@ impl<'a> Status<'a> {
         let message =
             format!("the HPA controller was able to update the target scale to {desired}");
         self.set(&Condition::new(ABLE_TO_SCALE, "True", RESCALED, message));
+        match desired {
+            0 => self.set(&Condition::new(
+                SCALED_TO_ZERO,
+                "True",
+                SCALED_TO_ZERO,
+                "the autoscaler has scaled the target to zero",
+            )),
+            _ => self.leave_zero(),
+        }
         self.status["desiredReplicas"] = json!(desired);
         self.status["lastScaleTime"] = json!(self.now.to_string());
         let message = format!("New size: {desired}; reason: {reason}");
         self.record(Severity::Normal, "SuccessfulRescale", message);
+    }
+
+    fn leave_zero(&mut self) {
+        if conditions::find(&self.status, SCALED_TO_ZERO).is_some() {
+            self.set(&Condition::new(
+                SCALED_TO_ZERO,
+                "False",
+                "NotScaledToZero",
+                "the target has replicas",
+            ));
+        }
     }
 
     pub fn record(&mut self, severity: Severity, reason: &str, message: String) {

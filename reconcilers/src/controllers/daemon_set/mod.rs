@@ -153,7 +153,7 @@ fn decode_spec(
     object: &Value,
 ) -> Result<(DaemonSetSpec, LabelSelector, Template), String> {
     let spec = set.decode(decode::daemon_set)?.spec;
-    let spec = spec.ok_or("missing field `spec`")?;
+    let spec = decode::present(spec)?;
     let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
     Ok((spec, selector, Template::of(object)?))
 }

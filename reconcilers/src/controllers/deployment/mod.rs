@@ -66,10 +66,7 @@ impl Reconciler for Deployments {
 
 /// The spec, and its selector in the form that matches labels.
 fn decode_spec(cached: &CachedObject) -> Result<(DeploymentSpec, LabelSelector), String> {
-    let spec = cached
-        .decode(decode::deployment)?
-        .spec
-        .ok_or("missing field `spec`")?;
+    let spec = decode::present(cached.decode(decode::deployment)?.spec)?;
     let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
     Ok((spec, selector))
 }

@@ -216,13 +216,13 @@ fn copy_failure(rollout: &mut Rollout) {
     let failure = rollout
         .all()
         .flat_map(|version| version.status.conditions.iter().flatten())
-        .find(|condition| condition.type_ == "ReplicaFailure")
+        .find(|condition| condition.type_.as_deref() == Some("ReplicaFailure"))
         .cloned();
     match failure {
         Some(failure) => {
             let reason = failure.reason.unwrap_or_default();
             let message = failure.message.unwrap_or_default();
-            let status = if failure.status == "True" {
+            let status = if failure.status.as_deref() == Some("True") {
                 "True"
             } else {
                 "False"

@@ -13,10 +13,7 @@ use types::selector::LabelSelector;
 pub type Decoded = (ReplicaSetSpec, LabelSelector);
 
 pub fn of_replica_set(cached: &CachedObject) -> Result<Decoded, String> {
-    let spec = cached
-        .decode(decode::replica_set)?
-        .spec
-        .ok_or("missing field `spec`")?;
+    let spec = decode::present(cached.decode(decode::replica_set)?.spec)?;
     let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
     Ok((spec, selector))
 }

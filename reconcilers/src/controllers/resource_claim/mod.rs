@@ -2,6 +2,7 @@
 //! to the `taints` of their devices.
 
 pub mod reservations;
+pub mod taint_rules;
 pub mod taints;
 pub mod templates;
 

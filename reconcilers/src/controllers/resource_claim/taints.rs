@@ -1,20 +1,21 @@
 //! Evicts the pods of a claim whose device has a NoExecute taint that the claim does not tolerate, or no longer does (KEP-5055).
 
 use eventstore::{Intent, Key, Text, Time};
-use serde_json::json;
+use serde_json::{Value, json};
 use types::conditions::{self, Condition};
 use types::json::{items, text};
 
 use super::is_done;
 use crate::devices::claim::{Allocated, Claim};
 use crate::devices::inventory::Slice;
+use crate::devices::taint_rule::{RULES, TaintRule};
 use crate::devices::{self, CLAIMS, HOLDERS, SLICES, USERS, device_id};
 use crate::runtime::budget::{self, Budget};
 use crate::runtime::change::{delete, unchanged, update_status};
 use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers};
 use crate::world::{CachedObject, Delta, Index, World, resource};
 
-const NO_EXECUTE: &str = "NoExecute";
+pub(super) const NO_EXECUTE: &str = "NoExecute";
 
 /// By the id of each device that has such a taint.
 const TAINTED: Index = Index {
@@ -32,10 +33,19 @@ impl Reconciler for DeviceTaints {
     }
 
     fn triggers(&self) -> Triggers {
-        let any = |_: &Delta, world: &World| world.indexed(&TAINTED) > 0;
+        let any = |_: &Delta, world: &World| {
+            world.indexed(&TAINTED) > 0 || world.list(RULES, None).next().is_some()
+        };
         Triggers::for_resource(CLAIMS)
             .when(any)
             .watches(SLICES, holders)
+            .watches(RULES, |delta, world| {
+                let rule = delta.after.as_deref().map(TaintRule::read);
+                rule.iter()
+                    .flat_map(|it| selected_claims(world, it))
+                    .map(|it| it.object.key.clone())
+                    .collect()
+            })
             .watches(resource::PODS, super::reservations::claims_of_pod)
             .when(any)
     }
@@ -49,10 +59,11 @@ impl Reconciler for DeviceTaints {
             .get(key)
             .and_then(|it| Claim::read(it).ok())
             .unwrap_or_default();
+        let rules = TaintRule::all(world);
         let Some((deadline, reason)) = claim
             .results()
             .iter()
-            .flat_map(|it| deadlines(world, it, now))
+            .flat_map(|it| deadlines(world, &rules, it, now))
             .min()
         else {
             return Decision::nothing();
@@ -61,8 +72,7 @@ impl Reconciler for DeviceTaints {
             return Decision::nothing().requeue(deadline);
         }
         let mut budget = Budget(budget::DRAFT);
-        let pods = devices::users(world, key)
-            .filter(|it| claim.is_reserved_for(it) && !is_done(it) && !it.object.is_terminating());
+        let pods = running_pods(world, key, &claim);
         let drafts = pods.take_while(|it| budget.admits(it.weight())).map(|pod| {
             let (mut object, target) = (
                 pod.object.to_value(),
@@ -119,9 +129,63 @@ fn holders(delta: &Delta, world: &World) -> Vec<Key> {
         .collect()
 }
 
+/// The claims that hold a device of the rule, once for each device.
+pub(super) fn selected_claims<'a>(world: &'a World, rule: &TaintRule) -> Vec<&'a CachedObject> {
+    let selected = world.lookup_prefix(&HOLDERS, "").filter_map(|(id, claim)| {
+        let (driver, rest) = id.trim_end_matches(" admin").split_once('/')?;
+        let (pool, device) = rest.rsplit_once('/')?;
+        rule.selects(driver, pool, device).then_some(&**claim)
+    });
+    selected.collect()
+}
+
+pub(super) fn running_pods<'a, 'c>(
+    world: &'a World,
+    key: &Key,
+    claim: &'c Claim,
+) -> impl Iterator<Item = &'a CachedObject> + use<'a, 'c> {
+    devices::users(world, key)
+        .map(|it| &**it)
+        .filter(|it| claim.is_reserved_for(it) && !is_done(it) && !it.object.is_terminating())
+}
+
+/// How many seconds the taint is tolerated with the effect NoExecute. None for ever.
+pub(super) fn tolerated_s(result: &Allocated, taint: &Value) -> Option<i64> {
+    let tolerations = result
+        .tolerations
+        .iter()
+        .filter(|it| it.tolerates(text(&taint["key"]), text(&taint["value"]), NO_EXECUTE));
+    tolerations
+        .map(|it| it.toleration_seconds)
+        .try_fold(0, |longest: i64, it| Some(longest.max(it?)))
+}
+
 /// When each taint of a device evicts, with the reason.
-fn deadlines(world: &World, result: &Allocated, now: Time) -> Vec<(Time, String)> {
+fn deadlines(
+    world: &World,
+    rules: &[TaintRule],
+    result: &Allocated,
+    now: Time,
+) -> Vec<(Time, String)> {
     let (id, mut deadlines) = (result.id(), Vec::new());
+    let mut add = |holder: &CachedObject, taint: &Value, origin: &str| {
+        if taint["effect"] == NO_EXECUTE
+            && let Some(seconds) = tolerated_s(result, taint)
+        {
+            let added = world.rebase(
+                Time::parse(text(&taint["timeAdded"])).unwrap_or(holder.object.stamps.created),
+                holder,
+                now,
+            );
+            deadlines.push((
+                added.plus_ms(seconds.saturating_mul(1_000)),
+                format!(
+                    "its device {id} has the taint {}:{NO_EXECUTE}{origin}",
+                    text(&taint["key"])
+                ),
+            ));
+        }
+    };
     for cached in world.lookup(&TAINTED, &id) {
         let slice = Slice::read(cached).unwrap_or_default();
         for taint in slice
@@ -129,27 +193,19 @@ fn deadlines(world: &World, result: &Allocated, now: Time) -> Vec<(Time, String)
             .iter()
             .filter(|it| it["name"] == *result.device)
             .flat_map(|it| items(&it["taints"]))
-            .filter(|it| it["effect"] == NO_EXECUTE)
         {
-            let [key, value, added] = ["key", "value", "timeAdded"].map(|it| text(&taint[it]));
-            let tolerations = result
-                .tolerations
-                .iter()
-                .filter(|it| it.tolerates(key, value, NO_EXECUTE));
-            let seconds = Option::<Vec<_>>::from_iter(tolerations.map(|it| it.toleration_seconds))
-                .map(|it| it.into_iter().max().unwrap_or(0));
-            let added = world.rebase(
-                Time::parse(added).unwrap_or(cached.object.stamps.created),
-                cached,
-                now,
-            );
-            deadlines.extend(seconds.map(|it| {
-                (
-                    added.plus_ms(it.max(0).saturating_mul(1_000)),
-                    format!("its device {id} has the taint {key}:{NO_EXECUTE}"),
-                )
-            }));
+            add(cached, taint, "");
         }
+    }
+    for rule in rules
+        .iter()
+        .filter(|it| it.selects(&result.driver, &result.pool, &result.device))
+    {
+        add(
+            rule.cached,
+            &rule.taint,
+            &format!(" from the DeviceTaintRule {}", rule.cached.object.key.name),
+        );
     }
     deadlines
 }

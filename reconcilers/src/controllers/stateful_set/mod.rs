@@ -141,7 +141,7 @@ fn with_plan(world: &World, key: &Key, now: Time, then: fn(Plan) -> Decision) ->
 
 fn decode_spec(set: &CachedObject) -> Result<(StatefulSetSpec, LabelSelector), String> {
     let spec = set.decode(decode::stateful_set)?.spec;
-    let spec = spec.ok_or("missing field `spec`")?;
+    let spec = decode::present(spec)?;
     let selector = LabelSelector::try_from(&spec.selector).map_err(|error| error.to_string())?;
     Ok((spec, selector))
 }

@@ -59,6 +59,7 @@ impl Plugin for DynamicResources {
             wake(crate::world::resource::NODES, agent_upgraded),
             wake(CLASSES, |_, _| Helped::Concerned),
             wake(SLICES, |_, _| Helped::Concerned),
+            wake(devices::taint_rule::RULES, |_, _| Helped::Concerned),
         ]
     }
 
@@ -93,6 +94,16 @@ impl Plugin for DynamicResources {
             ));
         }
         self.picks(node).map(drop).map_err(Unfit::unresolvable)
+    }
+
+    fn nodes_with_errors<'a>(&self, nodes: &'a [NodeInfo]) -> Vec<&'a NodeInfo> {
+        match &self.inventory {
+            Some(inventory) if search::has_selector_errors(&self.requests) => nodes
+                .iter()
+                .filter(|it| search::meets_selector_error(inventory, &self.requests, &it.cached))
+                .collect(),
+            _ => Vec::new(),
+        }
     }
 
     fn pre_score(&mut self, cycle: &Cycle<'_>, _: &[&NodeInfo]) -> bool {

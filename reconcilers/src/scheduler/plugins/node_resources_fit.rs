@@ -1,9 +1,10 @@
 //! NodeResourcesFit: the requests of a node's pods must not exceed its allocatable resources, of which the number of pods is one.
 //! Scores by how much of the node is requested with the pod on it: LeastAllocated, MostAllocated or RequestedToCapacityRatio.
 
+use crate::devices::EXTENDED;
 use crate::scheduler::node_info::NodeInfo;
 use crate::scheduler::plugin::{Caching, Cycle, MAX_SCORE, Plugin, Unfit};
-use crate::world::{Pod, weight_of};
+use crate::world::{Index, Pod, weight_of};
 use std::borrow::Cow;
 use types::scheduler_config::{ResourcesFitArgs, ShapePoint, StrategyKind};
 
@@ -13,6 +14,10 @@ pub struct NodeResourcesFit;
 impl Plugin for NodeResourcesFit {
     fn name(&self) -> &'static str {
         "NodeResourcesFit"
+    }
+
+    fn indexes(&self) -> Vec<Index> {
+        vec![EXTENDED]
     }
 
     fn caching(&self) -> Caching {
@@ -28,6 +33,9 @@ impl Plugin for NodeResourcesFit {
                 && !is_ignored(&cycle.args().resources_fit, name)
             {
                 reasons.push(reason(name));
+                if allocatable == 0 && cycle.world.lookup(&EXTENDED, name).next().is_some() {
+                    reasons.push("extended resources of a DeviceClass are not supported (use a ResourceClaim)".into());
+                }
                 resolvable &= *request <= allocatable;
             }
         }

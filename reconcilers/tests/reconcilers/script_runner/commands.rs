@@ -6,6 +6,7 @@
 //! | `level N` | starts over with a cluster at this log level; `raise-level N` raises it |
 //! | `nodes …` | see `nodes.rs` |
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
+//! | `root-ca BASE64 …` | a leader with this CA takes over |
 //! | `session NAME open\|lost` | an agent's session |
 //! | `deployment NAME replicas image`, `replicaset NAME replicas`, `pod NAME cpu`, `service NAME`, `namespace NAME` | one of these |
 //! | `expect refusals` | from here on, a write that admission refuses is printed instead of failing the test |
@@ -40,6 +41,12 @@ pub fn run(bed: &mut Bed, line: &str, out: &mut String) {
         ["level", level] => *bed = Bed::at_level(level.parse().unwrap()),
         ["step-clock", seconds] => bed.step_clock(seconds.parse::<i64>().unwrap() * 1_000),
         ["raise-level", level] => bed.raise_level(level.parse().unwrap()),
+        ["root-ca", ref lines @ ..] => bed.configure(|config| {
+            config.root_ca_pem = format!(
+                "-----BEGIN CERTIFICATE-----\n{}\n-----END CERTIFICATE-----\n",
+                lines.join("\n")
+            )
+        }),
         ["cidrs", cluster, service] => bed.configure(|config| config.set_ranges(cluster, service)),
         ["node", name, cpu, ref taints @ ..] => {
             let mut object = node(name, cpu);

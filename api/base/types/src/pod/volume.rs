@@ -169,6 +169,8 @@ pub struct ProjectedSource {
     #[serde(rename = "downwardAPI")]
     pub downward_api: Option<DownwardVolume>,
     pub service_account_token: Option<Value>,
+    pub cluster_trust_bundle: Option<Value>,
+    pub pod_certificate: Option<Value>,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Deserialize)]

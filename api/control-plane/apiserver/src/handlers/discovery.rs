@@ -123,7 +123,13 @@ fn index(call: &RequestContext) -> Value {
 
 /// `/apis` in either form, with the groups that are not in the catalog.
 fn all_groups(call: &RequestContext, of_catalog: &Value) -> Value {
-    let mut document = with_group(&call.catalog, of_catalog);
+    let is_replaced =
+        call.info.at.is_none() && call.api.aggregator().has_group(resource_metrics::GROUP);
+    let mut document = if is_replaced {
+        of_catalog.clone()
+    } else {
+        with_group(&call.catalog, of_catalog)
+    };
     if call.info.at.is_none() {
         call.api.aggregator().extend_discovery(&mut document);
     }

@@ -237,7 +237,7 @@ impl Registry {
             _ => self.0.catalogs.refreshed(),
         };
         match catalog.by_resource(&key.resource) {
-            Some(kind) if kind.definition.is_some() => {
+            Some(kind) if kind.definition.is_some() && operation != Operation::Migrate => {
                 let stored = self.view().get(&key).map(|object| object.to_value());
                 let kind = kind.pinned_to(text(&stored.unwrap_or_default()["apiVersion"]));
                 // The object that it replaces is read with today's defaults.

@@ -160,7 +160,7 @@ impl Renderer<'_> {
     fn write(&self, written: &Key, operation: &Operation, is_detailed: bool) -> Write {
         let name = match operation {
             Operation::Create(_) => WriteOperation::Create,
-            Operation::Update(_) => WriteOperation::Update,
+            Operation::Update(_) | Operation::Migrate => WriteOperation::Update,
             Operation::Status(_) => WriteOperation::Status,
             Operation::Scale(_) => WriteOperation::Scale,
             Operation::Bind(_) => WriteOperation::Bind,

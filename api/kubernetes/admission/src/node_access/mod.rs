@@ -77,6 +77,12 @@ impl Request<'_> {
             ("coordination.k8s.io", "leases") => self.lease(),
             ("storage.k8s.io", "csinodes") => self.csi_node(),
             ("resource.k8s.io", "resourceslices") => self.resource_slice(),
+            ("certificates.k8s.io", "podcertificaterequests") => require(
+                access.subresource.is_empty()
+                    && (self.is(&["create"])
+                        || (self.is(&["list", "watch"]) && self.selects_own())),
+                "can only create PodCertificateRequests, or list/watch them with spec.nodeName field selector",
+            ),
             _ => require(RULES.iter().any(|rule| rule.allows(access)), ""),
         }
     }

@@ -26,8 +26,10 @@ mod resource_quota;
 mod runtime_class;
 mod scheduler_configuration;
 mod service_account;
+mod signer_rights;
 mod signing_requests;
 mod storage_protection;
+mod unfinished_upgrade;
 
 pub use namespace_lifecycle::IMMORTAL_NAMESPACES;
 pub use pod_security::PodSecurityConfig;
@@ -68,6 +70,8 @@ impl Chain {
             Arc::new(runtime_class::RuntimeClass),
             Arc::new(default_class::INGRESS),
             Arc::new(signing_requests::SigningRequests),
+            Arc::new(signer_rights::SignerRights),
+            Arc::new(unfinished_upgrade::UnfinishedUpgrade),
             Arc::new(device_admin_access::DeviceAdminAccess),
             Arc::new(claim_status_access::ClaimStatusAccess),
             Arc::new(param_access::ParamAccess),

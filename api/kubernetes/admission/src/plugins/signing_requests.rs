@@ -71,7 +71,7 @@ fn validate_create(request: &Attributes, spec: &Value) -> Checked<()> {
 }
 
 /// The right is on the signer's name, or on `DOMAIN/*`. The built-in approver and signers have no requester.
-fn require_right(request: &Attributes, verb: &str, signer: &str) -> Checked<()> {
+pub(super) fn require_right(request: &Attributes, verb: &str, signer: &str) -> Checked<()> {
     let Some(requester) = request.requester else {
         return Ok(());
     };

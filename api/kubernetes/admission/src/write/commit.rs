@@ -92,7 +92,7 @@ impl Pending {
         if is_removed {
             return Ok(Effect::Removed { marked: false });
         }
-        if types::json::equal(&self.object, old) {
+        if types::json::equal(&self.object, old) && !self.kind.migrates(&stored.object) {
             return Ok(Effect::Unchanged);
         }
         if env.origin != Origin::Restore {

@@ -152,6 +152,7 @@ impl Pending {
             Operation::Status(object) => (Step::Status, Some(object)),
             Operation::Bind(object) => (Step::Bind, Some(object)),
             Operation::Finalize(object) => (Step::Finalize, Some(object)),
+            Operation::Migrate => (Step::Update, None),
             Operation::Delete(options) => (Step::Delete(options), None),
         };
         let stored = match (&step, current) {

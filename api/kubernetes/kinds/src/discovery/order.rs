@@ -24,6 +24,7 @@ const GROUPS: &[&str] = &[
     "discovery.k8s.io",
     "resource.k8s.io",
     "flowcontrol.apiserver.k8s.io",
+    "storagemigration.k8s.io",
 ];
 
 /// Kubernetes' own groups sort first, then the others by name.

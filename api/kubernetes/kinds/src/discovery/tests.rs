@@ -42,6 +42,7 @@ fn resource_lists_are_like_the_recorded() {
             continue;
         };
         assert_eq!(ours["apiVersion"], theirs["apiVersion"], "{group_version}");
+        let ours = &recorded::without_newer(ours);
         let served = names(ours);
         for line in theirs["resources"].as_array().unwrap() {
             let name = line["name"].as_str().unwrap();
@@ -82,7 +83,7 @@ fn aggregated_documents_are_like_the_reference() {
         (discovery.aggregated_groups(Aggregated::V2), others),
     ] {
         assert_eq!(ours["apiVersion"], theirs["apiVersion"]);
-        for group in ours["items"].as_array().unwrap() {
+        for group in recorded::without_newer(ours)["items"].as_array().unwrap() {
             let reference = theirs["items"]
                 .as_array()
                 .unwrap()
@@ -144,7 +145,7 @@ fn groups_are_like_the_recorded() {
             "group-unknown" => assert!(discovery.group("nothing.example.com").is_none()),
             "version-unknown" => assert!(discovery.resources("apps", "v9").is_none()),
             "apis" => {
-                let ours = discovery.groups();
+                let ours = recorded::without_newer(discovery.groups());
                 let all = theirs["groups"].as_array().unwrap();
                 let mut last = 0;
                 for entry in ours["groups"].as_array().unwrap() {

@@ -43,6 +43,13 @@ impl Kind {
         kind.with_access(Access::Pinned)
     }
 
+    /// Whether writing this custom resource changes the version that it is stored in. Tools migrate by updates that change nothing else.
+    pub fn migrates(&self, stored: &eventstore::Object) -> bool {
+        self.definition.is_some()
+            && !matches!(self.access(), Access::Pinned)
+            && stored.to_value()["apiVersion"] != self.storage().api_version()
+    }
+
     /// Applies today's schema of a stored object's own version: prunes and defaults. False if nothing changed.
     pub fn normalize_stored(&self, object: &mut Value) -> bool {
         let stored = self.in_api_version(text(&object["apiVersion"]));

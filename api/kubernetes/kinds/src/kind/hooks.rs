@@ -22,6 +22,7 @@ pub struct Hooks {
     pub validate_create: fn(&Value) -> Vec<FieldError>,
     pub validate_update: fn(&Value, &Value) -> Vec<FieldError>,
     pub validate_status: fn(&Value, &Value) -> Vec<FieldError>,
+    pub validate_status_time: fn(&Value, &Value, &Context) -> Option<FieldError>,
     pub claims: fn(&Value) -> Vec<Claim>,
     pub wants: fn(&mut Value, &[bool]) -> Vec<Want>,
     pub grant: fn(&mut Value, &[Claim]),
@@ -50,6 +51,7 @@ impl Hooks {
         validate_create: |_| Vec::new(),
         validate_update: |_, _| Vec::new(),
         validate_status: |_, _| Vec::new(),
+        validate_status_time: |_, _, _| None,
         claims: |_| Vec::new(),
         wants: |_, _| Vec::new(),
         grant: |_, _| {},
@@ -111,6 +113,15 @@ impl Strategy for Hooks {
 
     fn validate_status(&self, old: &Value, new: &Value) -> Vec<FieldError> {
         (self.validate_status)(old, new)
+    }
+
+    fn validate_status_time(
+        &self,
+        old: &Value,
+        new: &Value,
+        context: &Context,
+    ) -> Option<FieldError> {
+        (self.validate_status_time)(old, new, context)
     }
 
     fn claims(&self, object: &Value) -> Vec<Claim> {

@@ -77,6 +77,16 @@ pub trait Strategy: Send + Sync {
         Vec::new()
     }
 
+    /// Checks a new status against the time of the request.
+    fn validate_status_time(
+        &self,
+        _old: &Value,
+        _new: &Value,
+        _context: &Context,
+    ) -> Option<FieldError> {
+        None
+    }
+
     /// The values that the object holds. After an update the server claims the new ones and releases the rest.
     fn claims(&self, _object: &Value) -> Vec<Claim> {
         Vec::new()

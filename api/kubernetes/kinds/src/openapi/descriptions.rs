@@ -1,62 +1,20 @@
-//! The descriptions of the built-in schemas, which `kubectl explain` shows. They come from k8s-openapi's `JsonSchema` implementations.
+//! The descriptions of the built-in schemas, which `kubectl explain` shows. `build.rs` generates them.
 //!
-//! They are collected for one rendering and then dropped, so a server that nobody asks never holds them.
+//! They are unpacked for one rendering and then dropped, so a server that nobody asks never holds them.
 
 use super::format::Format;
 use serde_json::{Map, Value, json};
-use types::k8s_openapi::schemars::{JsonSchema, SchemaGenerator};
 
-/// Calls only functions that k8s-openapi has compiled already.
-macro_rules! roots {
-    ($($($module:ident)::+ => [$($root:ty),+])+) => {
-        fn collect() -> Map<String, Value> {
-            let (mut schemas, mut generator) = (Map::new(), SchemaGenerator::default());
-            $({
-                use types::k8s_openapi::$($module)::+::*;
-                $(schemas.insert(<$root>::schema_name().into(), <$root>::json_schema(&mut generator).into());)+
-            })+
-            schemas.append(generator.definitions_mut());
-            schemas
-        }
-    };
-}
-
-// The types that no other type contains. A test fails if a served kind is missing.
-roots! {
-    api::admissionregistration::v1 => [MutatingAdmissionPolicy, MutatingAdmissionPolicyBinding, MutatingWebhookConfiguration,
-        ValidatingAdmissionPolicy, ValidatingAdmissionPolicyBinding, ValidatingWebhookConfiguration]
-    api::apps::v1 => [ControllerRevision, DaemonSet, Deployment, ReplicaSet, StatefulSet]
-    api::authentication::v1 => [SelfSubjectReview, TokenRequest, TokenReview]
-    api::authorization::v1 => [LocalSubjectAccessReview, SelfSubjectAccessReview, SelfSubjectRulesReview, SubjectAccessReview]
-    api::autoscaling::v1 => [HorizontalPodAutoscaler, Scale]
-    api::autoscaling::v2 => [HorizontalPodAutoscaler]
-    api::batch::v1 => [CronJob, Job]
-    api::certificates::v1 => [CertificateSigningRequest]
-    api::coordination::v1 => [Lease]
-    api::core::v1 => [Binding, ComponentStatus, ConfigMap, Endpoints, Event, LimitRange, Namespace, Node, PersistentVolume, Pod,
-        PodTemplate, ReplicationController, ResourceQuota, Secret, Service, ServiceAccount]
-    api::discovery::v1 => [EndpointSlice]
-    api::events::v1 => [Event]
-    api::flowcontrol::v1 => [FlowSchema, PriorityLevelConfiguration]
-    api::networking::v1 => [IPAddress, Ingress, IngressClass, NetworkPolicy, ServiceCIDR]
-    api::node::v1 => [RuntimeClass]
-    api::policy::v1 => [Eviction, PodDisruptionBudget]
-    api::rbac::v1 => [ClusterRole, ClusterRoleBinding, Role, RoleBinding]
-    api::resource::v1 => [DeviceClass, ResourceClaim, ResourceClaimTemplate, ResourceSlice]
-    api::scheduling::v1 => [PriorityClass]
-    api::storage::v1 => [CSIDriver, CSINode, CSIStorageCapacity, StorageClass, VolumeAttachment, VolumeAttributesClass]
-    apiextensions_apiserver::pkg::apis::apiextensions::v1 => [CustomResourceDefinition]
-    apimachinery::pkg::apis::meta::v1 => [APIGroupList, APIResourceList, APIVersions, Patch, Status]
-    apimachinery::pkg::version => [Info]
-    kube_aggregator::pkg::apis::apiregistration::v1 => [APIService]
-}
+const COMPRESSED: &[u8] = include_bytes!(concat!(env!("OUT_DIR"), "/descriptions.json.gz"));
 
 /// JSON schemas by name.
 pub(super) struct Descriptions(Map<String, Value>);
 
 impl Descriptions {
     pub fn load() -> Self {
-        Self(collect())
+        let text = std::io::read_to_string(flate2::read::GzDecoder::new(COMPRESSED))
+            .expect("build.rs wrote gzip");
+        Self(serde_json::from_str(&text).expect("build.rs wrote a JSON object"))
     }
 
     /// Copies the descriptions of a schema and its fields into its rendering.

@@ -96,8 +96,16 @@ fn descriptions_are_those_of_kubernetes() {
             continue;
         }
         let expected = &expected["definitions"][name];
-        assert_eq!(schema["description"], expected["description"], "{name}");
-        for (field, property) in entries(&schema["properties"]) {
+        let newer = include_str!("../../../schema/src/data/newer_than_reference.txt")
+            .lines()
+            .find_map(|it| it.strip_prefix(name)?.strip_prefix(' '));
+        let is_newer =
+            |field: &str| newer.is_some_and(|it| it.split(' ').any(|it| it == field || it == "*"));
+        assert!(
+            is_newer(".") || schema["description"] == expected["description"],
+            "{name}"
+        );
+        for (field, property) in entries(&schema["properties"]).filter(|it| !is_newer(it.0)) {
             // kube-apiserver appends a list of the values of `enum`, which k8s-openapi lacks.
             let expected = text(&expected["properties"][field]["description"]);
             let expected = expected.split("Possible enum values:").next().unwrap();

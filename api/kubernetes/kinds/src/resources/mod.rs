@@ -17,6 +17,7 @@ pub mod client_config;
 pub mod conditions;
 pub mod coordination;
 pub mod core;
+mod disabled_fields;
 pub mod discovery;
 pub mod events;
 pub mod flowcontrol;
@@ -37,6 +38,7 @@ pub mod scheduling;
 pub mod selector;
 pub mod status;
 pub mod storage;
+pub mod storagemigration;
 pub mod strategy;
 pub mod strict_pods;
 
@@ -64,6 +66,7 @@ pub(crate) fn rows() -> impl Iterator<Item = &'static KindRow> {
         resource::ROWS,
         scheduling::ROWS,
         storage::ROWS,
+        storagemigration::ROWS,
     ];
     groups.into_iter().flatten().copied()
 }

@@ -55,6 +55,35 @@ pub fn reference(path: &str) -> Option<Value> {
     prerequisites::reference(&format!("kube-reference/{path}")).map(|file| read(&file))
 }
 
+/// A discovery document, or a list of objects, without the resources that Kubernetes has added since the recordings.
+pub fn without_newer(value: &Value) -> Value {
+    let is_newer = |item: &Value| {
+        let names = [&item["name"], &item["resource"], &item["metadata"]["name"]]
+            .map(types::json::text)
+            .concat();
+        [
+            "clustertrustbundles",
+            "podcertificaterequests",
+            "devicetaintrules",
+            "storagemigration.k8s.io",
+        ]
+        .iter()
+        .any(|it| names.contains(it))
+    };
+    match value {
+        Value::Array(items) => items
+            .iter()
+            .filter(|it| !is_newer(it))
+            .map(without_newer)
+            .collect(),
+        Value::Object(map) => map
+            .iter()
+            .map(|(key, it)| (key.clone(), without_newer(it)))
+            .collect(),
+        other => other.clone(),
+    }
+}
+
 /// A scenario of the recorded exchanges.
 pub fn exchanges(path: &str) -> Value {
     read(&Path::new(EXCHANGES).join(path))

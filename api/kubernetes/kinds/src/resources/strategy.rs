@@ -2,7 +2,7 @@
 //! The object comes with schema defaults and the kind's own (`Strategy::default`) already in it.
 //! Nothing here stores, authorizes or looks at another object: that is the server's.
 
-use super::metadata;
+use super::{disabled_fields, metadata};
 use crate::kind::{Checked, Context, Kind};
 use serde_json::{Value, json};
 use types::error::{FieldError, StatusError};
@@ -12,6 +12,7 @@ pub use crate::kind::{keep_all_but, keep_all_but_status};
 
 /// Makes the object one that can be created. Gives the warnings to answer with.
 pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec<String>> {
+    let mut warnings = disabled_fields::drop_from(kind, object);
     metadata::prepare_create(kind, object, context);
     kind.strategy.prepare_create(object, context);
     let mut errors = metadata::validate(kind, object);
@@ -24,7 +25,8 @@ pub fn create(kind: &Kind, object: &mut Value, context: &Context) -> Checked<Vec
             .flat_map(|rules| rules(kind, object)),
     );
     refuse(kind, object, errors)?;
-    Ok(kind.strategy.warnings(None, object))
+    warnings.extend(kind.strategy.warnings(None, object));
+    Ok(warnings)
 }
 
 /// Makes `new` what may follow `old` through the object's own path.
@@ -35,6 +37,7 @@ pub fn update(
     context: &Context,
 ) -> Checked<Vec<String>> {
     metadata::prepare_update(old, new);
+    let dropped = disabled_fields::drop_from(kind, new);
     kind.strategy.prepare_update(old, new, context);
     let mut errors = metadata::validate_update(old, new);
     // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
@@ -52,7 +55,7 @@ pub fn update(
         );
     }
     refuse(kind, new, errors)?;
-    Ok([kind.strategy.warnings(Some(old), new), tolerated].concat())
+    Ok([kind.strategy.warnings(Some(old), new), tolerated, dropped].concat())
 }
 
 /// The same through `…/status`.
@@ -63,14 +66,16 @@ pub fn update_status(
     context: &Context,
 ) -> Checked<Vec<String>> {
     metadata::prepare_update(old, new);
+    let dropped = disabled_fields::drop_from(kind, new);
     kind.strategy.prepare_status(old, new, context);
     let mut errors = metadata::validate_update(old, new);
     // Kubernetes asks this twice, once for all kinds and once in each kind's own validation, and clients see both causes.
     errors.extend_from_within(..);
     errors.extend(metadata::validate(kind, new));
     errors.extend(kind.strategy.validate_status(old, new));
+    errors.extend(kind.strategy.validate_status_time(old, new, context));
     refuse(kind, new, errors)?;
-    Ok(Vec::new())
+    Ok(dropped)
 }
 
 /// A deletion that does not end at once begins: what that changes in the body. Not to be called again when the grace is only
@@ -91,6 +96,21 @@ pub fn begin_delete(kind: &Kind, object: &mut Value) {
 /// For `prepare_update` of a kind with a status: it is as it was.
 pub fn keep_status(old: &Value, new: &mut Value) {
     take_from(old, new, "status");
+}
+
+/// For `prepare_status` of a kind whose labels, annotations, finalizers and owners cannot be changed through the status.
+pub fn keep_metadata_and_spec(old: &Value, new: &mut Value) {
+    keep_all_but_status(old, new);
+    for field in ["labels", "annotations", "finalizers", "ownerReferences"] {
+        take_from(&old["metadata"], &mut new["metadata"], field);
+    }
+}
+
+/// For `validate_update` of a kind whose whole spec is immutable.
+pub fn validate_fixed_spec(old: &Value, new: &Value) -> Vec<FieldError> {
+    let mut found = super::checks::Findings::new();
+    found.immutable("spec", &old["spec"], &new["spec"]);
+    found.0
 }
 
 /// For `prepare_update` of a kind with a generation: one more if the desired state is another.

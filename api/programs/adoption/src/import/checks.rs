@@ -190,7 +190,7 @@ mod tests {
             assert_eq!(names(|report| objects(&snapshot, report)), expected);
         }
         assert_eq!(
-            ["36", "37+"].map(|minor| names(|report| version(&json!({"minor": minor}), report))),
+            ["37", "38+"].map(|minor| names(|report| version(&json!({"minor": minor}), report))),
             ["", "version"]
         );
     }

@@ -1,6 +1,6 @@
 //! The entries of `metrics.k8s.io` in the discovery documents.
 
-use super::{API_VERSION, GROUP, VERSION, is_for};
+use super::{GROUP, VERSIONS, is_for};
 use kinds::catalog::Catalog;
 use serde_json::{Value, json};
 use types::json::{ensure_list, items};
@@ -35,12 +35,12 @@ pub(crate) fn document(path: &[&str]) -> Option<Value> {
             (group["kind"], group["apiVersion"]) = (json!("APIGroup"), json!("v1"));
             Some(group)
         }
-        [VERSION] => {
+        [version] if VERSIONS.contains(version) => {
             let resources = RESOURCES.map(|(plural, kind, namespaced)| {
                 json!({"name": plural, "singularName": "", "namespaced": namespaced, "kind": kind, "verbs": VERBS})
             });
             Some(
-                json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": API_VERSION, "resources": resources}),
+                json!({"kind": "APIResourceList", "apiVersion": "v1", "groupVersion": format!("{GROUP}/{version}"), "resources": resources}),
             )
         }
         _ => None,
@@ -48,16 +48,21 @@ pub(crate) fn document(path: &[&str]) -> Option<Value> {
 }
 
 fn group_entry() -> Value {
-    let version = json!({"groupVersion": API_VERSION, "version": VERSION});
-    json!({"name": GROUP, "versions": [version], "preferredVersion": version})
+    let versions =
+        VERSIONS.map(|it| json!({"groupVersion": format!("{GROUP}/{it}"), "version": it}));
+    json!({"name": GROUP, "versions": versions, "preferredVersion": versions[0]})
 }
 
 fn aggregated_entry() -> Value {
+    json!({"metadata": {"name": GROUP}, "versions": VERSIONS.map(aggregated_version)})
+}
+
+fn aggregated_version(version: &str) -> Value {
     let resources = RESOURCES.map(|(plural, kind, namespaced)| {
         json!({
-            "resource": plural, "responseKind": {"group": GROUP, "version": VERSION, "kind": kind},
+            "resource": plural, "responseKind": {"group": GROUP, "version": version, "kind": kind},
             "scope": if namespaced { "Namespaced" } else { "Cluster" }, "singularResource": "", "verbs": VERBS,
         })
     });
-    json!({"metadata": {"name": GROUP}, "versions": [{"version": VERSION, "resources": resources, "freshness": "Current"}]})
+    json!({"version": version, "resources": resources, "freshness": "Current"})
 }

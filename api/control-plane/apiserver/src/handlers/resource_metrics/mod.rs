@@ -1,4 +1,4 @@
-//! `metrics.k8s.io/v1beta1`: NodeMetrics and PodMetrics, computed for each request from the agents' latest reports.
+//! `metrics.k8s.io`: NodeMetrics and PodMetrics, computed for each request from the agents' latest reports.
 //!
 //! The group is not in the catalog, because nothing of it is stored. A CustomResourceDefinition in the group takes its place.
 
@@ -21,9 +21,9 @@ use std::collections::BTreeSet;
 use types::error::StatusError;
 use types::selector::LabelSelector;
 
-const GROUP: &str = "metrics.k8s.io";
-const VERSION: &str = "v1beta1";
-const API_VERSION: &str = "metrics.k8s.io/v1beta1";
+pub(super) const GROUP: &str = "metrics.k8s.io";
+/// They have the same fields. The first is preferred, because servers of earlier releases have it too.
+const VERSIONS: [&str; 2] = ["v1beta1", "v1"];
 
 pub(crate) fn is_for(catalog: &Catalog, group: &str) -> bool {
     group == GROUP && catalog.discovery().group(GROUP).is_none()
@@ -73,11 +73,15 @@ pub(crate) async fn serve(
         if !path.name.is_empty() && items.is_empty() {
             return Err(no_metrics(path));
         }
+        let api_version = format!("{GROUP}/{}", path.version);
+        items
+            .iter_mut()
+            .for_each(|it| it["apiVersion"] = json!(api_version));
         let answer = match (accept.form, path.name.is_empty()) {
             (Form::Table, _) => objects::table(&items, include),
             (Form::Partial, true) => table::partial_list(&items, json!({})),
             (Form::Partial, false) => table::partial(&items[0]),
-            (Form::Whole, true) => list(is_pods, items),
+            (Form::Whole, true) => list(is_pods, &api_version, items),
             (Form::Whole, false) => items.swap_remove(0),
         };
         Ok(Reply::value(accept, 200, &answer))
@@ -92,7 +96,11 @@ fn check(call: &RequestContext, path: &ResourcePath) -> Result<bool, StatusError
         "nodes" => path.namespace.is_empty(),
         _ => false,
     };
-    if !exists || path.version != VERSION || path.too_long || !path.subresource.is_empty() {
+    if !exists
+        || !VERSIONS.contains(&path.version.as_str())
+        || path.too_long
+        || !path.subresource.is_empty()
+    {
         return Err(StatusError::no_such_path());
     }
     if !matches!(call.info.verb, "get" | "list") {
@@ -150,7 +158,7 @@ fn no_metrics(path: &ResourcePath) -> StatusError {
     }
 }
 
-fn list(is_pods: bool, mut items: Vec<Value>) -> Value {
+fn list(is_pods: bool, api_version: &str, mut items: Vec<Value>) -> Value {
     for item in items.iter_mut().filter_map(Value::as_object_mut) {
         item.retain(|field, _| field != "kind" && field != "apiVersion");
     }
@@ -159,7 +167,7 @@ fn list(is_pods: bool, mut items: Vec<Value>) -> Value {
     } else {
         "NodeMetricsList"
     };
-    let mut list = json!({"kind": kind, "apiVersion": API_VERSION, "metadata": {}});
+    let mut list = json!({"kind": kind, "apiVersion": api_version, "metadata": {}});
     list["items"] = Value::Array(items);
     list
 }

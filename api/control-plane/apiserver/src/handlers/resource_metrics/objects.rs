@@ -1,6 +1,5 @@
 //! Builds NodeMetrics, PodMetrics and their table from usage reports and the objects that they are about.
 
-use super::API_VERSION;
 use agent_protocol::proto::{ContainerUsage, Usage};
 use eventstore::{Key, Object, Time, View};
 use kinds::table::{self, IncludeObject};
@@ -87,7 +86,7 @@ fn head(kind: &str, key: &Key, subject: Subject, report: &Usage, now: Time) -> V
         metadata["labels"] = subject.metadata.labels;
     }
     json!({
-        "kind": kind, "apiVersion": API_VERSION, "metadata": metadata,
+        "kind": kind, "apiVersion": null, "metadata": metadata,
         "timestamp": Time::from_ms(report.time_ms).to_string(),
         "window": format!("{}s", f64::from(report.window_ms) / 1000.0),
     })

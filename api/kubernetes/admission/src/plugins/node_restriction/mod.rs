@@ -4,6 +4,7 @@
 //! The API server's TokenRequest handler has the rules for service account tokens.
 
 mod labels;
+pub mod pod_certificates;
 mod pods;
 
 pub use labels::{is_in_domain, node_may_set};
@@ -90,6 +91,12 @@ fn check(request: &Attributes, object: &Value, cluster: &Overlay) -> Checked<()>
             Some("can only access CSINode with the same name as the requesting node".into())
         }
         "resource.k8s.io/resourceslices" => slice_refusal(node, request, object),
+        types::certificates::POD_REQUESTS => {
+            pod_certificates::check(node, &request.key.namespace, &object["spec"], &|key| {
+                cluster.get(key).map(|it| it.to_value()).unwrap_or_default()
+            })
+            .err()
+        }
         signing_request::RESOURCE if request.verb == Verb::Create => {
             signing_refusal(node, &object["spec"])
         }

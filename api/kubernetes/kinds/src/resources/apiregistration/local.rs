@@ -4,7 +4,7 @@ use crate::restore::RestoreHooks;
 use serde_json::{Value, json};
 
 /// The name, and Kubernetes' priorities of the group and the version. `apiregistration.k8s.io` has no APIService.
-const SERVICES: [(&str, u32, u32); 21] = [
+const SERVICES: [(&str, u32, u32); 22] = [
     ("v1.", 18000, 1),
     ("v1.admissionregistration.k8s.io", 16700, 15),
     ("v1.apiextensions.k8s.io", 16700, 15),
@@ -25,6 +25,7 @@ const SERVICES: [(&str, u32, u32); 21] = [
     ("v1.resource.k8s.io", 16200, 21),
     ("v1.scheduling.k8s.io", 16600, 15),
     ("v1.storage.k8s.io", 16800, 15),
+    ("v1.storagemigration.k8s.io", 15800, 15),
     ("v2.autoscaling", 17500, 30),
 ];
 
@@ -57,7 +58,7 @@ impl RestoreHooks for Restore {
 mod tests {
     use super::*;
     use crate::catalog::Catalog;
-    use crate::resources::recorded::{context, decoded, reference};
+    use crate::resources::recorded::{context, decoded, reference, without_newer};
     use crate::resources::strategy;
     use types::json::items;
 
@@ -82,8 +83,9 @@ mod tests {
         let Some(expected) = reference("initial-objects/apiservices.json") else {
             return;
         };
-        assert_eq!(objects().len(), items(&expected["items"]).len());
-        for (object, expected) in objects().into_iter().zip(items(&expected["items"])) {
+        let known = without_newer(&objects().into());
+        assert_eq!(items(&known).len(), items(&expected["items"]).len());
+        for (object, expected) in items(&known).iter().cloned().zip(items(&expected["items"])) {
             let mut object = decoded(kind, object);
             strategy::create(kind, &mut object, &context()).unwrap();
             for field in [

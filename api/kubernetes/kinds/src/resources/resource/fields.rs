@@ -151,3 +151,9 @@ pub(super) fn binding_conditions(device: &Value, path: &str, found: &mut Finding
         }
     }
 }
+
+pub(super) fn taint(taint: &Value, at: &str, found: &mut Findings) {
+    found.has_format(format!("{at}.key"), &taint["key"], names::qualified_name);
+    found.has_format(format!("{at}.value"), &taint["value"], names::label_value);
+    found.one_of(format!("{at}.effect"), &taint["effect"], TAINT_EFFECTS);
+}

@@ -4,6 +4,7 @@ pub mod claim;
 pub mod deviceclass;
 mod fields;
 pub mod slice;
+pub mod taint_rule;
 
 use crate::kind::KindRow;
 use crate::table::NAME_AND_AGE;
@@ -18,6 +19,7 @@ const ROW: KindRow = KindRow {
 
 pub(super) static ROWS: &[&KindRow] = &[
     &deviceclass::KIND,
+    &taint_rule::KIND,
     &claim::KIND,
     &claim::TEMPLATE_KIND,
     &slice::KIND,

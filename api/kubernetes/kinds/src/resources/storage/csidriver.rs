@@ -8,7 +8,7 @@ use crate::resources::strategy::count_generation;
 use crate::table::{AGE, NAME, age, column, name, or_none};
 use serde_json::{Value, json};
 use types::error::FieldError;
-use types::json::{ensure_map, items, object_at, set_default, text};
+use types::json::{items, object_at, set_default, text};
 
 const TOKEN_MIN_S: i64 = 600;
 const TOKEN_MAX_S: i64 = 1 << 32;
@@ -23,7 +23,7 @@ pub static KIND: KindRow = KindRow {
     unconditional_update: false,
     hooks: Hooks {
         default,
-        prepare_create: |driver, _| drop_disabled(driver),
+
         prepare_update,
         validate,
         validate_update,
@@ -113,14 +113,8 @@ fn default(driver: &mut Value) {
     set_default(spec, "volumeLifecycleModes", json!(["Persistent"]));
 }
 
-/// The field's feature gate is off by default.
-fn drop_disabled(driver: &mut Value) {
-    ensure_map(&mut driver["spec"]).shift_remove("preventPodSchedulingIfMissing");
-}
-
 /// A driver has no generation until its spec is first changed.
 fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
-    drop_disabled(new);
     let changed = old["spec"] != new["spec"];
     count_generation(old, new, changed);
 }

@@ -2,6 +2,7 @@
 //!
 //! Released versions stored specs that break them. Controllers must still make pods from those, and a restore must bring them back.
 
+mod certificates;
 mod containers;
 mod volumes;
 

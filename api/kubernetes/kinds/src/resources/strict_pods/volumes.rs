@@ -63,11 +63,13 @@ fn projected(volume: &Value, path: &str, found: &mut Findings) {
     let mut seen = BTreeSet::new();
     for (source, at) in each(volume, path, "sources") {
         downward_files(source, &at, found);
+        let certificate_files = super::certificates::validate(source, &at, found);
         let files = ["secret", "configMap", "downwardAPI"]
             .into_iter()
             .flat_map(|key| items(&source[key]["items"]));
         for name in files
             .map(|file| text(&file["path"]))
+            .chain(certificate_files)
             .filter(|name| !name.is_empty() && !seen.insert(*name))
         {
             found.invalid(path, name, "conflicting duplicate paths");

@@ -17,9 +17,8 @@ const AT_LEAST_ONE: &str = "must be greater than or equal to 1";
 pub(super) fn validate(spec: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     let (min, max) = (count(&spec["minReplicas"]), count(&spec["maxReplicas"]));
-    if min < 1 {
-        found.invalid("spec.minReplicas", min, AT_LEAST_ONE);
-    }
+    found.not_negative("spec.minReplicas", &spec["minReplicas"]);
+
     match max {
         0 => found.required("spec.maxReplicas", "must be set and greater than 0"),
         ..0 => found.invalid("spec.maxReplicas", max, AT_LEAST_ONE),

@@ -77,9 +77,7 @@ pub static KIND: KindRow = KindRow {
         validate,
         validate_status: status::validate,
         cells,
-        field: |request, name| {
-            (name == "spec.signerName").then(|| text(&request["spec"]["signerName"]).to_owned())
-        },
+        field: spec_field,
         ..Hooks::NONE
     },
     ..KindRow::DEFAULT
@@ -108,6 +106,10 @@ const COLUMNS: &[Column] = &[
         "Conditions applied to the request, such as approval or denial.",
     ),
 ];
+
+pub(super) fn spec_field(object: &Value, name: &str) -> Option<String> {
+    Some(text(&object["spec"][name.strip_prefix("spec.")?]).to_owned())
+}
 
 fn cells(request: &Value, now_ms: i64) -> Vec<Value> {
     let (spec, status) = (&request["spec"], &request["status"]);
@@ -154,7 +156,7 @@ fn validate(request: &Value) -> Vec<FieldError> {
     found.0
 }
 
-fn validate_signer(signer: &str, path: &str, found: &mut Findings) {
+pub(crate) fn validate_signer(signer: &str, path: &str, found: &mut Findings) {
     let (domain, name) =
         match signer.split_once('/') {
             _ if signer.is_empty() => return found.required(path, ""),

@@ -1,15 +1,17 @@
 //! Reads the PEM data of a signing request and of its issued certificates.
 
+use aws_lc_rs::signature::{ECDSA_P521_SHA512_ASN1, UnparsedPublicKey};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::Value;
 use types::json::text;
+use x509_parser::oid_registry::OID_SIG_ECDSA_WITH_SHA512;
 use x509_parser::pem::Pem;
 use x509_parser::prelude::{FromDer, X509Certificate, X509CertificationRequest, X509Error};
 use x509_parser::public_key::PublicKey;
 
 const RSA_BYTES_MIN: usize = 2048 / 8;
-const UNSUPPORTED: &str = "the key or signature algorithm is not supported: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384 and SHA-256 or SHA-384, or Ed25519";
+const UNSUPPORTED: &str = "the key or signature algorithm is not supported: use RSA with 2048 to 8192 bits, ECDSA with P-256 or P-384 and SHA-256 or SHA-384, or with P-521 and SHA-512, or Ed25519";
 
 /// The blocks of a base64 field, up to the first that is malformed.
 fn blocks(field: &Value) -> Vec<Pem> {
@@ -34,11 +36,14 @@ pub fn parse(der: &[u8]) -> Result<X509CertificationRequest<'_>, String> {
 
 /// Checks that the request is signed by its own key, which proves that the requester holds that key.
 pub fn verify(field: &Value) -> Result<(), String> {
-    let der = request_der(field)?;
-    let request = parse(&der)?;
+    verify_signature(&parse(&request_der(field)?)?)
+}
+
+pub(crate) fn verify_signature(request: &X509CertificationRequest) -> Result<(), String> {
     let key = request.certification_request_info.subject_pki.parsed();
     let why = match (request.verify_signature(), key) {
         (Ok(()), _) => return Ok(()),
+        (Err(_), _) if is_signed_with_p521(request) => return Ok(()),
         (Err(X509Error::SignatureUnsupportedAlgorithm), _) => UNSUPPORTED,
         (Err(_), Ok(PublicKey::RSA(key))) if key.modulus.len() < RSA_BYTES_MIN => UNSUPPORTED,
         (Err(_), Ok(PublicKey::RSA(_))) => "crypto/rsa: verification error",
@@ -46,6 +51,15 @@ pub fn verify(field: &Value) -> Result<(), String> {
         (Err(_), _) => "x509: Ed25519 verification failure",
     };
     Err(why.to_owned())
+}
+
+/// x509-parser does not verify this curve.
+fn is_signed_with_p521(request: &X509CertificationRequest) -> bool {
+    let info = &request.certification_request_info;
+    request.signature_algorithm.algorithm == OID_SIG_ECDSA_WITH_SHA512
+        && UnparsedPublicKey::new(&ECDSA_P521_SHA512_ASN1, info.subject_pki.raw)
+            .verify(info.raw, &request.signature_value.data)
+            .is_ok()
 }
 
 /// The organizations of the request's subject, which a client certificate turns into groups.
@@ -75,4 +89,18 @@ pub(super) fn check_certificates(field: &Value) -> Result<(), String> {
         X509Certificate::from_der(&block.contents).map_err(|_| "x509: malformed certificate")?;
     }
     Ok(())
+}
+
+/// The DER bytes of each certificate in a text, which must have no other blocks.
+pub fn certificates(pem: &str) -> Result<Vec<Vec<u8>>, String> {
+    Pem::iter_from_buffer(pem.as_bytes())
+        .enumerate()
+        .map(|(index, block)| match block {
+            Ok(block) if block.label != "CERTIFICATE" => {
+                Err(format!("entry {index} has bad block type: {}", block.label))
+            }
+            Ok(block) if block.parse_x509().is_ok() => Ok(block.contents),
+            _ => Err(format!("entry {index} does not parse as X.509")),
+        })
+        .collect()
 }

@@ -38,13 +38,7 @@ pub(super) fn validate(device: &Value, path: &str, found: &mut Findings) {
         }
     }
     for (at, taint) in bounded(device, path, "taints", TAINTS_MAX, found) {
-        found.has_format(format!("{at}.key"), &taint["key"], names::qualified_name);
-        found.has_format(format!("{at}.value"), &taint["value"], names::label_value);
-        found.one_of(
-            format!("{at}.effect"),
-            &taint["effect"],
-            fields::TAINT_EFFECTS,
-        );
+        fields::taint(taint, &at, found);
     }
     for (at, set) in bounded_set(
         device,

@@ -31,7 +31,7 @@ pub static KIND: KindRow = KindRow {
     nature: Nature::Observed,
     schema: "io.k8s.api.resource.v1.ResourceSlice",
     columns: COLUMNS,
-    selectable: &["spec.nodeName", "spec.driver"],
+    selectable: &["spec.nodeName", "spec.driver", "spec.pool.name"],
     generation: true,
     hooks: Hooks {
         prepare_create: prepare,
@@ -40,7 +40,16 @@ pub static KIND: KindRow = KindRow {
         validate_update,
         warnings,
         cells,
-        field: |slice, name| Some(text(&slice["spec"][name.strip_prefix("spec.")?]).to_owned()),
+        field: |slice, name| {
+            Some(
+                text(
+                    name.strip_prefix("spec.")?
+                        .split('.')
+                        .fold(&slice["spec"], |it, key| &it[key]),
+                )
+                .to_owned(),
+            )
+        },
         ..Hooks::NONE
     },
     ..ROW
@@ -86,7 +95,7 @@ fn prepare(slice: &mut Value, context: &Context) {
         for taint in items_mut(device, "/taints") {
             set_default(ensure_map(taint), "timeAdded", context.now.as_str());
         }
-        ensure_map(device).shift_remove("nodeAllocatableResourceMappings");
+
         if let Some(Value::Object(attributes)) = device.get_mut("attributes") {
             for attribute in attributes.values_mut() {
                 ensure_map(attribute).retain(|key, _| {

@@ -29,7 +29,7 @@ fn a_slice_is_prepared_printed_and_selected() {
             .iter()
             .filter_map(|name| (KIND.hooks.field)(&slice().stored, name))
             .collect::<Vec<_>>(),
-        ["n1", "a.io"]
+        ["n1", "a.io", "rack/one"]
     );
     let tainted = slice()
         .updated(&device("taints: [{key: a, effect: NoSchedule}]"))

@@ -15,7 +15,7 @@ pub fn of_pod(spec: &Value, path: &str, found: &mut Findings) {
     let (context, at) = (&spec["securityContext"], format!("{path}.securityContext"));
     for (key, supported) in [
         ("supplementalGroupsPolicy", &["Merge", "Strict"][..]),
-        // MountOption needs the feature gate SELinuxMount, which is off by default.
+        // MountOption is refused, because no volume is mounted with an SELinux context.
         ("seLinuxChangePolicy", &["Recursive"]),
     ] {
         if let Some(policy) = context[key].as_str().filter(|it| !supported.contains(it)) {

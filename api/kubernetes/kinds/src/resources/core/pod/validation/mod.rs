@@ -5,7 +5,7 @@ mod container;
 mod handler;
 mod scheduling;
 mod security;
-mod volume;
+pub(crate) mod volume;
 
 pub use container::resources;
 pub use scheduling::{node_selector, toleration};

@@ -290,7 +290,7 @@ pub fn no_way_up(value: &str, path: &str, found: &mut Findings) {
 }
 
 /// Names that begin with two dots are what such volumes are switched by.
-fn not_reserved(value: &str, path: &str, found: &mut Findings) {
+pub fn not_reserved(value: &str, path: &str, found: &mut Findings) {
     descending(value, path, found);
     if value.starts_with("..") && !value.starts_with("../") && value != ".." {
         found.invalid(path, value, "must not start with '..'");

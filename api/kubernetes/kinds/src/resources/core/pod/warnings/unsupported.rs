@@ -60,7 +60,8 @@ pub(super) fn of_spec(spec: &Value, path: &str, warnings: &mut Vec<String>) {
 /// The depth is bounded by the schema, in which no type of a pod contains itself.
 fn of_object(object: &Value, schema: &Schema, path: &str, warnings: &mut Vec<String>) {
     for (name, value) in entries(object) {
-        let is_set = value.is_object() || !items(value).is_empty() || value.is_string();
+        let is_set =
+            value.is_object() || !items(value).is_empty() || value.is_string() || value.is_number();
         let Some(field) = schema.field(name).filter(|_| is_set) else {
             continue;
         };
@@ -137,14 +138,14 @@ mod tests {
             "ephemeralContainers": [{"securityContext": {"windowsOptions": {}}}],
             "hostUsers": false,
             "resourceClaims": [{"name": "gpu"}],
-            "volumes": [{"projected": {"sources": [{"secret": {}}, {"podCertificate": {}}]}}],
+            "volumes": [{"projected": {"sources": [{"secret": {}}, {"podCertificate": {"user": 7}}]}}],
         }});
         assert_eq!(
             of_pod(None, &pod),
             [
                 "spec.containers[1].lifecycle.stopSignal: not supported; the image's stop signal is sent",
                 "spec.ephemeralContainers[0].securityContext.windowsOptions: not supported; the field is ignored on Linux",
-                "spec.volumes[0].projected.sources[1].podCertificate: not supported; the file will be missing",
+                "spec.volumes[0].projected.sources[1].podCertificate.user: not supported; files get their default owner",
             ]
         );
     }

@@ -1,0 +1,64 @@
+//! The rules for the projected sources `clusterTrustBundle` and `podCertificate`.
+
+use crate::resources::certificates::pod_request::validate_options;
+use crate::resources::certificates::request::validate_signer;
+use crate::resources::checks::Findings;
+use crate::resources::core::pod::validation::volume::not_reserved;
+use crate::resources::formats::path_segment;
+use crate::resources::selector::label_selector;
+use serde_json::Value;
+use types::certificates::PATH_FIELDS;
+use types::json::text;
+
+const KEY_TYPES: &[&str] = &[
+    "RSA3072",
+    "RSA4096",
+    "ECDSAP256",
+    "ECDSAP384",
+    "ECDSAP521",
+    "ED25519",
+];
+
+/// Returns the paths of the source's files.
+pub(super) fn validate<'a>(source: &'a Value, path: &str, found: &mut Findings) -> Vec<&'a str> {
+    if let Some(bundle) = source.get("clusterTrustBundle") {
+        let at = format!("{path}.clusterTrustBundle");
+        match ["name", "signerName", "labelSelector"].map(|it| bundle.get(it)) {
+            [Some(name), None, None] => {
+                found.requires_format(format!("{at}.name"), name, path_segment)
+            }
+            [Some(_), ..] => {
+                found.invalid_without_value(&at, "name excludes signerName and labelSelector")
+            }
+            [None, Some(signer), _] => {
+                validate_signer(text(signer), &format!("{at}.signerName"), found);
+                label_selector(
+                    &bundle["labelSelector"],
+                    &format!("{at}.labelSelector"),
+                    found,
+                );
+            }
+            [None, None, _] => found.required(&at, "needs name or signerName"),
+        }
+        files(bundle, &["path"], &at, found)
+    } else if let Some(certificate) = source.get("podCertificate") {
+        let at = format!("{path}.podCertificate");
+        validate_options(certificate, "userAnnotations", &at, found);
+        found.one_of(format!("{at}.keyType"), &certificate["keyType"], KEY_TYPES);
+        files(certificate, &PATH_FIELDS, &at, found)
+    } else {
+        Vec::new()
+    }
+}
+
+fn files<'a>(source: &'a Value, fields: &[&str], at: &str, found: &mut Findings) -> Vec<&'a str> {
+    let mut files = Vec::new();
+    for field in fields.iter().filter(|it| !text(&source[it]).is_empty()) {
+        not_reserved(text(&source[field]), &format!("{at}.{field}"), found);
+        files.push(text(&source[field]));
+    }
+    if files.is_empty() {
+        found.required(at, format!("needs {}", fields.join(" or ")));
+    }
+    files
+}
