@@ -115,6 +115,21 @@ impl View {
         table.map(|table| table.range(from)).into_iter().flatten()
     }
 
+    /// At least the objects that meet all the requirements, in order, after a (namespace, name), and optionally in `only` that namespace.
+    pub fn labelled<'a>(
+        &'a self,
+        resource: &str,
+        requirements: &'a [crate::AnyLabel],
+        only: Option<&'a str>,
+        after: (Text, Text),
+    ) -> impl Iterator<Item = &'a Arc<Object>> + use<'a> {
+        self.resources
+            .get(resource)
+            .map(|it| it.labelled(requirements, only, after))
+            .into_iter()
+            .flatten()
+    }
+
     /// The pods that are bound to a node, in order, after a (namespace, name).
     pub fn pods_on(&self, node: Text, after: (Text, Text)) -> impl Iterator<Item = &Arc<Object>> {
         self.by_node

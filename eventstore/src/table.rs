@@ -3,12 +3,20 @@
 //! A single map would repeat the namespace in every key. Lookups are bound by memory access: with only names as keys, a tree node
 //! is little more than half the size, and each step compares one string.
 
+use crate::label_index::{AnyLabel, LabelIndex};
 use crate::{Key, Object, Text};
 use imbl::OrdMap;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 use std::sync::Arc;
 
-type Names = OrdMap<Text, Arc<Object>>;
+/// If more than one object in this many is a candidate, a list reads them all.
+const SPARSE: usize = 4;
+
+#[derive(Clone, Debug, Default)]
+struct Namespace {
+    names: OrdMap<Text, Arc<Object>>,
+    labels: LabelIndex,
+}
 
 /// A persistent data structure like `View`: clones share their nodes.
 #[derive(Clone, Debug, Default)]
@@ -17,7 +25,7 @@ pub(crate) struct Table {
     pub revision: u64,
     count: usize,
     /// Contains no empty namespace.
-    namespaces: OrdMap<Text, Names>,
+    namespaces: OrdMap<Text, Namespace>,
 }
 
 impl Table {
@@ -26,7 +34,7 @@ impl Table {
     }
 
     pub fn get(&self, key: &Key) -> Option<&Arc<Object>> {
-        self.namespaces.get(&key.namespace)?.get(&key.name)
+        self.namespaces.get(&key.namespace)?.names.get(&key.name)
     }
 
     /// The objects in order, from a (namespace, name) bound on.
@@ -37,10 +45,41 @@ impl Table {
             }
             Unbounded => (None, Unbounded),
         };
-        let first = first.map(|names| names.range((from.map(|(_, name)| name), Unbounded)));
+        let first = first.map(|it| it.names.range((from.map(|(_, name)| name), Unbounded)));
         let first = first.into_iter().flatten().map(|(_, object)| object);
         let later = self.namespaces.range((later, Unbounded));
-        first.chain(later.flat_map(|(_, names)| names.values()))
+        first.chain(later.flat_map(|(_, it)| it.names.values()))
+    }
+
+    /// As [`crate::View::labelled`].
+    pub fn labelled<'a>(
+        &'a self,
+        requirements: &'a [AnyLabel],
+        only: Option<&'a str>,
+        (first, after): (Text, Text),
+    ) -> impl Iterator<Item = &'a Arc<Object>> {
+        let namespaces = self
+            .namespaces
+            .range(first.clone()..)
+            .take_while(move |it| only.is_none_or(|only| it.0 == only));
+        namespaces.flat_map(move |(namespace, Namespace { names, labels })| {
+            let after = if *namespace == first {
+                after.clone()
+            } else {
+                Text::default()
+            };
+            let few = labels.narrowest(requirements, names.len() / SPARSE);
+            let all = few.is_none().then(|| {
+                names
+                    .range((Excluded(after.clone()), Unbounded))
+                    .map(|it| it.1)
+            });
+            few.into_iter()
+                .flatten()
+                .filter(move |it| **it > after)
+                .filter_map(|it| names.get(it))
+                .chain(all.into_iter().flatten())
+        })
     }
 
     /// Stores the version that `make` derives from the previous one; an update takes a single lookup. Returns the old and the new version.
@@ -49,8 +88,8 @@ impl Table {
         key: &Key,
         make: impl FnOnce(Option<&Object>) -> Arc<Object>,
     ) -> (Option<Arc<Object>>, Arc<Object>) {
-        let names = match self.namespaces.get_mut(&key.namespace) {
-            Some(names) => names,
+        let Namespace { names, labels } = match self.namespaces.get_mut(&key.namespace) {
+            Some(namespace) => namespace,
             None => self.namespaces.entry(key.namespace.clone()).or_default(),
         };
         let (before, object) = match names.get_mut(&key.name) {
@@ -65,13 +104,15 @@ impl Table {
                 (None, object)
             }
         };
+        labels.update(&key.name, before.as_deref(), Some(&object));
         self.revision = self.revision.max(object.revision());
         (before, object)
     }
 
     pub fn remove(&mut self, key: &Key, revision: u64) -> Option<Arc<Object>> {
-        let names = self.namespaces.get_mut(&key.namespace)?;
+        let Namespace { names, labels } = self.namespaces.get_mut(&key.namespace)?;
         let removed = names.remove(&key.name)?;
+        labels.update(&key.name, Some(&removed), None);
         if names.is_empty() {
             self.namespaces.remove(&key.namespace);
         }
@@ -123,7 +164,7 @@ mod tests {
                 assert_eq!(before, expected);
                 assert_eq!(table.get(&key), model.get(&place));
                 assert_eq!((table.count(), table.revision), (model.len(), last_change));
-                assert!(table.namespaces.values().all(|names| !names.is_empty()));
+                assert!(table.namespaces.values().all(|it| !it.names.is_empty()));
             }
             let places = TEXTS.iter().flat_map(|namespace| TEXTS.map(|name| (Text::from(*namespace), Text::from(name))));
             let bounds = places.flat_map(|place| [Included(place.clone()), Excluded(place)]);

@@ -147,7 +147,7 @@ impl WatchCache {
             if let Some(lane) = inner.by_resource.get_mut(&change.key.resource)
                 && !lane.waiters.is_empty()
             {
-                Topic::of(change).for_each(|topic| lane.waiters.wake(&topic, before, &mut due));
+                lane.waiters.wake_for(change, before, &mut due);
             }
         }
         while inner.events > self.max_events || inner.bytes > self.max_bytes {

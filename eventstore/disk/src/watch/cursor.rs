@@ -24,6 +24,8 @@ pub struct WatchRequest {
     pub name: Option<Text>,
     /// Only pods that are on this node before or after the change.
     pub node: Option<Text>,
+    /// Unless it is empty, a change may be left out if its object has none of these labels, before and after.
+    pub labels: eventstore::AnyLabel,
     /// Changes after this revision are delivered. If it is inside an event, the watch starts with the rest of that event.
     pub from: u64,
 }
@@ -34,6 +36,9 @@ impl WatchRequest {
             (Some(name), _, Some(namespace)) => Topic::Object(namespace, name),
             (Some(name), _, None) => Topic::Name(name),
             (None, Some(node), _) => Topic::Node(node),
+            (None, None, namespace) if !self.labels.is_empty() => {
+                Topic::Labels(namespace, self.labels.clone())
+            }
             (None, None, Some(namespace)) => Topic::Namespace(namespace),
             (None, None, None) => Topic::All,
         }

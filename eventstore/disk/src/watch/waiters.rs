@@ -2,7 +2,7 @@
 //!
 //! A waiting cursor does not move. When it is woken, it learns up to which revision nothing concerned it, and skips there.
 
-use eventstore::{Folded, Text};
+use eventstore::{AnyLabel, Folded, LabelId, StoredLabels, Text};
 use std::collections::{BTreeMap, BTreeSet};
 use std::task::Waker;
 
@@ -15,11 +15,39 @@ pub(crate) enum Topic {
     Name(Text),
     /// Namespace and name. Every namespace has some objects of the same name.
     Object(Text, Text),
+    /// Each of these labels, as `Label`.
+    Labels(Option<Text>, AnyLabel),
+    /// In one namespace, or in all. It sorts last.
+    Label(Option<Text>, LabelId),
 }
 
 impl Topic {
-    /// All topics that a change belongs to.
-    pub fn of(change: &Folded) -> impl Iterator<Item = Self> {
+    /// What a cursor with this topic waits for.
+    fn parts(&self) -> Vec<Self> {
+        match self {
+            Self::Labels(namespace, ids) => ids
+                .iter()
+                .chain([&LabelId::MANY])
+                .map(|it| Self::Label(namespace.clone(), *it))
+                .collect(),
+            other => vec![other.clone()],
+        }
+    }
+
+    fn of_labels(change: &Folded) -> impl Iterator<Item = Self> {
+        let [before, after] =
+            [&change.before, &change.after].map(|it| it.as_deref().map(StoredLabels::of));
+        let ids = before
+            .filter(|_| before != after)
+            .into_iter()
+            .chain(after)
+            .flat_map(StoredLabels::ids)
+            .flat_map(|it| [it, it.without_value()]);
+        ids.flat_map(|id| [None, Some(change.key.namespace.clone())].map(|it| Self::Label(it, id)))
+    }
+
+    /// The other topics that a change belongs to.
+    fn of(change: &Folded) -> impl Iterator<Item = Self> {
         let (namespace, name) = (&change.key.namespace, &change.key.name);
         let versions = change.before.iter().chain(&change.after);
         versions
@@ -66,21 +94,29 @@ impl Waiters {
             State::Waiting(known) => *known = waker.cloned().or(known.take()),
             state => {
                 *state = State::Waiting(waker.cloned());
-                self.waiting
-                    .entry(topic.clone())
-                    .or_default()
-                    .insert(cursor);
+                for part in topic.parts() {
+                    self.waiting.entry(part).or_default().insert(cursor);
+                }
             }
         }
     }
 
-    /// Ends the wait of a topic's cursors, and adds their wakers to `due`.
-    pub fn wake(&mut self, topic: &Topic, quiet_until: u64, due: &mut Vec<Waker>) {
+    /// Ends the wait of the cursors that a change may concern, and adds their wakers to `due`.
+    pub fn wake_for(&mut self, change: &Folded, quiet_until: u64, due: &mut Vec<Waker>) {
+        Topic::of(change).for_each(|it| self.wake(&it, quiet_until, due));
+        if let Some((Topic::Label(..), _)) = self.waiting.last_key_value() {
+            Topic::of_labels(change).for_each(|it| self.wake(&it, quiet_until, due));
+        }
+    }
+
+    /// A cursor that another part of its topic has woken keeps that earlier revision.
+    fn wake(&mut self, topic: &Topic, quiet_until: u64, due: &mut Vec<Waker>) {
         for cursor in self.waiting.remove(topic).unwrap_or_default() {
-            if let Some(State::Waiting(waker)) =
-                self.states.insert(cursor, State::Woken(quiet_until))
+            if let Some(state) = self.states.get_mut(&cursor)
+                && let State::Waiting(waker) = state
             {
-                due.extend(waker);
+                due.extend(waker.take());
+                *state = State::Woken(quiet_until);
             }
         }
     }
@@ -93,11 +129,13 @@ impl Waiters {
 
     pub fn remove(&mut self, cursor: u64, topic: &Topic) {
         self.states.remove(&cursor);
-        if let Some(cursors) = self.waiting.get_mut(topic)
-            && cursors.remove(&cursor)
-            && cursors.is_empty()
-        {
-            self.waiting.remove(topic);
+        for topic in &topic.parts() {
+            if let Some(cursors) = self.waiting.get_mut(topic)
+                && cursors.remove(&cursor)
+                && cursors.is_empty()
+            {
+                self.waiting.remove(topic);
+            }
         }
     }
 }

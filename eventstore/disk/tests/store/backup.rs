@@ -257,6 +257,7 @@ fn restore_changes_the_cluster_id_and_skips_revisions() {
                 namespace: None,
                 name: None,
                 node: None,
+                labels: Vec::new(),
                 from,
             };
             match store.watch(request).map(|_| ()) {

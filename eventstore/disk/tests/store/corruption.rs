@@ -129,6 +129,7 @@ fn a_flipped_bit_is_an_error_that_names_its_record() {
             namespace: None,
             name: None,
             node: None,
+            labels: Vec::new(),
             from: 1,
         };
         let mut watch = store.watch(request).unwrap();
@@ -386,6 +387,7 @@ async fn watch_fails_on_a_missing_event() {
         namespace: None,
         name: None,
         node: None,
+        labels: Vec::new(),
         from: 1,
     };
     let mut watch = store.watch(request).unwrap();

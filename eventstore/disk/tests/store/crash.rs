@@ -138,6 +138,7 @@ fn failed_write_is_invisible_and_makes_the_store_read_only() {
             namespace: None,
             name: None,
             node: None,
+            labels: Vec::new(),
             from: 2,
         })
         .unwrap();

@@ -241,6 +241,7 @@ fn run(script: &Script) {
                     namespace: namespace.map(|namespace| key((*of, namespace, 0)).namespace),
                     name: name.map(|name| key((*of, 0, name)).name),
                     node: None,
+                    labels: Vec::new(),
                     from: fixture.store.view().revision.saturating_sub(*back),
                 };
                 watches.push((
@@ -390,6 +391,7 @@ fn check_past_reads(store: &Store, model: &Model, (part, limit, start): (u8, usi
                 namespace: None,
                 name: None,
                 node: None,
+                labels: Vec::new(),
                 from: revision,
             };
             assert!(refused(store.watch(request)));

@@ -193,6 +193,7 @@ fn renewals_leave_nothing_and_digests_stay() {
             namespace: None,
             name: None,
             node: None,
+            labels: Vec::new(),
             from: 15,
         })
     };
@@ -210,6 +211,7 @@ fn renewals_leave_nothing_and_digests_stay() {
         namespace: None,
         name: None,
         node: None,
+        labels: Vec::new(),
         from: 15,
     };
     let changes = store

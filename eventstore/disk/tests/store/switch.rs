@@ -35,6 +35,7 @@ async fn readers_waiters_and_watches_survive_a_switch() {
         namespace: None,
         name: None,
         node: None,
+        labels: Vec::new(),
         from: 3,
     };
     let mut watch = store.watch(request).unwrap();

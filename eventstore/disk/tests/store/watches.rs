@@ -2,7 +2,7 @@
 
 use crate::builders::*;
 use crate::folder::{TestStore, directory, faulty};
-use eventstore::{Body, Change, Command, Horizons, Key, Mutation};
+use eventstore::{Body, Change, Command, Horizons, Key, LabelId, Mutation};
 use eventstore_disk::{ChangeKind, ReadError, StoreConfig, StoreError, Watch, WatchRequest};
 use seams::Directory;
 use serde_json::json;
@@ -21,6 +21,7 @@ fn maps(from: u64) -> WatchRequest {
         namespace: None,
         name: None,
         node: None,
+        labels: Vec::new(),
         from,
     }
 }
@@ -487,6 +488,7 @@ async fn other_topics_neither_wake_a_watch_nor_make_it_read_history() {
             namespace,
             name,
             node,
+            labels: Vec::new(),
             from: 1,
         };
         let mut watch = fixture.store.watch(request).unwrap();
@@ -518,4 +520,117 @@ async fn other_topics_neither_wake_a_watch_nor_make_it_read_history() {
         let count = |node: &str| view.pods_on(node.into(), Default::default()).count();
         assert_eq!((count("n1"), count("n2")), (0, 2));
     }
+}
+
+fn labelled(namespace: &str, name: &str, labels: &serde_json::Value) -> Change {
+    let body = Body::cut(&json!({"metadata": {"name": name, "labels": labels}})).unwrap();
+    Change {
+        key: Key::new("configmaps", namespace, name),
+        what: Mutation::Put {
+            body,
+            delete_grace_s: None,
+        },
+    }
+}
+
+fn too_many_labels() -> serde_json::Value {
+    (0..40)
+        .map(|it| (it.to_string(), ""))
+        .chain([("app".to_owned(), "a")])
+        .collect()
+}
+
+#[tokio::test]
+async fn a_watch_by_label_is_woken_only_for_its_labels_and_misses_none() {
+    for values in [&[Some("a"), Some("b")][..], &[None]] {
+        let folder = tempfile::tempdir().unwrap();
+        let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+        let labels = values.iter().map(|it| LabelId::new("app", *it)).collect();
+        let mut watch = fixture
+            .store
+            .watch(WatchRequest { labels, ..maps(1) })
+            .unwrap();
+        let (other, mut id) = (json!({"tier": "a"}), 1);
+        // The labels that one object gets between two reads, and the revisions that arrive.
+        for (versions, expected) in [
+            (vec![other.clone()], &[][..]),
+            (vec![json!({"app": "a"}), json!({"app": "b"})], &[3, 4]),
+            (vec![other.clone()], &[5]),
+            (vec![json!({}), too_many_labels()], &[7]),
+        ] {
+            assert!(watch.ready(9).unwrap().is_none());
+            for labels in versions {
+                id += 1;
+                fixture.commit(objects(id, vec![labelled("own", "web", &labels)]));
+            }
+            let changes = watch
+                .ready(9)
+                .unwrap()
+                .into_iter()
+                .flat_map(|it| it.changes);
+            assert_eq!(Vec::from_iter(changes.map(|it| it.revision)), expected);
+        }
+    }
+}
+
+#[test]
+fn a_list_by_label_reads_only_the_objects_of_its_rarest_requirement() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut fixture = TestStore::open(&directory(folder.path()), StoreConfig::default());
+    let app = |name: &str| json!({"all": "", "app": name});
+    let all = ["x", "y"].into_iter().flat_map(|namespace| {
+        (10..50).map(move |it| labelled(namespace, &it.to_string(), &json!({"all": ""})))
+    });
+    fixture.commit(objects(2, all.collect()));
+    fixture.commit(objects(
+        3,
+        [
+            ("x", "10", "b"),
+            ("x", "11", "a"),
+            ("x", "12", "a"),
+            ("x", "13", "a"),
+            ("y", "10", "a"),
+        ]
+        .map(|it| labelled(it.0, it.1, &app(it.2)))
+        .into(),
+    ));
+    let removal = Change {
+        key: Key::new("configmaps", "x", "13"),
+        what: Mutation::Remove,
+    };
+    fixture.commit(objects(
+        4,
+        vec![
+            labelled("x", "12", &app("c")),
+            removal,
+            labelled("y", "20", &too_many_labels()),
+        ],
+    ));
+    fixture.commit(objects(5, vec![labelled("x", "13", &json!({}))]));
+    let (view, common) = (fixture.store.view(), vec![LabelId::new("all", Some(""))]);
+    for (values, only, after, expected) in [
+        (&[Some("a")][..], None, "", "x11 y10 y20"),
+        (&[Some("a"), Some("b")], Some("x"), "", "x10 x11"),
+        (&[None], None, "11", "x12 y10 y20"),
+        (&[Some("z")], Some("x"), "", ""),
+    ] {
+        let requirements = [
+            common.clone(),
+            values.iter().map(|it| LabelId::new("app", *it)).collect(),
+        ];
+        let found = view
+            .labelled(
+                "configmaps",
+                &requirements,
+                only,
+                ("x".into(), after.into()),
+            )
+            .map(|it| format!("{}{}", it.key.namespace, it.key.name));
+        assert_eq!(Vec::from_iter(found).join(" "), expected);
+    }
+    assert_eq!(
+        view.labelled("configmaps", &[common], None, ("x".into(), "47".into()))
+            .count(),
+        42
+    );
 }

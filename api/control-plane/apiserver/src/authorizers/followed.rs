@@ -94,6 +94,7 @@ impl Cursor {
                 namespace: None,
                 name: None,
                 node: None,
+                labels: Vec::new(),
                 from: view.revision,
             };
             watch = store.watch(request).ok();

@@ -99,6 +99,7 @@ impl Catalogs {
                 namespace: None,
                 name: None,
                 node: None,
+                labels: Vec::new(),
                 from: self.0.store.view().revision,
             };
             let watch = self.0.store.watch(request);

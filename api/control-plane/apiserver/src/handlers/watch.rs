@@ -55,6 +55,7 @@ pub(crate) async fn serve(call: &RequestContext, target: &Target) -> Result<Repl
         namespace: namespace.filter(|_| target.kind.namespaced).map(Into::into),
         name: selection.name().map(Into::into),
         node: selection.node().map(Into::into),
+        labels: selection.rarest_labels(&view, namespace),
         from,
     };
     let printer = Printer {

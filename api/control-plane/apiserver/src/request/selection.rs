@@ -3,23 +3,30 @@
 //! Only what a selector asks for is parsed: names come from the key, labels from metadata alone, other fields from the object's summary.
 
 use super::{Query, Target};
-use encoding::scan;
-use eventstore::{Key, Object, PODS, Text, View, json};
-use kinds::kind::Kind;
+
+use eventstore::{AnyLabel, Key, LabelId, Object, PODS, StoredLabels, Text, View};
+use kinds::kind::{Conversion, Kind};
 use kinds::selector::{FieldSelector, FieldTerm};
-use serde_json::Value;
+
 use std::cell::LazyCell;
 use std::ops::Bound;
 use std::sync::Arc;
 use types::error::StatusError;
-use types::selector::LabelSelector;
+use types::selector::{LabelSelector, Labels, Operator};
 
 const NODE_NAME: &str = "spec.nodeName";
+/// How many requirements of a selector use the index, and how many values one of those can have.
+const MAX_INDEXED: usize = 8;
+const MAX_INDEXED_VALUES: usize = 64;
+/// How far the objects of a requirement are counted to choose one for a watch.
+const MAX_COUNTED: usize = 64;
 
 #[derive(Clone)]
 pub(crate) struct Selection {
     kind: Kind,
     labels: LabelSelector,
+    /// What `labels` requires of the stored objects.
+    indexed: Vec<AnyLabel>,
     fields: FieldSelector,
     /// A field beyond the key is named.
     whole: bool,
@@ -40,6 +47,7 @@ impl Selection {
         let whole = fields.terms.iter().any(|term| !in_key(&term.field));
         Ok(Self {
             kind: target.kind.clone(),
+            indexed: indexed(&target.kind, &labels),
             labels,
             fields,
             whole,
@@ -58,6 +66,7 @@ impl Selection {
         Self {
             kind: self.kind.clone(),
             labels: LabelSelector::default(),
+            indexed: self.indexed.clone(),
             fields,
             whole: false,
         }
@@ -88,7 +97,7 @@ impl Selection {
 
     /// The objects that may match, in order, after a (namespace, name). It uses an index where there is one.
     pub fn candidates<'a>(
-        &self,
+        &'a self,
         view: &'a View,
         namespace: Option<&'a str>,
         after: Option<(Text, Text)>,
@@ -101,9 +110,31 @@ impl Selection {
                 Box::new(view.get(&Key::new(resource, first, name)).into_iter())
             }
             (_, Some(node)) => Box::new(view.pods_on(node.into(), after)),
+            _ if !self.indexed.is_empty() => {
+                Box::new(view.labelled(&resource, &self.indexed, namespace, after))
+            }
             _ => Box::new(view.range(&resource, Bound::Excluded(after))),
         };
         objects.take_while(move |object| namespace.is_none_or(|own| object.key.namespace == own))
+    }
+
+    /// The indexed requirement that the fewest objects meet now. Empty if there is none.
+    pub fn rarest_labels(&self, view: &View, namespace: Option<&str>) -> AnyLabel {
+        let count = |it: &&[AnyLabel]| {
+            view.labelled(
+                &self.kind.resource(),
+                it,
+                namespace,
+                (namespace.unwrap_or_default().into(), Text::default()),
+            )
+            .take(MAX_COUNTED)
+            .count()
+        };
+        self.indexed
+            .chunks(1)
+            .min_by_key(count)
+            .unwrap_or_default()
+            .concat()
     }
 
     pub fn matches(&self, object: &Object) -> bool {
@@ -118,7 +149,7 @@ impl Selection {
         if !self.fields.is_empty() && !self.fields.matches(field) {
             return false;
         }
-        self.labels.is_empty() || self.labels.matches(labels(object).as_ref())
+        self.labels.is_empty() || self.labels.matches(Stored(StoredLabels::of(object)))
     }
 }
 
@@ -126,7 +157,33 @@ fn in_key(field: &str) -> bool {
     matches!(field, "metadata.name" | "metadata.namespace")
 }
 
-fn labels(object: &Object) -> Option<Value> {
-    let labels = scan::find(&object.bytes, &["metadata", "labels"])?;
-    json::parse(labels, json::MAX_DEPTH).ok()
+fn indexed(kind: &Kind, selector: &LabelSelector) -> Vec<AnyLabel> {
+    // A conversion may change labels.
+    if kind.converts() && !matches!(kind.conversion, Conversion::None) {
+        return Vec::new();
+    }
+    let requirements = selector
+        .requirements()
+        .iter()
+        .filter(|it| it.values.len() <= MAX_INDEXED_VALUES && !it.matches(None));
+    requirements
+        .take(MAX_INDEXED)
+        .map(|it| match it.operator {
+            Operator::Equals | Operator::DoubleEquals | Operator::In => it
+                .values
+                .iter()
+                .map(|value| LabelId::new(&it.key, Some(value)))
+                .collect(),
+            _ => vec![LabelId::new(&it.key, None)],
+        })
+        .collect()
+}
+
+#[derive(Clone, Copy)]
+struct Stored<'a>(StoredLabels<'a>);
+
+impl<'a> Labels<'a> for Stored<'a> {
+    fn label(self, key: &str) -> Option<&'a str> {
+        self.0.get(key)
+    }
 }
