@@ -7,8 +7,10 @@ use tokio::time::{Instant, sleep};
 
 /// The number of changes in one step, which then takes some milliseconds.
 const STEP_CHANGES: usize = 512;
-/// The pause after a step, as a multiple of its duration, so that packing takes at most a quarter of a core.
-const PAUSE_FACTOR: u32 = 3;
+/// The pause after a step, as a multiple of its duration, so that packing takes a quarter of a core while it keeps up.
+const PAUSE_FACTOR: f64 = 3.0;
+/// The pause shrinks as the backlog grows, and ends once that has grown by this many revisions.
+const GROWTH_MAX: f64 = 200_000.0;
 const PAUSE_MIN: Duration = Duration::from_millis(5);
 /// The pause when there is nothing to do, and the longest pause between steps.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
@@ -56,9 +58,15 @@ impl WriteRate {
     }
 }
 
+/// `least` is the smallest backlog so far. One that an upgrade has left is no reason to hurry.
+fn pause_factor(least: &mut u64, backlog: u64) -> f64 {
+    *least = backlog.min(*least);
+    PAUSE_FACTOR * (1.0 - (backlog - *least) as f64 / GROWTH_MAX).max(0.0)
+}
+
 /// Never returns.
 pub async fn run(replica: Replica) {
-    let mut worker = None;
+    let (mut worker, mut least) = (None, u64::MAX);
     let mut rate = WriteRate::new(Instant::now(), replica.view().revision);
     loop {
         let began = Instant::now();
@@ -72,13 +80,17 @@ pub async fn run(replica: Replica) {
             PAUSE_MAX
         } else {
             let step = store_worker::step(&replica, "pack", &mut worker, move |store| {
-                store.pack(changes)
+                Ok((store.pack(changes)?, store.unpacked_revisions()?))
             });
             match step.await {
-                Ok(Packing { more: true, .. }) => {
-                    (PAUSE_FACTOR * began.elapsed()).clamp(pause_min, PAUSE_MAX)
+                Ok((Packing { more, .. }, backlog)) => {
+                    let pause = began.elapsed().mul_f64(pause_factor(&mut least, backlog));
+                    if more {
+                        pause.clamp(pause_min, PAUSE_MAX)
+                    } else {
+                        PAUSE_MAX
+                    }
                 }
-                Ok(_) => PAUSE_MAX,
                 Err(error) => {
                     tracing::error!(%error, retry_s = RETRY.as_secs(), "failed to pack history; retrying");
                     RETRY
@@ -92,6 +104,15 @@ pub async fn run(replica: Replica) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_growing_backlog_shortens_the_pause() {
+        let mut least = u64::MAX;
+        assert_eq!(
+            [900_000, 0, 100_000, 300_000, 0].map(|it| pause_factor(&mut least, it)),
+            [3.0, 3.0, 1.5, 0.0, 3.0]
+        );
+    }
 
     #[test]
     fn only_a_short_high_load_is_a_burst() {
