@@ -40,7 +40,6 @@ def main() -> None:
     for name, default in [("--pods", 10_000), ("--rate", 100), ("--seconds", 1800)]:
         parser.add_argument(name, type=int, default=default)
     args = parser.parse_args()
-    os.environ["MALLOC_ARENA_MAX"] = "1"
     with start(args.program, [{"level": "Metadata", "verbs": ["patch"]}]) as peer, concurrent.futures.ThreadPoolExecutor(WRITERS) as pool:
         # They would take the cores, and delete pods whose nodes do not exist.
         for name in ["kube-controller-manager", "kube-scheduler"]:

@@ -64,6 +64,18 @@ fn input_past_a_limit_gets_a_status_that_names_it() {
     cluster.stop();
 }
 
+#[test]
+#[ignore = "system"]
+fn a_server_limits_the_arenas_of_glibc_by_itself() {
+    let cluster = Cluster::three_servers();
+    let environment = std::fs::read_to_string(format!(
+        "/proc/{}/environ",
+        cluster.pid("server-1").unwrap()
+    ))
+    .unwrap();
+    assert!(environment.split('\0').any(|it| it == "MALLOC_ARENA_MAX=1"));
+}
+
 fn row(
     path: &str,
     content_type: &'static str,

@@ -8,6 +8,7 @@ mod cli;
 mod files;
 mod installation;
 mod logging;
+mod malloc;
 mod owner;
 mod pki;
 mod recovery_key;
@@ -19,6 +20,7 @@ use std::process::ExitCode;
 use types::build::{self, Build};
 
 fn main() -> ExitCode {
+    malloc::limit_arenas();
     let unknown = Build::WITHOUT_COMMIT;
     build::set(Build {
         commit: option_env!("RECKON_COMMIT").unwrap_or(unknown.commit),

@@ -69,8 +69,7 @@ pub fn start(
                 .context("failed to duplicate the log file descriptor")?,
         )
         .stderr(log);
-    // See packaging/reckon-server.service.
-    command.env("MALLOC_ARENA_MAX", "1");
+
     // A group of its own: a terminal's Ctrl-C is for `up`, which stops its members in order.
     command.process_group(0);
     // Only agents need root.
