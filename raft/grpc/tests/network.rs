@@ -339,12 +339,12 @@ async fn many_calls_run_concurrently() {
             let answer = call("echo", body.clone(), TIMEOUT).await;
             assert!(answer == Ok(body), "{number}");
         });
-        let (late, ..) = futures::future::join3(
-            held,
-            futures::future::join_all(echoed),
-            until_held(&call, "5"),
-        )
-        .await;
+        // Behind the echoes, the count could arrive only after the held calls have timed out.
+        let others = async {
+            until_held(&call, "5").await;
+            futures::future::join_all(echoed).await
+        };
+        let (late, _) = futures::future::join(held, others).await;
         for late in late {
             assert!(
                 matches!(late, Err(NetworkError::TimedOut { .. })),
