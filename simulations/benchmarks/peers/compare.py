@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule|devices] [--runs N] [--json OUT] [--chart SVG].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
@@ -27,6 +27,7 @@ LOADS = {
         ("pod list, protobuf, gzip, ms", "list -kind pod -repeat 10 -c 1 -proto -gzip", "p50_ms", False),
         ("pod table, pages of 500, ms", "list -kind pod -repeat 10 -c 1 -table -limit 500", "p50_ms", False),
         ("pod list by label, ms", "list -kind pod -repeat 50 -c 1 -labels app=other", "p50_ms", False),
+        ("pod list by label, 30 matches, ms", "list -kind pod -repeat 50 -c 1 -labels app=kubebench,part=p42", "p50_ms", False),
         ("pod list by node, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
         ("pod list of a busy node, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=kb-node-1", "p50_ms", False),
         ("pod creates/s", "create -ns patched -kind pod -n 1000 -c 16", "ops_per_sec", True),
@@ -43,6 +44,12 @@ LOADS = {
         ("1,000 replicas bound, s", "rollout -ns rolled -replicas 1000", "seconds_all_bound", False),
         ("rollout to 1,000 node watches, s", "nodewatch -nodes 1000 -replicas 1000", "seconds", False),
         ("pod list by node, 7,000 pods, ms", "list -kind pod -repeat 50 -c 1 -rv0 -fields spec.nodeName=other", "p50_ms", False),
+    ],
+    # Reckon postpones packing for the first two minutes. A load without a row is not reported.
+    "flood": [
+        (None, "create -n 1000 -c 16", "ops_per_sec", True),
+        ("updates/s, first 2 minutes", "update -for 2m -objs 1000 -c 16", "ops_per_sec", True),
+        ("updates/s, next 3 minutes", "update -for 3m -objs 1000 -c 16", "ops_per_sec", True),
     ],
     "devices": [
         ("pods with a claim bound/s, 500 nodes of 8 devices", "schedule -nodes 500 -devices 8 -pods 2000 -c 64", "bound_per_sec", True),
@@ -70,16 +77,26 @@ def resident_mb(pids):
     return sum(int(pathlib.Path(f"/proc/{pid}/statm").read_text().split()[1]) for pid in pids) * os.sysconf("SC_PAGE_SIZE") / 2**20
 
 
+def cpu_ms(pids: list[str]) -> float:
+    ticks = sum(int(field) for pid in pids for field in pathlib.Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:13])
+    return 1000 * ticks / os.sysconf("SC_CLK_TCK")
+
+
 def measure(start, part):
     with tempfile.TemporaryDirectory() as scratch, start(pathlib.Path(scratch)) as pids:
         time.sleep(3)
         figures = {"memory MB, empty": resident_mb(pids)}
         for row, arguments, field, _ in LOADS[part]:
+            before = cpu_ms(pids)
             done = subprocess.run(["kubebench", *arguments.split(), "-kubeconfig", f"{scratch}/admin.kubeconfig"], capture_output=True, text=True)
             result = json.loads(done.stdout.splitlines()[-1]) if done.stdout.strip() else {"errors": done.stderr}
             if any(result.get(key) for key in ("errors", "node_errors", "timeout")) or field not in result:
                 sys.exit(f"{row}: {result}")
-            figures[row] = result[field]
+            if row:
+                figures[row] = result[field]
+                # For binds, this includes the creation of the nodes and the pods.
+                if operations := result.get("ok") or result.get("create_ok"):
+                    figures[row, "cpu"] = (cpu_ms(pids) - before) / operations
         figures[f"memory MB, after {part}"] = resident_mb(pids)
         return figures
 
@@ -98,16 +115,25 @@ def main():
     parser.add_argument("--json", type=pathlib.Path)
     parser.add_argument("--chart", type=pathlib.Path)
     parser.add_argument("--runs", type=int, default=3)
+    parser.add_argument("--rival", type=pathlib.Path, help="a directory with etcd, kube-apiserver, kube-controller-manager and kube-scheduler")
     args = parser.parse_args()
+    rivals = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
+    if args.rival:
+        if missing := [name for name in rivals if not os.access(args.rival / name, os.X_OK)]:
+            sys.exit(f"{args.rival} lacks {', '.join(missing)}")
+        os.environ["PATH"] = f"{args.rival.resolve()}:{os.environ['PATH']}"
+    for program in (*rivals, args.program):
+        print(f"- {pathlib.Path(program).name}:", subprocess.check_output([program, "--version"], text=True).splitlines()[0])
     more_is_better = {row for loads in LOADS.values() for row, _, _, more in loads if more}
     ratios = {}
-    print("| | Kubernetes | Reckon | Times better |\n|---|---|---|---|")
+    print("\n| | Kubernetes | Reckon | Times better | Servers' CPU ms each: Kubernetes | Reckon |\n|---|---|---|---|---|---|")
     for part in [args.only] if args.only else LOADS:
         runs = [(measure(kubernetes, part), measure(lambda folder: reckon(folder, args.program), part)) for _ in range(args.runs)]
-        for row in [row for row in runs[0][0] if row not in ratios]:
+        for row in [row for row in runs[0][0] if isinstance(row, str) and row not in ratios]:
             theirs, ours = ([run[system][row] for run in runs] for system in (0, 1))
             ratios[row] = [our / their if row in more_is_better else their / our for their, our in zip(theirs, ours)]
-            print(f"| {row} | {summary(theirs)} | {summary(ours)} | {summary(ratios[row])} |", flush=True)
+            cpu = [summary([run[system][row, "cpu"] for run in runs]) if (row, "cpu") in runs[0][system] else "" for system in (0, 1)]
+            print(f"| {row} | {summary(theirs)} | {summary(ours)} | {summary(ratios[row])} | {cpu[0]} | {cpu[1]} |", flush=True)
     if args.json:
         args.json.write_text(json.dumps({row: statistics.median(values) for row, values in ratios.items()}, indent=1))
     if args.chart:
