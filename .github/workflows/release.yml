@@ -55,6 +55,7 @@ jobs:
       - run: make ${{ matrix.target }}
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}
+          CARGO_PROFILE_RELEASE_DEBUG: line-tables-only
       - uses: actions/upload-artifact@v4
         with:
           name: packages-${{ matrix.runner }}

@@ -34,6 +34,16 @@ fn check_files(site: &Site, prefix: &str) -> PathBuf {
         tool(site, &site.program.to_string_lossy(), "version --client").trim()
     );
     let program = site.path(&format!("root{prefix}/bin/reckon"));
+    let link = tool(
+        site,
+        "readelf",
+        &format!("--string-dump .gnu_debuglink {}", program.display()),
+    );
+    let debug = link
+        .split_whitespace()
+        .find(|it| it.ends_with(".debug"))
+        .expect(&link);
+    assert!(site.path("out").join(debug).is_file());
     for role in ["server", "agent"] {
         assert!(site.path(&format!("root/etc/reckon/{role}.toml")).is_file());
         let name = format!("reckon-{role}.service");
