@@ -113,7 +113,7 @@ impl TokenClient {
             let order = CertificateOrder {
                 pod: Some(reference(pod)),
                 position,
-                stub: stub.into(),
+                stub,
             };
             let (mut retry, mut logged) = (RETRY_FIRST, String::new());
             let issued = loop {

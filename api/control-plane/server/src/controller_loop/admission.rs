@@ -90,7 +90,12 @@ impl Batch {
         now: Time,
     ) {
         // Admission consumes the drafts, so a copy is needed where it may be deferred.
-        let copy = self.env.dynamic.is_active().then(|| decision.clone());
+        let may_convert = decision
+            .drafts
+            .iter()
+            .flat_map(|it| &it.writes)
+            .any(|it| it.1 == Operation::Migrate);
+        let copy = (may_convert || self.env.dynamic.is_active()).then(|| decision.clone());
         let overlay = self.overlay.clone();
         let answers = Answers::default();
         match self
