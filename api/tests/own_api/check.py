@@ -26,11 +26,14 @@ NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
 }
+# Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 4.
+NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "14 objects changed"}
 # The routes that the last release lacks, and those that only a mirror serves.
 UNCOMPARED_ROUTES = {"GET /reckon/v1/faults", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:
+    old = NEW_VALUES.get(path, old)
     if isinstance(old, dict) and isinstance(new, dict):
         for name in sorted(old.keys() | (new.keys() - new_fields)):
             yield from differences(f"{path}.{name}", old.get(name, "<absent>"), new.get(name, "<absent>"), new_fields)

@@ -84,6 +84,17 @@ fn a_node_reaches_only_what_its_pods_need() {
         ("update coordination.k8s.io:leases n/a", false, false),
         ("patch storage.k8s.io:csinodes /a", true, false),
         ("list services /", true, true),
+        ("list certificates.k8s.io:clustertrustbundles /", true, true),
+        (
+            "create certificates.k8s.io:podcertificaterequests a/",
+            true,
+            true,
+        ),
+        (
+            "list certificates.k8s.io:podcertificaterequests /",
+            false,
+            false,
+        ),
         (
             "create certificates.k8s.io:certificatesigningrequests /",
             true,
