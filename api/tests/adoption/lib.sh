@@ -10,7 +10,7 @@ cd "$dir" || exit
 # commands PAGE HEADING: prints the shell blocks of that section.
 commands() {
     awk -v heading="$2" '/^#+ / { sub(/^#+ /, ""); found = $0 == heading } /^```/ { inside = $0 == "```sh"; next } found && inside' \
-        "$repository/docs/start/$1.md" | grep . || echo "echo 'no commands under $2'; exit 1"
+        "$repository/docs/$1.md" | grep . || echo "echo 'no commands under $2'; exit 1"
 }
 
 # Does the kubelet's part for static pods: each manifest's command runs, as a plain process.
