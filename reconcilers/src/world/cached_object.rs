@@ -3,6 +3,7 @@
 //! Other kinds are decoded on demand and are not kept decoded. An object that cannot be decoded is reported, and never causes a panic.
 
 use super::{Meta, Node, Pod, resource};
+use encoding::scan::Scanner;
 use eventstore::{Object, Text};
 use std::sync::Arc;
 
@@ -38,6 +39,32 @@ impl CachedObject {
                 view: TypedView::Unreadable(why),
             },
         }
+    }
+
+    /// Like [`Self::read`] for the next version of this object. Most changes leave either the metadata or all the rest as it was, and
+    /// that part is not decoded again.
+    pub(super) fn read_next(&self, object: &Arc<Object>) -> Self {
+        let [(head, metadata, rest), old] = [object, &self.object].map(|it| parts(it));
+        if head != old.0 || matches!(self.view, TypedView::Unreadable(_)) {
+            return Self::read(object);
+        }
+        let meta = match (metadata != old.1).then(|| Meta::read(object)) {
+            None => self.meta.clone(),
+            Some(Ok(meta)) => Arc::new(meta),
+            Some(Err(_)) => return Self::read(object),
+        };
+        let view = match &self.view {
+            // Of the metadata, it reads only the name.
+            TypedView::Pod(_) if rest == old.2 => self.view.clone(),
+            _ => TypedView::read(object),
+        };
+        let mut next = Self {
+            object: object.clone(),
+            meta,
+            view,
+        };
+        next.share_with(self);
+        next
     }
 
     /// Saves memory by using the other object's copy of the metadata and of the pod template, where they are equal.
@@ -116,6 +143,15 @@ impl CachedObject {
     }
 }
 
+/// An object's text before the stamps, from there to the end of the metadata, and after that.
+fn parts(object: &Object) -> (&[u8], &[u8], &[u8]) {
+    let tail = &object.bytes[object.cut.1 as usize..];
+    let mut scanner = Scanner::new(tail);
+    scanner.entries().for_each(drop);
+    let (metadata, rest) = tail.split_at(tail.len() - scanner.rest().len());
+    (&object.bytes[..object.cut.0 as usize], metadata, rest)
+}
+
 fn decode<T>(object: &Object, decoder: fn(&[u8]) -> serde_json::Result<T>) -> Result<T, String> {
     // `managedFields` may be nested deeper than serde_json reads.
     decoder(&object.bytes)
@@ -131,5 +167,34 @@ impl TypedView {
             _ => Ok(Self::Other),
         };
         view.unwrap_or_else(Self::Unreadable)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::World;
+    use eventstore::Key;
+    use serde_json::json;
+
+    #[test]
+    fn a_next_version_reads_as_it_does_alone() {
+        let key = Key::new("pods", "shop", "web");
+        let mut versions = Vec::new();
+        for labels in [json!(null), json!({"a": "}"}), json!({"a": 1})] {
+            for node in [json!(""), json!("one"), json!(1)] {
+                let pod = json!({"metadata": {"name": "web", "labels": labels}, "spec": {"nodeName": node}});
+                versions.push(
+                    World::of(&[(key.clone(), pod)], &[])
+                        .get(&key)
+                        .unwrap()
+                        .clone(),
+                );
+            }
+        }
+        for before in &versions {
+            for after in &versions {
+                assert_eq!(before.read_next(&after.object), **after);
+            }
+        }
     }
 }

@@ -57,7 +57,7 @@ const CONFIG_RESOURCE: &str = eventstore::Hidden::Reconcilers.name();
 pub struct World {
     /// Of the last event folded.
     pub revision: u64,
-    /// The log level.
+    /// The format level.
     pub level: u32,
     /// The steps of calendar time up to the revision.
     pub calendar: Arc<Calendar>,
@@ -439,6 +439,9 @@ impl World {
     ) -> (Option<Arc<CachedObject>>, Option<Arc<CachedObject>>) {
         let before = self.objects.get(key).cloned();
         let after = object.map(|object| {
+            if let Some(before) = &before {
+                return Arc::new(before.read_next(object));
+            }
             let mut after = CachedObject::read(object);
             // Generated names put an owner's dependents next to each other.
             let neighbors = [self.objects.get_prev(key), self.objects.get_next(key)];

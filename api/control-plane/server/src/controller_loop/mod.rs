@@ -31,12 +31,15 @@ use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};
 use tokio::sync::watch;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep, sleep_until};
 
 /// Events folded at once.
 const EVENTS_MAX: usize = 1_024;
 /// How often leadership is checked when nothing happens.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A follower that has caught up waits this long before it folds again, because a batch costs much less than its events one by one.
+const FOLLOWER_PAUSE: Duration = Duration::from_millis(20);
 
 /// Why the loop cannot continue on this server.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +66,8 @@ struct ControllerLoop {
     /// From this server's flags and catalog. Rounds never read it, only what is stored.
     wanted: Config,
     world: World,
+    /// The end of a `FOLLOWER_PAUSE`.
+    paused_until: Option<Instant>,
     /// Set while this server leads.
     term: Option<Term>,
     /// The last term in which this server stored its configuration.
@@ -108,6 +113,7 @@ pub async fn run(
         wanted: config,
         borrowers,
         term: None,
+        paused_until: None,
         configured_term: None,
         shared: Shared {
             thread: thread::Thread {
@@ -169,6 +175,7 @@ impl ControllerLoop {
     /// Waits until events arrive, which it folds, or a timer fires, or a webhook answers.
     async fn wait(&mut self, events: &mut Events) -> Result<(), LeaderError> {
         let replica = self.shared.registry.replica().clone();
+        let paused_until = self.paused_until.filter(|_| self.term.is_none());
         let (term, revision) = (&mut self.term, self.world.revision);
         let now = term::now_in(&self.world, &replica);
         let has_work = async {
@@ -177,17 +184,28 @@ impl ControllerLoop {
                 None => sleep(POLL_INTERVAL).await,
             }
         };
+        let next_batch = async {
+            if let Some(until) = paused_until {
+                sleep_until(until).await;
+            }
+            events.next_batch(EVENTS_MAX).await
+        };
         let batch = tokio::select! {
             biased;
             Some(borrower) = self.borrowers.recv() => {
                 drop(borrower.send(self.world.clone()));
                 return Ok(());
             }
-            batch = events.next_batch(EVENTS_MAX) => batch,
+            batch = next_batch => batch,
             () = has_work => return Ok(()),
         };
         match batch {
-            Ok(batch) => batch.iter().for_each(|event| self.fold(event)),
+            Ok(batch) => {
+                let newest = replica.view().revision;
+                batch.iter().for_each(|event| self.fold(event));
+                self.paused_until =
+                    (self.world.revision >= newest).then(|| Instant::now() + FOLLOWER_PAUSE);
+            }
             Err(error) => {
                 // A snapshot has replaced the history that was being read.
                 tracing::warn!(%error, "failed to follow the event log; rebuilding the controllers' cache");
