@@ -9,7 +9,7 @@ use crate::history::published::Published;
 use crate::history::record::{
     Packed, Versioned, content_of, seal_number, seal_packed, unseal_packed,
 };
-use crate::history::unpack::MAX_DEPTH;
+use crate::history::unpack::{MAX_DEPTH, Unpacked};
 use crate::history::{delta, layout};
 use bytes::Bytes;
 use eventstore::{ChangeRecord, Key};
@@ -164,7 +164,14 @@ impl Step<'_> {
         self.packing.versions += 1;
         self.packing.saved_bytes += (value.len() - sealed.len()) as u64;
         self.batch.put(disk_key, sealed);
-        history.last_unpacked.put(key, revision, content.clone());
+        history.last_unpacked.put(
+            key,
+            Unpacked {
+                revision,
+                content: content.clone(),
+                replaced_by: Some(record.revision),
+            },
+        );
         let base = Base {
             revision,
             content,
@@ -183,9 +190,12 @@ impl Step<'_> {
         );
         let before = match in_step.filter(|event| event.envelope.first <= revision) {
             Some(event) => lasting_predecessor(event, revision),
-            None => history
-                .event_containing(revision, self.published.view.revision)?
-                .and_then(|event| lasting_predecessor(&event, revision)),
+            None => match history.last_unpacked.get(key) {
+                Some(last) if last.replaced_by == Some(revision) => Some(last.revision),
+                _ => history
+                    .event_containing(revision, self.published.view.revision)?
+                    .and_then(|event| lasting_predecessor(&event, revision)),
+            },
         };
         let Some(before) = before else {
             return Ok(None);

@@ -24,9 +24,17 @@ pub(crate) struct LastUnpacked(Mutex<Generations>);
 
 #[derive(Default)]
 struct Generations {
-    young: BTreeMap<Key, (u64, Bytes)>,
+    young: BTreeMap<Key, Unpacked>,
     young_bytes: usize,
-    old: BTreeMap<Key, (u64, Bytes)>,
+    old: BTreeMap<Key, Unpacked>,
+}
+
+#[derive(Clone)]
+pub(crate) struct Unpacked {
+    pub revision: u64,
+    pub content: Bytes,
+    /// The revision of the next version, if packing has seen it and it is no renewal.
+    pub replaced_by: Option<u64>,
 }
 
 impl LastUnpacked {
@@ -34,17 +42,17 @@ impl LastUnpacked {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn get(&self, key: &Key) -> Option<(u64, Bytes)> {
+    pub fn get(&self, key: &Key) -> Option<Unpacked> {
         let cache = self.lock();
         cache.young.get(key).or_else(|| cache.old.get(key)).cloned()
     }
 
-    pub fn put(&self, key: &Key, revision: u64, content: Bytes) {
+    pub fn put(&self, key: &Key, unpacked: Unpacked) {
         let mut cache = self.lock();
         cache.old.remove(key);
-        cache.young_bytes += ENTRY_BYTES + content.len();
-        if let Some((_, replaced)) = cache.young.insert(key.clone(), (revision, content)) {
-            cache.young_bytes -= ENTRY_BYTES + replaced.len();
+        cache.young_bytes += ENTRY_BYTES + unpacked.content.len();
+        if let Some(replaced) = cache.young.insert(key.clone(), unpacked) {
+            cache.young_bytes -= ENTRY_BYTES + replaced.content.len();
         }
         if cache.young_bytes > GENERATION_BYTES {
             cache.old = std::mem::take(&mut cache.young);
@@ -58,9 +66,9 @@ impl History {
     pub fn unpack(&self, key: &Key, revision: u64, packed: Packed) -> Result<Bytes, StoreError> {
         let damaged = |revision, damage: Damage| self.corrupt(VersionLabel(key, revision), damage);
         let known = self.last_unpacked.get(key);
-        let known_at = |revision| known.clone().filter(|(at, _)| *at == revision);
-        if let Some((_, content)) = known_at(revision) {
-            return Ok(content);
+        let known_at = |revision| known.clone().filter(|known| known.revision == revision);
+        if let Some(known) = known_at(revision) {
+            return Ok(known.content);
         }
         let mut next = packed.base;
         let mut deltas = vec![(revision, packed.compressed)];
@@ -69,8 +77,8 @@ impl History {
             if deltas.len() > usize::from(MAX_DEPTH) {
                 return Err(damaged(revision, Damage::Invalid("too many deltas")));
             }
-            if let Some((_, known)) = known_at(base) {
-                content = known;
+            if let Some(known) = known_at(base) {
+                content = known.content;
                 break;
             }
             let (disk_key, value) = self.version_record(key, base)?;
@@ -92,7 +100,14 @@ impl History {
             let unpacked = delta::decompress(&compressed, &content);
             content = unpacked.map_err(|damage| damaged(revision, damage))?.into();
         }
-        self.last_unpacked.put(key, revision, content.clone());
+        self.last_unpacked.put(
+            key,
+            Unpacked {
+                revision,
+                content: content.clone(),
+                replaced_by: None,
+            },
+        );
         Ok(content)
     }
 
