@@ -57,6 +57,9 @@ fn has_reserved_key(value: &Value) -> bool {
 
 /// Whether JSON text is nested more than `levels` deep.
 pub(crate) fn text_is_deeper_than(text: &[u8], levels: usize) -> bool {
+    if encoding::scan::depth_bound(text) <= levels {
+        return false;
+    }
     let (mut depth, mut in_string) = (0usize, false);
     let mut bytes = text.iter();
     while let Some(byte) = bytes.next() {
@@ -81,7 +84,9 @@ pub fn parse(text: &[u8], max_depth: usize) -> Result<Value, serde_json::Error> 
         levels: max_depth,
         parser_levels: SHALLOW_DEPTH,
     };
-    let mut parser = serde_json::Deserializer::from_slice(text);
+    // One check of the whole text is faster than one of each string.
+    let mut parser =
+        serde_json::Deserializer::from_str(str::from_utf8(text).map_err(Error::custom)?);
     let value = reader.deserialize(&mut parser)?;
     parser.end()?;
     Ok(value.unwrap_or_default())
@@ -118,7 +123,7 @@ impl<'de> DeserializeSeed<'de> for Reader {
             parser_levels: SHALLOW_DEPTH,
             ..self
         };
-        serde_json::Deserializer::from_slice(raw.get().as_bytes())
+        serde_json::Deserializer::from_str(raw.get())
             .deserialize_any(reader)
             .map_err(D::Error::custom)
     }

@@ -154,6 +154,11 @@ impl<'a> Scanner<'a> {
         into.push(b'}');
     }
 
+    /// The text that has not been read.
+    pub fn rest(&self) -> &'a [u8] {
+        self.text.get(self.at..).unwrap_or_default()
+    }
+
     fn since(&self, start: usize) -> &'a [u8] {
         let end = self.at.min(self.text.len());
         self.text.get(start..end).unwrap_or_default()
@@ -174,7 +179,7 @@ impl<'a> Scanner<'a> {
         let mut has_escapes = false;
         self.at += 1;
         loop {
-            let rest = self.text.get(self.at..).unwrap_or_default();
+            let rest = self.rest();
             let Some(offset) = quote_or_escape(rest) else {
                 self.at = self.text.len();
                 return has_escapes;
@@ -192,6 +197,11 @@ impl<'a> Scanner<'a> {
 /// The text of the value at a path of keys. Nothing after it is read.
 pub fn find<'a>(text: &'a [u8], path: &[&str]) -> Option<&'a [u8]> {
     Some(Scanner::new(text).descend(path)?.value())
+}
+
+/// An upper bound of the text's depth: the number of its opening brackets.
+pub fn depth_bound(text: &[u8]) -> usize {
+    memchr::memchr_iter(b'{', text).count() + memchr::memchr_iter(b'[', text).count()
 }
 
 /// Appends a comma, unless a list or an object has just begun.

@@ -55,8 +55,7 @@ pub(crate) fn partial(object: &Object, json: &mut Vec<u8>) {
     );
     let metadata = scan::find(&object.bytes, &["metadata"]).unwrap_or(b"null");
     // An earlier release may have stored managed fields beyond the depth limit, at which decoding cuts them off.
-    let opened = metadata.iter().filter(|byte| matches!(byte, b'{' | b'['));
-    match opened.count() < eventstore::json::MAX_DEPTH {
+    match scan::depth_bound(metadata) < eventstore::json::MAX_DEPTH {
         true => json.extend_from_slice(metadata),
         false => write(&object.to_value()["metadata"], json),
     }

@@ -147,9 +147,14 @@ impl Secrets {
             return Ok(object.clone());
         };
         let key = object.key.clone();
-        match sealed::open_body(self.keyring().as_deref(), object, sealed) {
-            Ok(body) => {
-                Ok(Object::with_hash(key, &body, object.stamps, object.salt, hash(&body)).into())
+        match sealed::open_bytes(self.keyring().as_deref(), object, sealed) {
+            Ok(bytes) => {
+                let mut opened = Object {
+                    bytes: bytes.into(),
+                    ..Object::clone(object)
+                };
+                opened.hash = hash(&opened.body());
+                Ok(opened.into())
             }
             Err(failure) => Err(OpenError { key, failure }),
         }

@@ -8,7 +8,7 @@ use super::{OpenFailure, SEALED, SECRETS, cipher};
 use base64::Engine;
 use encoding::base64::STANDARD;
 use encoding::scan::{self, Scanner};
-use eventstore::{Body, Key, Object};
+use eventstore::{Key, Object};
 use seams::Entropy;
 use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
@@ -126,39 +126,50 @@ pub(super) fn open(
 }
 
 /// The same on stored bytes, which spares a read from decoding and encoding the data. `sealed` is the [`stored_form`].
-pub(super) fn open_body(
+pub(super) fn open_bytes(
     keyring: Option<&Keyring>,
     object: &Object,
     sealed: &str,
-) -> Result<Body, OpenFailure> {
+) -> Result<Vec<u8>, OpenFailure> {
     decrypt(keyring, &object.key, sealed, |contents| {
-        let data = scan::find(contents, &["data"]).filter(|data| *data != b"null");
+        let mut fields = Scanner::new(contents);
+        fields.enter();
+        let fields = Vec::from_iter(fields.entries());
+        let field = |name: &[u8]| {
+            fields
+                .iter()
+                .find(|(key, _)| **key == *name)
+                .map(|(_, value)| *value)
+        };
+        let data = field(b"data").filter(|data| *data != b"null");
         let mut annotations = Map::new();
         let clear = scan::find(&object.bytes, &["metadata", "annotations"]);
-        for text in scan::find(contents, &["annotations"])
-            .into_iter()
-            .chain(clear)
-        {
+        for text in field(b"annotations").into_iter().chain(clear) {
             annotations.extend(serde_json::from_slice::<Map<_, _>>(text).ok()?);
         }
         let annotations = serde_json::to_vec(&annotations)
             .ok()
             .filter(|text| text != b"{}");
 
-        let Body { head, tail } = object.body();
-        let (mut stored, mut tail) = (Scanner::new(&tail), Vec::with_capacity(tail.len()));
+        // The fields after the stamps, without the ciphertext.
+        let (stamped, tail) = object.bytes.split_at(object.cut.1 as usize);
+        let (before, from_sealed) =
+            tail.split_at_checked(sealed.as_ptr().addr().checked_sub(tail.as_ptr().addr())?)?;
+        let tail = [before, from_sealed.get(sealed.len()..)?].concat();
+        let (mut stored, mut json) = (
+            Scanner::new(&tail),
+            Vec::with_capacity(stamped.len() + tail.len() + contents.len()),
+        );
+        json.extend_from_slice(stamped);
         copy_fields(
             &mut stored,
             &AFTER_ANNOTATIONS,
             "annotations",
             annotations.as_deref(),
-            &mut tail,
+            &mut json,
         );
-        copy_fields(&mut stored, &AFTER_DATA, "data", data, &mut tail);
-        Some(Body {
-            head,
-            tail: tail.into(),
-        })
+        copy_fields(&mut stored, &AFTER_DATA, "data", data, &mut json);
+        Some(json)
     })
 }
 

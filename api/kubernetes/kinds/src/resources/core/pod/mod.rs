@@ -201,7 +201,7 @@ fn covers(toleration: &Value, taint: &str) -> bool {
 fn prepare_update(old: &Value, new: &mut Value, _: &Context) {
     keep_status(old, new);
     keep_admitted(&old["spec"], new);
-    let changed = old["spec"] != new["spec"];
+    let changed = !types::json::equal(&old["spec"], &new["spec"]);
     count_generation(old, new, changed);
 }
 

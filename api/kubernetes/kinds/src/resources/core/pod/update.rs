@@ -36,6 +36,9 @@ pub fn validate(old: &Value, new: &Value) -> Vec<FieldError> {
         return found.0;
     }
     validate_deadline(before, after, &mut found);
+    if types::json::equal(before, after) {
+        return found.0;
+    }
     validate_tolerations(before, after, &mut found);
     let mut allowed = after.clone();
     copy_what_may_change(before, &mut allowed);
