@@ -61,5 +61,4 @@ pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;
 pub use state_machine::{Applied, CalendarOffset, Committed, Flusher, Machine, MachineError};
 pub use status::{Role, Status};
-pub use transport::Proposer;
 pub use types::{Member, NodeId, Position};

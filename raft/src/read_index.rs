@@ -2,7 +2,7 @@
 //!
 //! A follower's request carries its own vote. If leader and follower are a majority, as with three servers, the leader asks no other
 //! member. This is safe because a vote is durable before it is announced, and is read after the round's reads began: at that moment
-//! neither of the two had voted for a later leader.
+//! neither of the two had voted for a later leader. For its own reads, the leader likewise asks one follower for its vote.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, PoisonError};
@@ -13,13 +13,13 @@ use openraft::errors::{LinearizableReadError, RaftError};
 use openraft::{LinearizerOption, RaftState, ReadPolicy};
 use seams::{NetworkError, Peer, RefusalCode};
 use tokio::sync::{oneshot, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 use crate::codec::WireVote;
 use crate::log_store::LogStore;
 use crate::state_machine::Raft;
 use crate::transport::TransportShared;
-use crate::transport::messages::{READ, READ_WITH_VOTE};
+use crate::transport::messages::{READ, READ_VOTE, READ_WITH_VOTE};
 use crate::types::{LogId, NodeId, Position, Types, Vote};
 
 /// A read's total deadline, for confirmation and for the local apply.
@@ -28,6 +28,10 @@ const READ_DEADLINE: Duration = Duration::from_secs(5);
 const RETRY_DELAY: Duration = Duration::from_millis(25);
 /// How long the leader is given for one round.
 const ROUND_DEADLINE: Duration = Duration::from_secs(1);
+/// How long the leader waits for one follower's vote, before it asks all followers.
+const VOTE_DEADLINE: Duration = Duration::from_millis(50);
+/// After a follower has failed to confirm, rounds ask all followers for this long, and then the next one.
+const VOTE_BACK_OFF: Duration = Duration::from_secs(1);
 /// The most reads that may wait at once.
 const READS_MAX: usize = 100_000;
 
@@ -57,6 +61,15 @@ pub(crate) struct ReadIndex {
     /// The queue of local reads, and that of followers' requests to this leader.
     local: Arc<Mutex<ReadQueue>>,
     leader: Arc<Mutex<ReadQueue>>,
+    asked: Arc<Mutex<AskedFollower>>,
+}
+
+/// The follower whose vote confirms this leader's reads.
+#[derive(Clone, Copy, Default)]
+struct AskedFollower {
+    /// Selects it among the other voters.
+    failures: usize,
+    not_before: Option<Instant>,
 }
 
 #[derive(Default)]
@@ -81,6 +94,7 @@ impl ReadIndex {
             applied,
             local: Arc::default(),
             leader: Arc::default(),
+            asked: Arc::default(),
         }
     }
 
@@ -114,6 +128,18 @@ impl ReadIndex {
 
     /// The read index for `member`, if this server leads. `vote` is the member's vote, read after its reads began.
     pub(crate) async fn for_member(&self, member: NodeId, vote: Vote) -> Result<u64, ReadError> {
+        match self.index_by_vote(member, vote).await? {
+            Some(index) => Ok(index),
+            None => self.as_leader().await,
+        }
+    }
+
+    pub(crate) fn own_vote(&self) -> Option<WireVote> {
+        self.log.vote().as_ref().map(WireVote::from)
+    }
+
+    /// The commit index, if this server leads by its own vote and `member`'s, and the two are a majority.
+    async fn index_by_vote(&self, member: NodeId, vote: Vote) -> Result<Option<u64>, ReadError> {
         let leader = self.id;
         let committed = move |state: &RaftState<Types>| {
             let committed = state.cluster_committed().copied()?;
@@ -123,11 +149,10 @@ impl ReadIndex {
                 && are_majority(&two, membership.get_joint_config()))
             .then_some(committed.index)
         };
-        match self.raft.with_raft_state(committed).await {
-            Ok(Some(index)) => Ok(index),
-            Ok(None) => self.as_leader().await,
-            Err(_) => Err(ReadError::Stopped),
-        }
+        self.raft
+            .with_raft_state(committed)
+            .await
+            .map_err(|_| ReadError::Stopped)
     }
 
     /// The read index, if this server leads.
@@ -199,8 +224,7 @@ impl ReadIndex {
     }
 
     async fn ask_leader(&self, leader: &Peer) -> Result<u64, ReadError> {
-        let vote = self.log.vote().as_ref().map(WireVote::from);
-        let response = match vote {
+        let response = match self.own_vote() {
             Some(vote) => {
                 self.transport
                     .call(leader, READ_WITH_VOTE, vote, ROUND_DEADLINE)
@@ -219,7 +243,53 @@ impl ReadIndex {
         response.map_err(|error| ReadError::NoLeader(error.to_string()))
     }
 
+    /// One of the voters that make a majority with this server.
+    fn follower(&self, number: usize) -> Option<Peer> {
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        let membership = metrics.membership_config.membership();
+        let suffices = |id: &NodeId| {
+            *id != self.id
+                && are_majority(
+                    &BTreeSet::from([self.id, *id]),
+                    membership.get_joint_config(),
+                )
+        };
+        let ids = Vec::from_iter(membership.voter_ids().filter(suffices));
+        let id = ids[number.checked_rem(ids.len())?];
+        Some(membership.get_node(&id)?.peer(id))
+    }
+
+    /// Takes two messages, where a round of heartbeats takes four and waits for the followers' disks.
+    async fn confirm_by_vote(&self) -> Option<u64> {
+        let lock = || self.asked.lock().unwrap_or_else(PoisonError::into_inner);
+        let asked = *lock();
+        if asked.not_before > Some(Instant::now()) {
+            return None;
+        }
+        let follower = self.follower(asked.failures)?;
+        let index = async {
+            self.transport.rollback.may_lead(follower.id).ok()?;
+            let call = self
+                .transport
+                .probe(&follower, READ_VOTE, self.own_vote()?, ROUND_DEADLINE);
+            let vote: Option<WireVote> = timeout(VOTE_DEADLINE, call).await.ok()?.ok()?;
+            self.index_by_vote(follower.id, vote?.into()).await.ok()?
+        };
+        let index = index.await;
+        if index.is_none() {
+            *lock() = AskedFollower {
+                failures: asked.failures + 1,
+                not_before: Some(Instant::now() + VOTE_BACK_OFF),
+            };
+        }
+        index
+    }
+
     async fn confirm(&self) -> Result<u64, ReadError> {
+        if let Some(index) = self.confirm_by_vote().await {
+            return Ok(index);
+        }
         // Followers respond only after syncing the entries sent before, which can be slow.
         let confirmed =
             LinearizerOption::from(ReadPolicy::ReadIndex).with_wait_timeout(ROUND_DEADLINE);

@@ -1,24 +1,23 @@
-//! openraft's async runtime: tokio, with tasks spawned in the server's [`seams::TaskGroup`] and RPC timeouts left to the transport.
+//! openraft's async runtime: tokio, with RPC timeouts left to the transport.
 
 use std::future::Future;
 use std::time::Duration;
 
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, OptionalSend};
-use seams::{TaskError, TaskHandle};
 
 /// Overrides openraft's RPC timeouts, which are not configurable: one heartbeat interval for a heartbeat, and the shortest election timeout
 /// for a vote. With a longer round trip no leader would be confirmed, and with a slower sync none elected. The transport gives each call a
 /// deadline below this.
 const TIMEOUT_MIN: Duration = Duration::from_secs(10);
 
-/// openraft's tokio runtime, except for `spawn` and `timeout`.
+/// openraft's tokio runtime, except for `timeout`.
 #[derive(Debug)]
-pub struct TaskGroupRuntime(TokioRuntime);
+pub struct RaftRuntime(TokioRuntime);
 
-impl AsyncRuntime for TaskGroupRuntime {
-    type JoinError = TaskError;
-    type JoinHandle<T: OptionalSend + 'static> = TaskHandle<T>;
+impl AsyncRuntime for RaftRuntime {
+    type JoinError = <TokioRuntime as AsyncRuntime>::JoinError;
+    type JoinHandle<T: OptionalSend + 'static> = <TokioRuntime as AsyncRuntime>::JoinHandle<T>;
     type Sleep = <TokioRuntime as AsyncRuntime>::Sleep;
     type Instant = <TokioRuntime as AsyncRuntime>::Instant;
     type TimeoutError = <TokioRuntime as AsyncRuntime>::TimeoutError;
@@ -35,7 +34,7 @@ impl AsyncRuntime for TaskGroupRuntime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        seams::spawn(future)
+        TokioRuntime::spawn(future)
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {
@@ -61,7 +60,7 @@ impl AsyncRuntime for TaskGroupRuntime {
     }
 
     fn is_panic(error: &Self::JoinError) -> bool {
-        matches!(error, TaskError::Panicked(_))
+        TokioRuntime::is_panic(error)
     }
 
     fn thread_rng() -> Self::ThreadLocalRng {

@@ -12,7 +12,7 @@ use openraft::type_config::alias::CommittedLeaderIdOf;
 use seams::Peer;
 use serde::{Deserialize, Serialize};
 
-use crate::runtime::TaskGroupRuntime;
+use crate::runtime::RaftRuntime;
 
 /// A server's id. It is never reused for another disk, even after the server's removal.
 pub type NodeId = u64;
@@ -88,7 +88,7 @@ openraft::declare_raft_types!(
 );
 
 /// The runtime, with randomness that is seeded when the node starts.
-pub(crate) type Seeded = DeterministicRng<TaskGroupRuntime>;
+pub(crate) type Seeded = DeterministicRng<RaftRuntime>;
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;

@@ -251,7 +251,7 @@ impl Interceptor for DelayAppends {
         method: &'static str,
         _: usize,
     ) -> Result<(), NetworkError> {
-        if method == "raft.append" {
+        if matches!(method, "raft.append" | "raft.read-vote") {
             sleep(Duration::from_millis(10)).await;
         }
         Ok(())
@@ -277,13 +277,15 @@ async fn reads_that_wait_share_a_round() {
         assert!(reads.iter().all(Result::is_ok));
         let asked = sent.lock().unwrap().clone();
         println!("server {id} of leader {leader}: {} messages", asked.len());
-        let method = if id == leader {
-            "raft.append"
+        let methods: &[&str] = if id == leader {
+            &["raft.append", "raft.read-vote"]
         } else {
-            "raft.read-by"
+            &["raft.read-by"]
         };
         let rounds = asked.iter().filter(|(to, of, _)| {
-            *of == method && *to != peer(id).name && (id == leader || *to == peer(leader).name)
+            methods.contains(of)
+                && *to != peer(id).name
+                && (id == leader || *to == peer(leader).name)
         });
         let rounds = rounds.count();
         assert!(
@@ -291,6 +293,86 @@ async fn reads_that_wait_share_a_round() {
             "{READS} reads by server {id} were {rounds} rounds"
         );
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_leader_confirms_reads_with_one_follower_that_answers() {
+    let (sent, wrap_network) = recorder();
+    let cluster = Cluster::start_with_network(3, |_| {}, wrap_network).await;
+    let leader = cluster.leader().await;
+    let followers = Vec::from_iter((1..=3).filter(|id| *id != leader).map(|id| peer(id).name));
+    for (lost, left) in [
+        (&followers[0], &followers[1]),
+        (&followers[1], &followers[0]),
+    ] {
+        cluster.hub.cut(left, false);
+        sleep(Duration::from_secs(2)).await;
+        cluster.hub.cut(lost, true);
+        let position = cluster.append(payload(0)).await;
+        assert!(cluster.node(leader).read_index().await.unwrap() >= position.index);
+        sleep(Duration::from_secs(2)).await;
+        sent.lock().unwrap().clear();
+        for _ in 0..10 {
+            cluster.node(leader).read_index().await.unwrap();
+        }
+        let sent = sent.lock().unwrap().clone();
+        let asked = sent
+            .iter()
+            .filter(|(_, method, _)| *method == "raft.read-vote");
+        assert_eq!(Vec::from_iter(asked.map(|(to, ..)| to)), [left; 10]);
+    }
+}
+
+/// Lets only requests for read votes pass between the followers and the leader whose name is set.
+struct OnlyReadVotes(Arc<std::sync::OnceLock<String>>, usize);
+
+#[async_trait]
+impl Interceptor for OnlyReadVotes {
+    async fn intercept(
+        &self,
+        to: &Peer,
+        method: &'static str,
+        _: usize,
+    ) -> Result<(), NetworkError> {
+        let is_cut = self
+            .0
+            .get()
+            .is_some_and(|leader| [&to.name, &peer(self.1 as u64).name].contains(&leader));
+        if is_cut && method != "raft.read-vote" {
+            return Err(NetworkError::Unreachable {
+                peer: to.to_string(),
+                reason: "cut".into(),
+            });
+        }
+        Ok(())
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_deposed_leader_gets_no_read_from_a_followers_later_vote() {
+    let deposed = Arc::new(std::sync::OnceLock::new());
+    let (shared, next_id) = (deposed.clone(), std::sync::atomic::AtomicUsize::new(1));
+    let wrap_network = move |network| {
+        intercepted(
+            network,
+            OnlyReadVotes(
+                shared.clone(),
+                next_id.fetch_add(1, std::sync::atomic::Ordering::Relaxed),
+            ),
+        )
+    };
+    let cluster = Cluster::start_with_network(3, |_| {}, wrap_network).await;
+    cluster.append(payload(0)).await;
+    let old = cluster.leader().await;
+    deposed.set(peer(old).name).unwrap();
+    let new =
+        eventually(async || (1..=3).find(|id| *id != old && cluster.node(*id).status().leads()))
+            .await;
+    cluster.node(new).append(payload(1), None).await.unwrap();
+    assert!(matches!(
+        cluster.node(old).read_index().await,
+        Err(raft::ReadError::NoLeader(_))
+    ));
 }
 
 /// Acts as an earlier release, whose read index requests carry no vote.
@@ -304,7 +386,7 @@ impl Interceptor for EarlierRelease {
         method: &'static str,
         _: usize,
     ) -> Result<(), NetworkError> {
-        if method == "raft.read-by" {
+        if matches!(method, "raft.read-by" | "raft.read-vote") {
             return Err(NetworkError::Refused {
                 peer: to.to_string(),
                 code: RefusalCode::UnknownMethod,

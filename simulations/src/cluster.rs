@@ -14,7 +14,7 @@ use http::Method;
 use nodes::Hub;
 use replica::Tamper;
 use replica::config::{DiskReserve, HistoryRetention};
-use seams::{Seams, TaskGroup};
+use seams::Seams;
 use security::config::SecurityConfig;
 use server::Config;
 use server::config::{Joined, Member, Snapshots};
@@ -127,7 +127,7 @@ pub struct SimServer {
     pub disks: SimDisks,
     pub runtime: SimRuntime,
     rng: SimRng,
-    /// The highest log format version that its binary supports.
+    /// The highest format level that its binary supports.
     max_supported_version: u32,
     /// The response to its join request; `None` for an initial member.
     joined: Option<Joined>,
@@ -299,7 +299,7 @@ impl SimCluster {
         old.map(|(index, _)| index).collect()
     }
 
-    /// The highest log format version that a member supports; `None` if there is no such member.
+    /// The highest format level that a member supports; `None` if there is no such member.
     pub fn supported_version(&self, name: &str) -> Option<u32> {
         let mut members = self.members();
         let member = members.find(|(_, server)| server.name == name);
@@ -377,7 +377,6 @@ impl SimCluster {
             clock: Arc::new(server.clock.clone()),
             runtime: Arc::new(server.runtime.clone()),
             entropy: Arc::new(server.rng.clone()),
-            task_group: TaskGroup::new(),
         };
         let tamper: Option<Tamper> = self.bug.and_then(|bug| bug.tamper(server.clock.clone()));
         #[cfg(test)]

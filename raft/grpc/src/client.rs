@@ -11,9 +11,7 @@ use bytes::Bytes;
 use futures::StreamExt;
 use futures::stream::BoxStream;
 use rustls::client::danger::ServerCertVerifier;
-use seams::{
-    ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode, TaskGroup,
-};
+use seams::{ByteStream, Handler, MESSAGE_BYTES_MAX, Network, NetworkError, Peer, RefusalCode};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
 use tonic::{Request, Response};
 
@@ -57,7 +55,6 @@ pub struct TonicNetwork {
     tls: Mutex<(ClientTlsConfig, Option<Arc<dyn ServerCertVerifier>>)>,
     connections: Mutex<Vec<Arc<Connection>>>,
     handlers: Handlers,
-    task_group: TaskGroup,
     warnings: Warnings,
 }
 
@@ -79,8 +76,7 @@ struct Connection {
 }
 
 impl TonicNetwork {
-    /// The connections for small messages run in `task_group`.
-    pub fn new(tls: PeerTls, task_group: TaskGroup) -> Self {
+    pub fn new(tls: PeerTls) -> Self {
         let tls = ClientTlsConfig::new()
             .ca_certificate(Certificate::from_pem(tls.ca))
             .identity(Identity::from_pem(tls.certificate, tls.key));
@@ -89,7 +85,6 @@ impl TonicNetwork {
             connections: Mutex::default(),
             handlers: Arc::default(),
             warnings: Warnings::default(),
-            task_group,
         }
     }
 
@@ -143,12 +138,6 @@ impl TonicNetwork {
             .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
-        let channel = match traffic {
-            Traffic::Bulk | Traffic::Duplex => endpoint.connect_lazy(),
-            Traffic::Small => endpoint
-                .executor(Executor(self.task_group.clone()))
-                .connect_lazy(),
-        };
         if connections.len() >= CONNECTIONS_MAX {
             connections.clear();
         }
@@ -156,21 +145,11 @@ impl TonicNetwork {
             name: to.name.clone(),
             address: to.address.clone(),
             traffic,
-            channel,
-            multiplexer: Multiplexer::new(self.task_group.clone()),
+            channel: endpoint.connect_lazy(),
+            multiplexer: Multiplexer::default(),
         });
         connections.push(connection.clone());
         Ok(connection)
-    }
-}
-
-/// Runs a connection's tasks in the task group.
-#[derive(Clone)]
-struct Executor(TaskGroup);
-
-impl<F: Future<Output = ()> + Send + 'static> hyper::rt::Executor<F> for Executor {
-    fn execute(&self, task: F) {
-        self.0.spawn(task);
     }
 }
 
@@ -231,15 +210,6 @@ impl Network for TonicNetwork {
             self.warnings.failed(to, error);
         }
         answer
-    }
-
-    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
-        let multiplexed =
-            |connection: Arc<Connection>| connection.multiplexer.notify(method, &body);
-        let small = body.len() <= BULK_BYTES;
-        if !(small && self.connection(to, Traffic::Small).is_ok_and(multiplexed)) {
-            drop(self.call(to, method, body, deadline).await);
-        }
     }
 
     async fn stream(

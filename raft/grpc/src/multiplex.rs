@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! frame    = call number u64, head length u8, head, body
-//! request:  the head is the method; an empty head cancels the call; number 0 is a notification and gets no response
+//! request:  the head is the method; an empty head cancels the call. Earlier releases repeat the number 0, and ignore its response
 //! response: with an empty head the body is the result; otherwise the head is the refusal's code and the body its message
 //! ```
 
@@ -21,7 +21,7 @@ use bytes::{Buf, BufMut, Bytes};
 use futures::future::{AbortHandle, Abortable};
 use futures::stream::FuturesUnordered;
 use futures::{Stream, StreamExt};
-use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, TaskGroup};
+use seams::{NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::codec::{DecodeBuf, EncodeBuf};
@@ -35,14 +35,13 @@ use crate::status::{code_from_wire, code_to_wire, failure};
 
 /// The most calls that may be queued, or await responses, on one stream. Further calls fall back to unary gRPC.
 const CALLS_MAX: usize = 1_024;
-/// The call number of a notification. A peer of an earlier release responds anyway, and that response is dropped.
-const NOTIFICATION: u64 = 0;
+
 /// How long to use unary calls with a peer whose release has no multiplexing. It is then probed again, because it may have been upgraded.
 const UNSUPPORTED_TTL: Duration = Duration::from_secs(10);
 
 /// The client side, for one connection.
+#[derive(Default)]
 pub(crate) struct Multiplexer {
-    task_group: TaskGroup,
     state: Mutex<State>,
     /// Ensures that only one caller opens the stream.
     opening: tokio::sync::Mutex<()>,
@@ -70,14 +69,6 @@ struct PendingCalls {
 }
 
 impl Multiplexer {
-    pub(crate) fn new(task_group: TaskGroup) -> Self {
-        Self {
-            task_group,
-            state: Mutex::default(),
-            opening: tokio::sync::Mutex::default(),
-        }
-    }
-
     /// Makes a call. `None` means that it was not sent, and must fall back to unary gRPC.
     pub(crate) async fn call(
         &self,
@@ -109,18 +100,6 @@ impl Multiplexer {
             code: code.unwrap_or(RefusalCode::Failed),
             message: String::from_utf8_lossy(&response.body).into_owned(),
         })
-    }
-
-    /// Queues a notification. Returns false if the stream is not open or its queue is full.
-    pub(crate) fn notify(&self, method: &'static str, body: &Bytes) -> bool {
-        let Availability::OpenStream(open) = self.availability() else {
-            return false;
-        };
-        let has_capacity = open.queued.load(Ordering::Relaxed) < CALLS_MAX;
-        if has_capacity {
-            open.send(NOTIFICATION, method, body.clone());
-        }
-        has_capacity
     }
 
     fn availability(&self) -> Availability {
@@ -174,8 +153,7 @@ impl Multiplexer {
             Err(error) => return Err(error),
         };
         let waiting = Arc::<Mutex<PendingCalls>>::default();
-        self.task_group
-            .spawn(dispatch_responses(responses, waiting.clone(), to.clone()));
+        tokio::spawn(dispatch_responses(responses, waiting.clone(), to.clone()));
         let open = Arc::new(OpenStream {
             requests,
             queued,
@@ -375,9 +353,7 @@ impl Stream for ResponseStream {
             match self.running.poll_next_unpin(context) {
                 Poll::Ready(Some(Ok(response))) => {
                     self.by_number.remove(&response.number);
-                    if response.number != NOTIFICATION {
-                        return Poll::Ready(Some(Ok(response)));
-                    }
+                    return Poll::Ready(Some(Ok(response)));
                 }
                 Poll::Ready(Some(Err(futures::future::Aborted))) => {}
                 Poll::Ready(None) | Poll::Pending => return Poll::Pending,

@@ -20,9 +20,7 @@ use rcgen::{
 use rustls::RootCertStore;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject};
 use rustls::server::WebPkiClientVerifier;
-use seams::{
-    ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode, TaskGroup,
-};
+use seams::{ByteStream, Handler, Network, NetworkError, Peer, PeerIdentity, Refusal, RefusalCode};
 use tokio::net::TcpListener;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio_rustls::TlsAcceptor;
@@ -228,7 +226,7 @@ fn refusal(result: Result<Bytes, NetworkError>) -> RefusalCode {
 }
 
 fn network_with(tls: PeerTls) -> TonicNetwork {
-    TonicNetwork::new(tls, TaskGroup::new())
+    TonicNetwork::new(tls)
 }
 
 #[tokio::test]
@@ -462,8 +460,8 @@ impl Handler for Recorder {
 }
 
 #[tokio::test]
-async fn notifications_arrive_once_and_calls_get_their_own_answers() {
-    // The first notification opens the stream, and the rest overflow its queue.
+async fn calls_arrive_once_and_get_their_own_answers() {
+    // The first call opens the stream, and the rest overflow its queue.
     for (earlier, count) in [(false, 3_000_u32), (true, 10)] {
         let authority = Authority::new();
         let one = network_with(authority.sign("server-1"));
@@ -474,9 +472,13 @@ async fn notifications_arrive_once_and_calls_get_their_own_answers() {
         let (address, _task) = listen_as(&network, &tls, any_port(), true, earlier).await;
         let two = peer("server-2", address);
         let body = |number: u32| Bytes::copy_from_slice(&number.to_be_bytes());
-        for number in 0..count {
-            one.notify(&two, "hear", body(number), TIMEOUT).await;
-        }
+        let calls = (0..count).map(async |number| {
+            assert_eq!(
+                one.call(&two, "hear", body(number), TIMEOUT).await.unwrap(),
+                body(number)
+            )
+        });
+        futures::future::join_all(calls).await;
         let answer = one.call(&two, "hear", body(count), TIMEOUT).await;
         assert_eq!(answer.unwrap(), body(count));
         let mut all = Vec::new();

@@ -14,7 +14,6 @@ mod entropy;
 mod memory;
 mod network;
 mod runtime;
-mod task_group;
 
 pub use clock::{Clock, SystemClock};
 pub use damage::{DamageTracker, track_damage};
@@ -32,7 +31,6 @@ pub use network::{
 pub use runtime::{
     Job, Runtime, ThreadRuntime, WORKER_JOBS_MAX, Worker, WorkerError, blocking, run,
 };
-pub use task_group::{TaskError, TaskGroup, TaskHandle, spawn};
 
 use std::sync::Arc;
 
@@ -44,6 +42,4 @@ pub struct Seams {
     pub clock: Arc<dyn Clock>,
     pub runtime: Arc<dyn Runtime>,
     pub entropy: Arc<dyn Entropy>,
-    /// The group in which Raft's tasks run.
-    pub task_group: TaskGroup,
 }

@@ -54,11 +54,6 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Bytes, NetworkError>;
 
-    /// Sends a notification: a call whose response and errors are ignored. It may return before delivery.
-    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
-        drop(self.call(to, method, body, deadline).await);
-    }
-
     /// Opens a stream from a peer. The deadline covers only the opening. If the peer disappears, the stream ends with an error after the
     /// keep-alive timeout.
     async fn stream(

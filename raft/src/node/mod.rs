@@ -23,9 +23,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use openraft::async_runtime::watch::WatchReceiver;
-use seams::{
-    ByteStream, DamageTracker, Handler, Network, NetworkError, Peer, Statistics, TaskGroup,
-};
+use seams::{ByteStream, DamageTracker, Handler, Network, NetworkError, Peer, Statistics};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
@@ -35,7 +33,7 @@ use crate::membership::CallerAuthorizer;
 use crate::read_index::{ReadError, ReadIndex};
 use crate::state_machine::{MachineHandle, Raft};
 use crate::status::Status;
-use crate::transport::{Proposer, TransportShared};
+use crate::transport::TransportShared;
 use crate::types::{NodeId, Position};
 use append::Limits;
 use handler_slot::HandlerSlot;
@@ -79,7 +77,6 @@ pub(crate) struct Inner {
     handlers: Handlers,
     callers: Arc<CallerAuthorizer>,
     network: Arc<dyn Network>,
-    task_group: TaskGroup,
     elections_allowed: Arc<tokio::sync::Notify>,
     handler_slot: Arc<HandlerSlot>,
     status: watch::Receiver<Status>,
@@ -111,11 +108,6 @@ impl Node {
     /// Whether a server has ever been seen under this id, here or by a leader that this server followed.
     pub fn knows_disk(&self, id: NodeId) -> bool {
         self.inner.transport.known_peers.knows(id)
-    }
-
-    /// The group in which Raft's tasks run. Tasks that exchange work with them should join it.
-    pub fn task_group(&self) -> &TaskGroup {
-        &self.inner.task_group
     }
 
     /// The current status.
@@ -251,17 +243,6 @@ impl Node {
             // This fails only if openraft panicked, and then it has stopped anyway.
             let _ = raft.shutdown().await;
         });
-    }
-
-    /// Registers that `server` has forwarded proposals, so that it learns of their commit at once. `None` if it has never followed this
-    /// server.
-    pub fn forwarded_by(&self, server: &str) -> Option<Proposer> {
-        Some(
-            self.inner
-                .transport
-                .commit_waiters_on(server)?
-                .register_proposer(),
-        )
     }
 
     /// Registers the handler for peers' calls of `method`. Raft's own methods begin with `raft.`. The node owns the handler, so a handler

@@ -216,7 +216,7 @@ mod tests {
     use openraft::errors::Fatal;
     use openraft::type_config::TypeConfigExt;
     use raft_storage::FileDirectory;
-    use seams::{MemoryHub, Peer, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime};
+    use seams::{MemoryHub, Peer, Seams, SystemClock, SystemEntropy, ThreadRuntime};
     use std::future::poll_fn;
     use std::pin::pin;
     use std::task::Poll;
@@ -280,7 +280,6 @@ mod tests {
             clock: Arc::new(SystemClock),
             runtime: Arc::new(ThreadRuntime),
             entropy: Arc::new(SystemEntropy),
-            task_group: TaskGroup::new(),
         };
         let mut config = NodeConfig::new(peer.id, "test");
         config.bootstrap = Some(vec![peer]);

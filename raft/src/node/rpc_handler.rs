@@ -27,8 +27,8 @@ use crate::state_machine::Raft;
 use crate::transport::TransportShared;
 use crate::transport::messages::{
     APPEND, Append, AppendOutcome, AppendReply, COPY_BEGIN, COPY_END, COPY_READ, MAY_LEAD, Message,
-    PRE_VOTE, READ, READ_WITH_VOTE, RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK, SNAPSHOT_END,
-    SnapshotBegin, SnapshotEnd, TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
+    PRE_VOTE, READ, READ_VOTE, READ_WITH_VOTE, RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK,
+    SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
 };
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 
@@ -85,15 +85,18 @@ impl Handler for RpcHandler {
             READ => {
                 let (): () = self.decode(from, &body)?;
                 let index = self.reads.as_leader().await.map_err(unavailable)?;
-                self.notify_read(from);
                 Ok(self.reply(index))
             }
             READ_WITH_VOTE => {
                 let (member, vote) = self.decode_with_sender::<WireVote>(from, &body)?;
                 let index = self.reads.for_member(member, vote.into()).await;
                 let index = index.map_err(unavailable)?;
-                self.notify_read(from);
                 Ok(self.reply(index))
+            }
+            READ_VOTE => {
+                let (leader, vote) = self.decode_with_sender(from, &body)?;
+                self.may_follow(leader, vote).await?;
+                Ok(self.reply(self.reads.own_vote()))
             }
             SNAPSHOT_BEGIN => {
                 let (leader, begin) = self.decode_with_sender::<SnapshotBegin>(from, &body)?;
@@ -234,13 +237,6 @@ impl RpcHandler {
             from: self.transport.known_peers.me().clone(),
             body,
         })
-    }
-
-    /// Sends the commit index to `follower` at once, because a read there is waiting to apply it.
-    fn notify_read(&self, follower: &PeerIdentity) {
-        if let Some(commit_waiters) = self.transport.commit_waiters_on(&follower.name) {
-            commit_waiters.notify_read();
-        }
     }
 
     /// Authorizes a call of an upper layer's method, and finds its handler.

@@ -100,7 +100,7 @@ impl Node {
         };
         let seed = seams.entropy.next_u64();
         let starting = Raft::new(config.id, raft_config, clients, log.clone(), applier);
-        let started = seams.task_group.enter(Seeded::scope(seed, starting)).await;
+        let started = Seeded::scope(seed, starting).await;
         let raft = started.map_err(|error| {
             let found = log.damages().count() + machine.snapshots().damages().count();
             match found {
@@ -148,7 +148,6 @@ impl Node {
             reads,
             handlers,
             callers,
-            task_group: seams.task_group,
             handler_slot,
             status,
             appends: Limits::default(),
@@ -257,7 +256,6 @@ fn transport(
         tie_break: TieBreak::default(),
         snapshots: machine.snapshots().clone(),
         files: thread(seams, "snapshot-send")?,
-        commit_waiters: Mutex::default(),
         refused: watch::Sender::new(None),
         id_mismatch: ClusterIdMismatch::default(),
         step_down: StepDown::new(config.stepped_down),

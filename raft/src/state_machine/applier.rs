@@ -30,7 +30,7 @@ use crate::types::{
 /// The limits of one batch passed to the state machine.
 const BATCH_ENTRIES_MAX: usize = 1_000;
 const BATCH_BYTES_MAX: usize = 16 << 20;
-/// The limits of a batch that is applied inline, in Raft's task group. It is too small to delay a heartbeat noticeably.
+/// The limits of a batch that is applied inline, on the runtime's thread. It is too small to delay a heartbeat noticeably.
 const INLINE_ENTRIES_MAX: usize = 4;
 const INLINE_BYTES_MAX: usize = 16 << 10;
 /// The number of flushes before a snapshot. Each leaves the writes that arrived while it ran, and under full load the first leaves many.
@@ -267,7 +267,7 @@ impl MachineHandle {
     /// Takes a checkpoint and publishes it as the newest snapshot.
     pub(crate) async fn take_snapshot(&self) -> io::Result<SnapshotOf<Types, Snapshot>> {
         let snapshots = self.snapshots.clone();
-        // All disk I/O, including publishing, runs on the apply thread, because blocking here would stall Raft's whole task group.
+        // All disk I/O, including publishing, runs on the apply thread, because blocking here would stall the runtime's other tasks.
         let (meta, published) = self
             .with(move |machine| {
                 machine.flush()?;

@@ -7,13 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::Stream;
-use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::{RPCOption, stream_append_sequential};
+use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendResult,
-    TransferLeaderError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
@@ -22,7 +20,6 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::sleep;
 
-use super::commit_pacing::{paced, split_notifications};
 use super::messages::{
     APPEND, AppendOutcome, AppendReply, PRE_VOTE, RequestVote, TRANSFER, Transfer, TransferReply,
     VOTE, VoteReply,
@@ -125,9 +122,6 @@ impl PeerClient {
     }
 }
 
-/// The responses to a stream of appends, in order.
-type AppendResponses<'s> = BoxStream<'s, Result<StreamAppendResult<Types>, RPCError<Types>>>;
-
 impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Snapshot;
 
@@ -171,24 +165,6 @@ impl RaftNetworkV2<Types> for PeerClient {
                 return Err(Unreachable::from_string(disk_full).into());
             }
         })
-    }
-
-    fn stream_append<'s, S>(
-        &'s mut self,
-        input: S,
-        option: RPCOption,
-    ) -> BoxFuture<'s, Result<AppendResponses<'s>, RPCError<Types>>>
-    where
-        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
-    {
-        let commit_waiters = self.transport.register_follower(&self.to);
-        let (transport, to) = (self.transport.clone(), self.to.clone());
-        let notify = move |commit: &_| transport.notify(to.clone(), commit);
-        stream_append_sequential(
-            self,
-            split_notifications(paced(input, commit_waiters), notify),
-            option,
-        )
     }
 
     async fn vote(

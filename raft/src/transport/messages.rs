@@ -16,6 +16,8 @@ pub(crate) const MAY_LEAD: &str = "raft.may-lead";
 pub(crate) const READ: &str = "raft.read";
 /// Like `READ`, with the requesting member's vote.
 pub(crate) const READ_WITH_VOTE: &str = "raft.read-by";
+/// Asks a follower for its vote, to confirm the leader's own reads.
+pub(crate) const READ_VOTE: &str = "raft.read-vote";
 pub(crate) const SNAPSHOT_BEGIN: &str = "raft.snapshot-begin";
 pub(crate) const SNAPSHOT_CHUNK: &str = "raft.snapshot-chunk";
 pub(crate) const SNAPSHOT_END: &str = "raft.snapshot-end";

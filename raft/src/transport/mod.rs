@@ -4,13 +4,13 @@
 //! its response the follower's wall clock.
 
 mod client;
-mod commit_pacing;
+
 pub(crate) mod messages;
 mod redirect;
 mod send_snapshot;
 mod shared;
 
 pub(crate) use client::ClientFactory;
-pub use commit_pacing::Proposer;
+
 pub(crate) use redirect::Redirecting;
 pub(crate) use shared::TransportShared;

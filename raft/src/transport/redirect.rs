@@ -55,13 +55,6 @@ impl Network for Redirecting {
             .await
     }
 
-    async fn notify(&self, to: &Peer, method: &'static str, body: Bytes, deadline: Duration) {
-        let moved = self.moved(to);
-        self.inner
-            .notify(moved.as_ref().unwrap_or(to), method, body, deadline)
-            .await
-    }
-
     async fn stream(
         &self,
         to: &Peer,

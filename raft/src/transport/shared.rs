@@ -1,8 +1,7 @@
 //! The state that all peer clients and the RPC handler share, and the envelope that checks identities on every call.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,8 +11,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
-use super::commit_pacing::CommitWaiters;
-use super::messages::{APPEND, Append, Message};
+use super::messages::{Append, Message};
 use crate::clock::Timekeeper;
 use crate::codec;
 use crate::election::{ClusterIdMismatch, StepDown, TieBreak};
@@ -50,8 +48,6 @@ pub(crate) struct TransportShared {
     pub(crate) retention: LogRetention,
     /// The minimum free space on this server's disk.
     pub(crate) min_free_space: MinFreeSpace,
-    /// The waiters for the commit index, by follower name.
-    pub(crate) commit_waiters: Mutex<BTreeMap<String, Arc<CommitWaiters>>>,
 }
 
 impl TransportShared {
@@ -65,26 +61,6 @@ impl TransportShared {
     ) -> Result<A, NetworkError> {
         let message = codec::encode(&self.envelope(body));
         self.call_encoded(to, method, message, deadline).await
-    }
-
-    /// The waiters on `follower`. `None` if this server has never replicated to it.
-    pub(crate) fn commit_waiters_on(&self, follower: &str) -> Option<Arc<CommitWaiters>> {
-        let commit_waiters = self
-            .commit_waiters
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        commit_waiters.get(follower).cloned()
-    }
-
-    pub(super) fn register_follower(&self, follower: &Peer) -> Arc<CommitWaiters> {
-        let mut commit_waiters = self
-            .commit_waiters
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
-        commit_waiters
-            .entry(follower.name.clone())
-            .or_default()
-            .clone()
     }
 
     /// Reports that the cluster refuses this server permanently. The first reason is kept, because other peers keep repeating it.
@@ -112,16 +88,6 @@ impl TransportShared {
             committed: rpc.leader_commit.map(Position::from),
         };
         codec::encode_with_entries(&self.envelope(body), &rpc.entries)
-    }
-
-    /// Sends an append without waiting for a response.
-    pub(super) fn notify(&self, to: Peer, rpc: &AppendEntriesRequest<Types>) {
-        let (network, message) = (self.network.clone(), self.encode_append(rpc));
-        seams::spawn(async move {
-            network
-                .notify(&to, APPEND, message, EMPTY_APPEND_DEADLINE)
-                .await
-        });
     }
 
     pub(super) async fn call_encoded<A: DeserializeOwned>(

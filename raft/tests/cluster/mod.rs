@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use raft::{AppendError, Node, NodeConfig, NodeId, Position, StartError, Status};
 use raft_storage::FileDirectory;
-use seams::{Directory, MemoryHub, Network, Peer, Seams, SystemEntropy, TaskGroup};
+use seams::{Directory, MemoryHub, Network, Peer, Seams, SystemEntropy};
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -122,7 +122,6 @@ impl Cluster {
             clock,
             runtime,
             entropy: Arc::new(SystemEntropy),
-            task_group: TaskGroup::new(),
         };
         let mut config = NodeConfig::new(id, name);
         config.bootstrap = bootstrap;

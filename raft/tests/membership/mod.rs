@@ -233,6 +233,7 @@ async fn a_removed_server_cannot_disturb_raft() {
         ("raft.vote", message((sender, (vote, none, true)))),
         ("raft.transfer", message((sender, (vote, 99u64, none)))),
         ("raft.read", message((sender, ()))),
+        ("raft.read-vote", message((sender, vote))),
     ];
     let network = cluster.hub.plug(&peer(4).name);
     for id in 1..=3 {

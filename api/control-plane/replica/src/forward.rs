@@ -203,9 +203,7 @@ impl Forward {
                 number: 1,
             };
             let task = run_lane(self.node.clone(), receiver, first);
-            self.node
-                .task_group()
-                .spawn(tasks::finite("proposal-forwarder", task));
+            tokio::spawn(tasks::finite("proposal-forwarder", task));
             sender
         };
         let lane = lanes.entry((term, to)).or_insert_with(begin).clone();
@@ -246,7 +244,7 @@ async fn run_lane(node: Node, mut receiver: mpsc::Receiver<Waiting>, mut id: Mes
         let caller = node.clone();
         let this = id;
         id.number += 1;
-        node.task_group().spawn(async move {
+        tokio::spawn(async move {
             let encoded = group
                 .iter()
                 .map(|waiting| waiting.encoded.clone())
@@ -328,9 +326,7 @@ fn failure(error: NetworkError) -> SendFailure {
 
 /// The leader's handler of the forwarding RPCs. It checks each proposal's size and encoding first, so that every log entry can be applied.
 impl Replica {
-    pub async fn forwarded(&self, from: &str, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
-        // The follower answers its clients from its own state, so it must learn of the commit promptly.
-        let proposer = self.node().forwarded_by(from).map(Arc::new);
+    pub async fn forwarded(&self, method: &str, body: Bytes) -> Result<Bytes, Refusal> {
         if method == METHOD_PROPOSE {
             let proposal = decode_proposal(&body)?;
             let submitted = self.queue().submit(&proposal, body).await;
@@ -367,11 +363,7 @@ impl Replica {
         }
         let results: Vec<ForwardResult> = proposals
             .into_iter()
-            .map(|(proposal, encoded)| {
-                self.queue()
-                    .push(&proposal, encoded, None, proposer.clone())
-                    .into()
-            })
+            .map(|(proposal, encoded)| self.queue().push(&proposal, encoded, None).into())
             .collect();
         Ok(encode(&results).into())
     }

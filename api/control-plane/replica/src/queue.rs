@@ -11,7 +11,7 @@ use bytes::Bytes;
 use eventstore::{Command, Entry, Proposal, Time, encode};
 use futures::StreamExt;
 use futures::stream::FuturesUnordered;
-use raft::{AppendError, DurationHistogram, HistogramSnapshot, Node, Position, Proposer};
+use raft::{AppendError, DurationHistogram, HistogramSnapshot, Node, Position};
 use std::collections::VecDeque;
 use std::sync::Arc;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -81,8 +81,6 @@ struct Queued {
     since: Instant,
     /// `None` for a forwarded proposal, whose sender reads the outcome from the log.
     reply: Option<oneshot::Sender<Result<(), SendError>>>,
-    /// The follower that forwarded it.
-    proposer: Option<Arc<Proposer>>,
     _bytes: OwnedSemaphorePermit,
     _counted: InFlightGuard,
 }
@@ -103,7 +101,7 @@ impl Queue {
     pub fn start(node: Node, limits: QueueLimits, fence: Fence, disk_monitor: DiskMonitor) -> Self {
         let (sender, receiver) = mpsc::channel(limits.proposals);
         let metrics = Arc::<Metrics>::default();
-        node.task_group().spawn(tasks::finite(
+        tokio::spawn(tasks::finite(
             "proposal-batcher",
             run_batcher(node.clone(), receiver, metrics.clone()),
         ));
@@ -133,7 +131,7 @@ impl Queue {
         encoded: Bytes,
     ) -> Result<(), SendError> {
         let (reply, answer) = oneshot::channel();
-        self.push(proposal, encoded, Some(reply), None)?;
+        self.push(proposal, encoded, Some(reply))?;
         answer.await.unwrap_or(Err(SendError::Unknown))
     }
 
@@ -144,7 +142,6 @@ impl Queue {
         proposal: &Proposal,
         encoded: Bytes,
         reply: Option<oneshot::Sender<Result<(), SendError>>>,
-        proposer: Option<Arc<Proposer>>,
     ) -> Result<(), SendError> {
         if self.fence.why().is_some() {
             return Err(SendError::NotLeader);
@@ -168,7 +165,6 @@ impl Queue {
                 first_sent: proposal.first_sent,
                 since: Instant::now(),
                 reply,
-                proposer,
                 _bytes: permit,
                 _counted: self.metrics.in_flight.begin(),
             })
@@ -245,7 +241,7 @@ async fn run_batcher(node: Node, mut receiver: mpsc::Receiver<Queued>, metrics: 
             let group = take_batch(&mut waiting);
             if !group.is_empty() {
                 let appended = append(node.clone(), group, metrics.clone());
-                in_flight.push(node.task_group().spawn(appended));
+                in_flight.push(tokio::spawn(appended));
             }
             continue;
         }
@@ -307,11 +303,7 @@ async fn append(node: Node, group: Vec<Queued>, metrics: Arc<Metrics>) -> Append
         .map(|waiting| waiting.encoded.clone())
         .collect();
     let result = match append_entry(&node, &proposals, None).await {
-        Ok(position) => {
-            let proposers = group.iter().filter_map(|waiting| waiting.proposer.as_ref());
-            proposers.for_each(|proposer| proposer.committed(position.index));
-            Ok(())
-        }
+        Ok(_) => Ok(()),
         Err(
             AppendError::NotLeader { .. } | AppendError::TermChanged { .. } | AppendError::Stopped,
         ) => Err(SendError::NotLeader),
@@ -352,7 +344,6 @@ mod tests {
                 first_sent: 0,
                 since: Instant::now(),
                 reply: None,
-                proposer: None,
                 _bytes: permits.clone().acquire_owned().await.unwrap(),
                 _counted: in_flight.begin(),
             });

@@ -74,7 +74,7 @@ impl Handler for Peers {
         let hub = self.hub()?;
         match method {
             METHOD_PROPOSE | METHOD_PROPOSE_ALL | METHOD_PROPOSE_ONCE => {
-                hub.replica().forwarded(&from.name, method, body).await
+                hub.replica().forwarded(method, body).await
             }
             METHOD_LOG_VERSION => Ok(log_version::answer(hub.replica(), &body)),
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),

@@ -19,7 +19,7 @@ use nodes::Kubelets;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;
 use replica::Replica;
-use seams::{Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime};
+use seams::{Seams, SystemClock, SystemEntropy, ThreadRuntime};
 use security::revocation::{self};
 use security::signer::Signers;
 use security::tls::{self, FrontProxyCa};
@@ -81,15 +81,13 @@ pub async fn run_on(
     };
     let (acceptor, current_acceptor) = watch::channel(make_acceptor(&identity)?);
     let directory = Arc::new(FileDirectory::open(&config.data_dir)?);
-    let task_group = TaskGroup::new();
-    let network = Arc::new(TonicNetwork::new(identity.peer_tls(), task_group.clone()));
+    let network = Arc::new(TonicNetwork::new(identity.peer_tls()));
     let seams = Seams {
         directory,
         network: network.clone(),
         clock: Arc::new(SystemClock),
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
-        task_group: task_group.clone(),
     };
     let deaths = DeathRecorder::open(&config.data_dir);
     let parts = Parts::start(&config, seams, identity.ca_text(), deaths, None)
@@ -147,7 +145,6 @@ pub async fn run_on(
         hub: parts.hub.clone(),
         log: Log::new(parts.replica.clone()),
         peers,
-        task_group,
         drain: drain.clone(),
         connections: parts.connections.clone(),
     };

@@ -4,9 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use raft_storage::FileDirectory;
-use seams::{
-    Batch, Directory, MemoryHub, Synced, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime,
-};
+use seams::{Batch, Directory, MemoryHub, Synced, SystemClock, SystemEntropy, ThreadRuntime};
 
 use super::*;
 use crate::codec::{self, WireVote};
@@ -20,7 +18,6 @@ fn start(folder: &Path) -> String {
         clock: Arc::new(SystemClock),
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
-        task_group: TaskGroup::new(),
     };
     let opened = open_log(&NodeConfig::new(1, "test"), &seams);
     opened

@@ -6,7 +6,6 @@
 use super::activity::Activity;
 use super::allowance::Allowance;
 use super::body::ResponseBody;
-use super::coalesce::coalesced;
 use super::peer::Peer;
 use super::{Drain, Limits, Listener, Socket, is_agent, route};
 use apiserver::LongRunning;
@@ -61,8 +60,6 @@ pub(super) async fn serve(
 ) {
     let (limits, address) = (listener.limits, client.caller.address);
     let (peer, replica) = (client.peer.clone(), listener.services.replica.clone());
-    // Peers mostly call Raft, whose tasks run on this strand.
-    let task_group = peer.as_ref().map(|_| listener.services.task_group.clone());
     let certificate = client.caller.certificate.as_deref();
     let is_member = peer.is_some() || certificate.is_some_and(is_agent);
     let drain = match is_member {
@@ -115,7 +112,6 @@ pub(super) async fn serve(
             }))
         }
     });
-    let (stream, sending) = coalesced(stream);
     let http = builder
         .serve_connection_with_upgrades(TokioIo::new(stream), service)
         .into_owned();
@@ -165,12 +161,7 @@ pub(super) async fn serve(
             () = identity_changed => {}
         }
     };
-    let serving = sending.run(until_closed.boxed());
-    match task_group {
-        // A panic has been logged already.
-        Some(task_group) => drop(task_group.spawn(serving).await),
-        None => serving.await,
-    }
+    until_closed.boxed().await;
 }
 
 fn builder(limits: &Limits, has_certificate: bool) -> auto::Builder<TokioExecutor> {

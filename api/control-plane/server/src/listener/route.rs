@@ -15,7 +15,6 @@ use hyper::body::Incoming;
 use nodes::{AgentIdentity, Hub};
 use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
-use seams::TaskGroup;
 use security::authority::SERVERS_GROUP;
 use security::revocation::Connections;
 use std::convert::Infallible;
@@ -32,7 +31,6 @@ pub(crate) struct Services {
     pub hub: Hub,
     pub log: Log,
     pub peers: PeerService,
-    pub task_group: TaskGroup,
     pub drain: Drain,
     pub connections: Connections,
 }

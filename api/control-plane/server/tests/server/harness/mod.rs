@@ -19,7 +19,7 @@ use http_body_util::{BodyExt, Full};
 use raft_storage::FileDirectory;
 use replica::config::{DiskReserve, HistoryRetention};
 use replica::{QueueLimits, Replica};
-use seams::{Clock, MemoryHub, Runtime, Seams, SystemEntropy, TaskGroup};
+use seams::{Clock, MemoryHub, Runtime, Seams, SystemEntropy};
 use serde_json::{Value, json};
 use server::config::{Config, Joined, Member};
 use server::controller_loop::BrokenDecisions;
@@ -219,7 +219,6 @@ pub(crate) fn start(place: Place) -> BoxFuture<'static, Server> {
             clock: setup.clock,
             runtime: setup.runtime,
             entropy: Arc::new(SystemEntropy),
-            task_group: TaskGroup::new(),
         };
         let parts = Parts::start(&config, seams, ca_pem, Default::default(), None)
             .await

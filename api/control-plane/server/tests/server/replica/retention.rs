@@ -498,7 +498,6 @@ async fn the_log_alone_says_whether_the_defaults_are_due() {
             clock: Arc::new(seams::SystemClock),
             runtime: Arc::new(seams::ThreadRuntime),
             entropy: Arc::new(seams::SystemEntropy),
-            task_group: seams::TaskGroup::new(),
         };
         let config = ReplicaConfig {
             name: config.name.clone(),

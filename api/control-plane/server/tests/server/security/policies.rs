@@ -3,7 +3,7 @@
 use crate::harness::{MAPS, Place, Server, Setup, config, map, server, server_with};
 use crate::history::restore::{items, newest, put, restore};
 use raft_storage::FileDirectory;
-use seams::{MemoryHub, Seams, SystemClock, SystemEntropy, TaskGroup, ThreadRuntime};
+use seams::{MemoryHub, Seams, SystemClock, SystemEntropy, ThreadRuntime};
 use serde_json::{Value, json};
 use server::server::Parts;
 use std::sync::Arc;
@@ -260,7 +260,6 @@ async fn a_bad_admission_file_stops_the_start() {
             clock: Arc::new(SystemClock),
             runtime: Arc::new(ThreadRuntime),
             entropy: Arc::new(SystemEntropy),
-            task_group: TaskGroup::new(),
         };
         let started = Parts::start(&config, seams, String::new(), Default::default(), None).await;
         let error = started.err().unwrap().to_string();

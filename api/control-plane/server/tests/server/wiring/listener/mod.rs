@@ -8,7 +8,7 @@ use fixture::{ADMIN, Server, Who, is_closed_within, limits};
 use http::Request;
 use http_body_util::BodyExt;
 use raft_grpc::TonicNetwork;
-use seams::{Network, NetworkError, Peer, RefusalCode, TaskGroup};
+use seams::{Network, NetworkError, Peer, RefusalCode};
 use serde_json::{Value, json};
 use server::listener::Limits;
 use std::time::Duration;
@@ -196,7 +196,7 @@ async fn a_removed_servers_certificate_has_no_powers_even_if_its_name_is_reused(
         name: "server-1".to_owned(),
         address: server.address.to_string(),
     };
-    let join = async || TonicNetwork::new(server.join("server-2").await, TaskGroup::new());
+    let join = async || TonicNetwork::new(server.join("server-2").await);
     let first = join().await;
     assert_eq!(call(&first, &to, METHOD_LOG_VERSION).await, Ok(()));
 
