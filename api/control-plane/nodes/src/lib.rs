@@ -25,6 +25,7 @@ mod trust_bundles;
 mod unreadable_secrets;
 mod usage;
 mod volumes;
+mod write_slots;
 
 pub use identity::AgentIdentity;
 pub use kubelets::Kubelets;
@@ -77,6 +78,7 @@ struct Inner {
     next_stream: AtomicU64,
     /// A permit for each tunnel of this server's own clients.
     stream_pools: StreamPools,
+    write_slots: write_slots::WriteSlots,
     tasks: Mutex<Vec<AbortHandle>>,
 }
 
@@ -110,6 +112,7 @@ impl Hub {
             liveness: Mutex::default(),
             next_stream: AtomicU64::new(1),
             stream_pools: StreamPools::of_server(),
+            write_slots: Default::default(),
             tasks: Mutex::default(),
         }));
         let tasks = vec![

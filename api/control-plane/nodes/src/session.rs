@@ -65,7 +65,12 @@ impl Hub {
             Err(_) => return SessionEnd::Silent,
         };
         let node = hello.node_name.clone();
-        let epoch = match self.open(&identity, &hello).await {
+        let epoch = match self
+            .0
+            .write_slots
+            .run(self.open(&identity, &hello).boxed())
+            .await
+        {
             Ok(epoch) => epoch,
             Err(end) => {
                 if let SessionEnd::Fenced(reason) = &end {
@@ -189,7 +194,9 @@ impl Hub {
         let replica = self.replica().clone();
         let writer = report::Writer::new(self.registry().clone(), node, epoch);
         let registers_later = writer.registers_later();
-        if !registers_later && let Err(error) = writer.register(hello).await {
+        if !registers_later
+            && let Err(error) = self.0.write_slots.run(writer.register(hello).boxed()).await
+        {
             return match error {
                 report::ReportError::Fenced(reason) => SessionEnd::Fenced(reason),
                 other => SessionEnd::Unavailable(other.to_string()),
@@ -211,7 +218,8 @@ impl Hub {
         {
             return SessionEnd::Closed;
         }
-        let (reports, worker) = report::worker(writer.clone(), outbound.clone());
+        let (reports, worker) =
+            report::worker(writer.clone(), self.0.write_slots.clone(), outbound.clone());
         let follow = Follow {
             node: node.to_owned(),
             epoch,

@@ -6,6 +6,7 @@
 
 use super::{ReportError, Writer};
 use crate::outbound::message;
+use crate::write_slots::WriteSlots;
 use agent_protocol::proto::{
     Hello, NodeStatus, PodEvent, PodGone, PodStatus, PodStatusRejected, ServerMessage,
     VolumeReport, server_message::Kind,
@@ -202,6 +203,7 @@ impl Reports {
 /// The worker that writes a session's reports, until it is aborted or fenced.
 pub(crate) fn worker(
     writer: Writer,
+    slots: WriteSlots,
     outbound: mpsc::Sender<ServerMessage>,
 ) -> (Reports, impl Future<Output = ()>) {
     let reports = Reports {
@@ -220,19 +222,20 @@ pub(crate) fn worker(
                 }
                 continue;
             };
-            let result = match &next {
-                Next::Hello(hello) => writer.register(hello).await,
-                Next::Node(status) => writer.write_node_status(status).await,
-                Next::Pod(PodReport::Status(status)) => {
-                    writer.write_pod_status(status, &outbound).await
+            let write = async {
+                match &next {
+                    Next::Hello(hello) => writer.register(hello).await,
+                    Next::Node(status) => writer.write_node_status(status).await,
+                    Next::Pod(PodReport::Status(status)) => {
+                        writer.write_pod_status(status, &outbound).await
+                    }
+                    Next::Pod(PodReport::Gone(gone)) => writer.write_pod_gone(gone).await,
+                    Next::Volume(_, report) => writer.write_volume_report(report).await,
+                    Next::Event(event) => writer.write_pod_event(event).await,
                 }
-                Next::Pod(PodReport::Gone(gone)) => writer.write_pod_gone(gone).await,
-                Next::Volume(_, report) => writer.write_volume_report(report).await,
-                Next::Event(event) => writer.write_pod_event(event).await,
             };
-            match result {
-                // A report that changes nothing awaits nothing, and after a server's loss thousands of nodes repeat all of theirs.
-                Ok(()) => tokio::task::yield_now().await,
+            match slots.run(Box::pin(write)).await {
+                Ok(()) => {}
                 Err(ReportError::Fenced(reason)) => {
                     taken.lock().fenced = Some(reason);
                     return;
