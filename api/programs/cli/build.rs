@@ -1,4 +1,5 @@
 //! Tells the binary which commit it is built from. For sources without git history, set `RECKON_COMMIT` and `RECKON_COMMIT_DATE`.
+//! Also packs the relocations of a release build.
 
 use std::path::Path;
 use std::process::Command;
@@ -7,7 +8,13 @@ const ROOT: &str = "../../..";
 /// What the program is built from, as git pathspecs.
 const SOURCES: &str = "Cargo.* agent api eventstore raft reconcilers simulations :!*/tests/* :!*/tests.rs :!simulations/benchmarks";
 
+/// Saves 5 MB in the file and in each process's memory. It needs glibc 2.36, and a linker that knows it.
+const PACK_RELOCATIONS: &str = "-Wl,-z,pack-relative-relocs";
+
 fn main() {
+    if can_pack_relocations() == Some(true) {
+        println!("cargo:rustc-link-arg-bins={PACK_RELOCATIONS}");
+    }
     println!("cargo:rerun-if-env-changed=RECKON_COMMIT");
     // Without the second test, sources that were unpacked inside another repository would get its commit.
     if std::env::var_os("RECKON_COMMIT").is_none()
@@ -16,6 +23,24 @@ fn main() {
     {
         println!("cargo:warning=failed to run git; the program's commit will be unknown");
     }
+}
+
+/// Links and runs an empty program.
+fn can_pack_relocations() -> Option<bool> {
+    let variable = |name| std::env::var(name).ok();
+    if variable("PROFILE")? != "release" || variable("HOST") != variable("TARGET") {
+        return None;
+    }
+    let program = Path::new(&variable("OUT_DIR")?).join("probe");
+    let source = program.with_extension("rs");
+    std::fs::write(&source, "fn main() {}").ok()?;
+    let mut rustc = Command::new(variable("RUSTC")?);
+    rustc
+        .arg(format!("-Clink-arg={PACK_RELOCATIONS}"))
+        .arg(source)
+        .arg("-o")
+        .arg(&program);
+    Some(rustc.status().ok()?.success() && Command::new(program).status().ok()?.success())
 }
 
 fn describe() -> Option<()> {
