@@ -157,6 +157,8 @@ pub struct Node {
     pub internal_ips: Vec<IpAddr>,
     pub external_ips: Vec<IpAddr>,
     pub zone: Option<String>,
+    /// Its public key, as the Node has it. It need not be valid.
+    pub wireguard_key: Option<String>,
     /// Has no machine behind it.
     pub simulated: bool,
 }

@@ -3,9 +3,11 @@
 //! `plan` computes the routes from the Nodes; [`PodRoutes`] writes them. Every write is idempotent, so repeating it repairs what somebody
 //! else removed.
 
+mod guard;
 mod masquerade;
 mod netlink;
 pub mod plan;
+mod wireguard;
 
 use std::io;
 use std::net::IpAddr;
@@ -16,15 +18,19 @@ use sha2::{Digest, Sha256};
 use crate::nft;
 use netlink::{Netlink, NextHop};
 use plan::Plan;
+pub use wireguard::KeyPair;
 
 /// What VXLAN adds to each packet.
 const VXLAN_OVERHEAD_IPV4: u32 = 50;
 const VXLAN_OVERHEAD_IPV6: u32 = 70;
+/// Over IPv6, to which a peer may move at any time.
+const WIREGUARD_OVERHEAD: u32 = 80;
 const ETHERNET_MTU: u32 = 1500;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backend {
     Vxlan,
+    WireGuard,
     /// The other nodes are the next hops, so they must be on this node's link.
     Routes,
     /// The network routes the pod CIDRs, so the default route reaches the other nodes' pods.
@@ -34,12 +40,14 @@ pub enum Backend {
 #[derive(Debug, Clone)]
 pub struct PodRoutesConfig {
     pub backend: Backend,
+    /// Set exactly for [`Backend::WireGuard`].
+    pub key: Option<KeyPair>,
     /// The node's primary address. The tunnel runs over its family.
     pub node_ip: IpAddr,
     /// `None`: that of the interface with `node_ip`, less the encapsulation.
     pub mtu: Option<u32>,
     pub bridge: String,
-    /// The VXLAN device, shared by the agents of one cluster on this host.
+    /// The WireGuard device, or the VXLAN device that the agents of one cluster on this host share.
     pub tunnel: String,
     /// The nftables table.
     pub table: String,
@@ -70,6 +78,7 @@ impl PodRoutes {
         let overhead = match config.backend {
             Backend::Vxlan if config.node_ip.is_ipv6() => VXLAN_OVERHEAD_IPV6,
             Backend::Vxlan => VXLAN_OVERHEAD_IPV4,
+            Backend::WireGuard => WIREGUARD_OVERHEAD,
             Backend::Routes | Backend::Cloud => 0,
         };
         let detected = underlay.unwrap_or(ETHERNET_MTU).saturating_sub(overhead);
@@ -82,6 +91,10 @@ impl PodRoutes {
 
     pub fn backend(&self) -> Backend {
         self.config.backend
+    }
+
+    pub fn public_key(&self) -> Option<&str> {
+        self.config.key.as_ref().map(|key| key.public.as_str())
     }
 
     /// The MTU of pods' interfaces.
@@ -102,9 +115,33 @@ impl PodRoutes {
             .ensure_bridge(&self.config.bridge, mac(first.addr()))
             .await?;
         self.netlink.set_addresses(bridge, &addresses).await?;
-        let script = |subnet: &IpNet| masquerade::script(&self.config.table, *subnet, plan);
+        let script = |subnet: &IpNet| {
+            masquerade::script(&self.config.table, *subnet, plan)
+                + &guard::script(&self.config, *subnet, plan)
+        };
         let script: String = subnets.iter().map(script).collect();
-        nft::apply(&script).await
+        nft::apply(&script).await?;
+        self.set_peers(plan).await
+    }
+
+    /// Fails, so that no pod starts, unless pods' traffic to other nodes will be encrypted.
+    async fn set_peers(&self, plan: Option<&Plan>) -> io::Result<()> {
+        let PodRoutesConfig {
+            key: Some(key),
+            tunnel,
+            ..
+        } = &self.config
+        else {
+            return Ok(());
+        };
+        let Some(plan) = plan else {
+            let of_earlier_run = self.netlink.retain_wireguard(tunnel).await?;
+            return of_earlier_run
+                .map(drop)
+                .ok_or_else(|| io::Error::other("WireGuard waits for the list of nodes"));
+        };
+        self.netlink.ensure_wireguard(tunnel, self.mtu).await?;
+        wireguard::configure(tunnel, key, &plan.peers).await
     }
 
     /// Routes each remote pod CIDR to its node, and removes this cluster's other routes. A node that cannot be routed to does not keep the
@@ -120,13 +157,17 @@ impl PodRoutes {
             let routed = self.route(cidr, node_ip, tunnel).await.map_err(|error| {
                 let hint = match self.config.backend {
                     Backend::Routes => " (plain routes need all nodes on one link)",
-                    Backend::Vxlan | Backend::Cloud => "",
+                    Backend::Vxlan | Backend::WireGuard | Backend::Cloud => "",
                 };
                 io::Error::other(format!(
                     "failed to route {cidr} to {node_ip}{hint}: {error}"
                 ))
             });
             outcome = outcome.and(routed);
+        }
+        // A former node's route ends in the WireGuard device, which has no peer for it. Without it, the default route would take over.
+        if self.config.backend == Backend::WireGuard {
+            return outcome;
         }
         for route in stale.into_values() {
             outcome = outcome.and(self.netlink.delete_route(route).await);
@@ -145,14 +186,17 @@ impl PodRoutes {
         let PodRoutesConfig {
             tunnel, node_ip, ..
         } = &self.config;
-        if self.config.backend != Backend::Vxlan || plan.remote.is_empty() {
-            self.netlink.delete_link(tunnel).await?;
-            return Ok(None);
-        }
-        let device = self
-            .netlink
-            .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), self.mtu)
-            .await?;
+        let device = match self.config.backend {
+            Backend::WireGuard => self.netlink.ensure_wireguard(tunnel, self.mtu).await?,
+            Backend::Vxlan if !plan.remote.is_empty() => {
+                self.netlink
+                    .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), self.mtu)
+                    .await?
+            }
+            Backend::Vxlan | Backend::Routes | Backend::Cloud => {
+                return self.netlink.delete_link(tunnel).await.map(|()| None);
+            }
+        };
         // The source of what the host sends or masquerades into the tunnel. Replies to it come back through the tunnel.
         for subnet in subnets {
             let source = match subnet {
@@ -167,6 +211,7 @@ impl PodRoutes {
 
     async fn route(&self, cidr: IpNet, node_ip: IpAddr, tunnel: Option<u32>) -> io::Result<()> {
         let hop = match tunnel {
+            Some(device) if self.config.backend == Backend::WireGuard => NextHop::Device(device),
             Some(device) => {
                 let peer = cidr.network();
                 self.netlink

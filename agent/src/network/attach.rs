@@ -38,6 +38,12 @@ impl NodeNetwork {
 
             let planned = plan.filter(|_| self.routes.is_some());
             let mut problems = planned.map(|plan| plan.problems).unwrap_or_default();
+            let own = known
+                .as_ref()
+                .and_then(|known| known.nodes.get(&self.node_name));
+            if own.is_some_and(|own| own.wireguard_key.as_deref() != self.wireguard_key()) {
+                problems.push("the Node's WireGuard key is not this agent's; upgrade every server, and restart the agent".to_owned());
+            }
             problems.extend(outcome.err().map(|error| error.to_string()));
             for problem in problems
                 .iter()

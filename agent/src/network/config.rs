@@ -11,6 +11,8 @@ pub enum PodNetworkMode {
     /// Encapsulated in UDP, which works over any IP network.
     #[default]
     Vxlan,
+    /// Encrypted and authenticated.
+    WireGuard,
     /// By plain routes, for nodes that share a link.
     Routes,
     /// By the routes that a cloud provider creates from the nodes' pod CIDRs.

@@ -22,7 +22,7 @@ use std::time::Duration;
 use agent_dns::HostResolver;
 use agent_network::cluster::{Cluster, LINK_LOCAL_DNS};
 use agent_network::nft;
-use agent_network::pods::{self, Backend, PodRoutes, PodRoutesConfig};
+use agent_network::pods::{self, Backend, KeyPair, PodRoutes, PodRoutesConfig};
 use agent_network::policy::{self, Policies, PolicyConfig};
 use agent_network::proxy::{self, ProxyConfig};
 use tokio::sync::watch::{Receiver, Sender};
@@ -36,6 +36,7 @@ use crate::network::pod_network::{Attachment, PodNetwork};
 use crate::session::Seen;
 use crate::session::dial::Dialer;
 
+const WIREGUARD_KEY_FILE: &str = "wireguard.key";
 const LINK_INTERVAL: Duration = Duration::from_secs(2);
 
 pub(crate) struct NodeNetwork {
@@ -74,12 +75,21 @@ impl NodeNetwork {
         host::raise_open_file_limit()?;
         let backend = match &config.mode {
             PodNetworkMode::Vxlan => Some(Backend::Vxlan),
+            PodNetworkMode::WireGuard => Some(Backend::WireGuard),
             PodNetworkMode::Routes => Some(Backend::Routes),
             PodNetworkMode::Cloud => Some(Backend::Cloud),
             PodNetworkMode::Cni { .. } => None,
         };
+        let cni = CniDir::open(dir, config.cni_config_dir.as_deref())?;
+        let key = (backend == Some(Backend::WireGuard))
+            .then(|| {
+                std::fs::create_dir_all(dir)
+                    .and_then(|()| KeyPair::open(&dir.join(WIREGUARD_KEY_FILE)))
+            })
+            .transpose()?;
         let routes = backend.map(|backend| {
             PodRoutes::open(PodRoutesConfig {
+                key,
                 backend,
                 node_ip,
                 mtu: config.mtu,
@@ -93,7 +103,7 @@ impl NodeNetwork {
             routes: futures::future::OptionFuture::from(routes)
                 .await
                 .transpose()?,
-            cni: CniDir::open(dir, config.cni_config_dir.as_deref())?,
+            cni,
             plugin_dirs: Vec::new(),
             dns: Sender::default(),
             earlier_pods: dns::EarlierPods::default(),
@@ -157,6 +167,10 @@ impl NodeNetwork {
     pub fn pod_cidr(&self) -> Option<String> {
         let subnets = self.cni.subnets();
         (self.routes.is_some() && !subnets.is_empty()).then(|| cni::joined(&subnets))
+    }
+
+    pub fn wireguard_key(&self) -> Option<&str> {
+        self.routes.as_ref()?.public_key()
     }
 
     pub fn for_pods(&self) -> PodNetwork {

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 
 use serde_json::{Value, json};
 use types::conditions::{self, Condition};
-use types::json::{ensure_map, text};
+use types::json::{ensure_list, ensure_map, text};
 
 const UNINITIALIZED: &str = "node.cloudprovider.kubernetes.io/uninitialized";
 const PROVIDED_NODE_IP: &str = "alpha.kubernetes.io/provided-node-ip";
@@ -33,8 +33,8 @@ impl CloudConfig {
         if !self.external {
             return;
         }
-        node["spec"]["taints"] =
-            json!([{"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}]);
+        ensure_list(&mut node["spec"]["taints"])
+            .push(json!({"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}));
         let mut addresses = Vec::new();
         if let Some(ip) = self.node_ip {
             node["metadata"]["annotations"][PROVIDED_NODE_IP] = json!(ip.to_string());

@@ -299,6 +299,7 @@ impl Agent {
             .as_ref()
             .and_then(|it| it.local_addr().ok())
             .map_or(0, |it| it.port());
+        machine.wireguard_key = network.wireguard_key().map(str::to_owned);
         machine.runtime_features = features.node_status();
         let pulled = data.join("private-images.json");
         let context = Arc::new(NodeContext {
@@ -354,6 +355,8 @@ impl Agent {
         machine.runtime_version = runtime_version;
         machine.secondary_ip = config.network.secondary_node_ip;
         machine.labels = config.labels.clone();
+        machine.taints = config.node.taints.clone();
+        machine.external_ips = config.node.external_ips.clone();
         machine.cloud = config.cloud.clone();
         machine
     }

@@ -36,6 +36,9 @@ pub struct Machine {
     /// Fields of the status that describe the runtime's features.
     pub runtime_features: Value,
     pub labels: Vec<(String, String)>,
+    pub taints: Vec<Value>,
+    pub external_ips: Vec<IpAddr>,
+    pub wireguard_key: Option<String>,
     pub cloud: CloudConfig,
 }
 
@@ -55,6 +58,9 @@ impl Machine {
             runtime_version: String::new(),
             runtime_features: Value::Null,
             labels: Vec::new(),
+            taints: Vec::new(),
+            external_ips: Vec::new(),
+            wireguard_key: None,
             cloud: CloudConfig::default(),
         }
     }
@@ -84,6 +90,12 @@ impl Machine {
         if !self.pod_cidr.is_empty() {
             let cidrs = Vec::from_iter(self.pod_cidr.split(','));
             object["spec"] = json!({"podCIDR": cidrs[0], "podCIDRs": cidrs});
+        }
+        if !self.taints.is_empty() {
+            object["spec"]["taints"] = json!(self.taints);
+        }
+        if let Some(key) = &self.wireguard_key {
+            object["metadata"]["annotations"][types::WIREGUARD_KEY] = json!(key);
         }
         self.cloud.describe(&mut object);
         object
@@ -121,10 +133,12 @@ impl Machine {
         for (field, value) in types::json::entries(&self.runtime_features) {
             status[field] = value.clone();
         }
-        if let (Some(ip), Some(addresses)) = (self.secondary_ip, status["addresses"].as_array_mut())
-        {
-            addresses.insert(1, json!({"type": "InternalIP", "address": ip}));
-        }
+        let others = self.secondary_ip.iter().map(|ip| ("InternalIP", ip));
+        let others = others.chain(self.external_ips.iter().map(|ip| ("ExternalIP", ip)));
+        types::json::ensure_list(&mut status["addresses"]).splice(
+            1..1,
+            others.map(|(kind, ip)| json!({"type": kind, "address": ip})),
+        );
         self.cloud.trim(&mut status);
         status
     }

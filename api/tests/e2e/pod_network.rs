@@ -34,6 +34,51 @@ fn pods_of_two_hosts_talk_by_plain_routes() {
     assert_eq!(one.run(&["ip", "link", "show", "type", "vxlan"]), "");
 }
 
+/// The tunnel itself needs a kernel with WireGuard: see `api/tests/host/wireguard`.
+#[test]
+#[ignore = "system"]
+fn a_node_registers_with_its_taints_external_address_and_public_key() {
+    let cluster = Networked::new(&["server-1", "node-1", "node-2"]);
+    cluster.start_server("server-1", reckon());
+    let flags = [
+        "--pod-network=wireguard",
+        "--taint=edge=yes:NoSchedule",
+        "--node-external-ip=203.0.113.2",
+    ];
+    cluster.start_agent("node-1", reckon(), &[]);
+    cluster.start_agent("node-2", reckon(), &flags);
+    let field = |path: &str| {
+        cluster.eventually(&["get", "node", "node-2", &format!("-o=jsonpath={{{path}}}")])
+    };
+    let (taint, key) = (
+        ".spec.taints[?(@.key=='edge')].value",
+        r".metadata.annotations.reckon\.dev/wireguard-key",
+    );
+    assert_eq!(field(taint), "yes");
+    assert_eq!(
+        field(".status.addresses[?(@.type=='ExternalIP')].address"),
+        "203.0.113.2"
+    );
+    assert_eq!(field(key).len(), 44);
+    let is_refused = || {
+        let rule = format!("ip daddr {} counter", field(".spec.podCIDR"));
+        cluster
+            .hosts
+            .host("node-1")
+            .run(&["nft", "list", "ruleset"])
+            .contains(&rule)
+            .to_string()
+    };
+    becomes("a VXLAN node sends it nothing", "true", is_refused);
+
+    cluster.hosts.kubectl(&["taint", "node", "node-2", "edge-"]);
+    cluster.hosts.host("node-2").stop("reckon", "KILL");
+    cluster.start_agent("node-2", reckon(), &flags[1..]);
+    becomes("the key", "", || field(key));
+    becomes("both use VXLAN", "false", is_refused);
+    assert_eq!(field(taint), "");
+}
+
 /// Checks what both modes promise, on a link with an MTU of 1400 and a second node whose firewall drops forwarded packets.
 fn two_nodes(flags: &[&str], pod_mtu: &str) -> Networked {
     let cluster = Networked::new(&["server-1", "node-1", "node-2"]);

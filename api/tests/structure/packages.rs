@@ -23,7 +23,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kinds", "cel encoding eventstore protocol schema types"),
     ("reconcilers", "cel encoding eventstore types"),
     ("agent-protocol", "shares"),
-    ("agent-network", "tasks types"),
+    ("agent-network", "atomic-file tasks types"),
     ("agent-dns", "agent-network"),
     ("agent-streaming", "agent-protocol"),
     (

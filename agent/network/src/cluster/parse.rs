@@ -31,6 +31,7 @@ struct Object<Spec: Default, Status: Default> {
 struct Metadata {
     creation_timestamp: Option<String>,
     labels: BTreeMap<String, String>,
+    annotations: BTreeMap<String, String>,
 }
 
 #[derive(Default, Deserialize)]
@@ -226,6 +227,7 @@ pub(super) fn node(json: &[u8]) -> serde_json::Result<Node> {
         pod_cidrs: parse_all(&object.spec.pod_cidrs),
         internal_ips: addresses("InternalIP"),
         external_ips: addresses("ExternalIP"),
+        wireguard_key: object.metadata.annotations.remove(types::WIREGUARD_KEY),
         zone: object.metadata.labels.remove(ZONE_LABEL),
         simulated: object.metadata.labels.contains_key(SIMULATED_LABEL),
     })

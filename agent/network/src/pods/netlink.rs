@@ -9,22 +9,23 @@ use ipnet::IpNet;
 use nix::errno::Errno;
 use rtnetlink::packet_route::AddressFamily;
 use rtnetlink::packet_route::address::{AddressAttribute, AddressHeaderFlags, AddressMessage};
-use rtnetlink::packet_route::link::{LinkAttribute, LinkMessage};
+use rtnetlink::packet_route::link::{InfoKind, LinkAttribute, LinkInfo, LinkMessage};
 use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
 };
 use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol};
-use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVxlan, RouteMessageBuilder};
+use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, RouteMessageBuilder};
 use tokio_util::task::AbortOnDropHandle;
 
-/// Linux's traditional VXLAN port, which flannel and k3s use too.
-const VXLAN_PORT: u16 = 8472;
+/// Linux's traditional VXLAN port, which flannel and k3s use too. WireGuard takes the same, so firewalls need one rule.
+pub(super) const TUNNEL_PORT: u16 = 8472;
 const VXLAN_ID: u32 = 114;
 /// Marks our routes (`ip route show proto 114`). No routing daemon has registered this number.
 const ROUTE_PROTOCOL: u8 = 114;
 
 pub(super) enum NextHop {
     Gateway(IpAddr),
+    Device(u32),
     OnLink { device: u32, peer: IpAddr },
 }
 
@@ -107,7 +108,7 @@ impl Netlink {
             _ => {
                 self.delete_link(name).await?;
                 let vxlan = LinkVxlan::new(name, VXLAN_ID)
-                    .port(VXLAN_PORT)
+                    .port(TUNNEL_PORT)
                     .learning(false)
                     .address(mac.to_vec());
                 let vxlan = match local {
@@ -116,6 +117,32 @@ impl Netlink {
                 };
                 self.create_link(name, vxlan.build()).await?
             }
+        };
+        let up = LinkUnspec::new_with_index(index).mtu(mtu).up();
+        self.change_link(up.build()).await?;
+        Ok(index)
+    }
+
+    /// The index of the link, if it is a WireGuard device. One of another kind is deleted.
+    pub async fn retain_wireguard(&self, name: &str) -> io::Result<Option<u32>> {
+        let is_wireguard = |attribute: &LinkAttribute| matches!(attribute, LinkAttribute::LinkInfo(info) if info.contains(&LinkInfo::Kind(InfoKind::Wireguard)));
+        match self.link(name).await? {
+            Some(link) if link.attributes.iter().any(is_wireguard) => Ok(Some(link.header.index)),
+            _ => self.delete_link(name).await.map(|()| None),
+        }
+    }
+
+    pub async fn ensure_wireguard(&self, name: &str, mtu: u32) -> io::Result<u32> {
+        let index = match self.retain_wireguard(name).await? {
+            Some(index) => index,
+            None => self
+                .create_link(name, LinkWireguard::new(name).build())
+                .await
+                .map_err(|error| {
+                    io::Error::other(format!(
+                        "{error}; check that the kernel has the module wireguard"
+                    ))
+                })?,
         };
         let up = LinkUnspec::new_with_index(index).mtu(mtu).up();
         self.change_link(up.build()).await?;
@@ -278,6 +305,7 @@ impl Netlink {
             .priority(metric);
         let route = match hop {
             NextHop::Gateway(host) => route.gateway(host),
+            NextHop::Device(device) => Ok(route.output_interface(device)),
             NextHop::OnLink { device, peer } => {
                 route.output_interface(device).onlink().gateway(peer)
             }

@@ -6,7 +6,7 @@ use std::ops::RangeInclusive;
 
 use ipnet::IpNet;
 
-use super::Backend;
+use super::{Backend, wireguard};
 use crate::cluster::{Cluster, Node};
 use crate::family::Family;
 
@@ -26,8 +26,18 @@ pub struct Plan {
     pub remote: BTreeMap<IpNet, IpAddr>,
     /// Those of other agents on this host, whose bridges route them.
     pub local: Vec<IpNet>,
+    /// With WireGuard: the remote nodes, by their public keys.
+    pub peers: BTreeMap<String, Peer>,
+    /// Pod CIDRs to which nothing is sent, because it must be encrypted and cannot be.
+    pub refused: Vec<IpNet>,
     /// Nodes whose pods cannot be reached from here, and why.
     pub problems: Vec<String>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Peer {
+    pub host: IpAddr,
+    pub cidrs: Vec<IpNet>,
 }
 
 /// Of two overlapping pod CIDRs, that of the older Node is routed, then that of the lower name, so that all nodes agree.
@@ -63,9 +73,37 @@ pub fn plan(cluster: &Cluster, node_name: &str, node_ip: IpAddr, backend: Backen
         if plan.own.iter().any(|own| overlap(*own, cidr)) {
             continue;
         }
+        if backend == Backend::WireGuard || node.wireguard_key.is_some() {
+            match peer(
+                node,
+                cluster.nodes.get(node_name).map(|own| &**own),
+                Family::of(node_ip),
+                backend,
+            ) {
+                Ok((key, host)) => {
+                    plan.remote.insert(cidr, host);
+                    let peer = plan.peers.entry(key).or_insert(Peer {
+                        host,
+                        cidrs: Vec::new(),
+                    });
+                    peer.cidrs.push(cidr);
+                    if peer.host != host {
+                        plan.problems.push(format!(
+                            "node {name} has the WireGuard key of an older node"
+                        ));
+                    }
+                }
+                Err(why) => {
+                    plan.refused.push(cidr);
+                    plan.problems
+                        .push(format!("node {name} {why}, so nothing is sent to {cidr}"));
+                }
+            }
+            continue;
+        }
         let family = match backend {
             Backend::Routes => Family::of(cidr.addr()),
-            Backend::Vxlan | Backend::Cloud => Family::of(node_ip),
+            Backend::Vxlan | Backend::WireGuard | Backend::Cloud => Family::of(node_ip),
         };
         match address(node, family) {
             _ if address(node, Family::of(node_ip)) == Some(node_ip) => plan.local.push(cidr),
@@ -77,6 +115,31 @@ pub fn plan(cluster: &Cluster, node_name: &str, node_ip: IpAddr, backend: Backen
         }
     }
     plan
+}
+
+/// A node's WireGuard key and address. That is its external address, unless this node is behind the same one.
+fn peer(
+    node: &Node,
+    own: Option<&Node>,
+    family: Family,
+    backend: Backend,
+) -> Result<(String, IpAddr), &'static str> {
+    if backend != Backend::WireGuard {
+        return Err("uses WireGuard and this node does not");
+    }
+    let key = node
+        .wireguard_key
+        .clone()
+        .filter(|key| wireguard::decode(key).is_some());
+    let key = key.ok_or("has no valid WireGuard key")?;
+    let external = node
+        .external_ips
+        .iter()
+        .filter(|ip| own.is_none_or(|own| !own.external_ips.contains(ip)));
+    let host = external
+        .chain(&node.internal_ips)
+        .find(|ip| family.has(**ip) && !ip.is_loopback());
+    Ok((key, *host.ok_or("has no reachable address")?))
 }
 
 fn unroutable(cidr: IpNet, hosts: &[IpAddr], taken: &BTreeMap<IpNet, &str>) -> Option<String> {
@@ -125,6 +188,10 @@ mod tests {
                 created: age.to_string(),
                 pod_cidrs: words[1].split(',').flat_map(str::parse).collect(),
                 internal_ips: words[2].split(',').flat_map(str::parse).collect(),
+                wireguard_key: words
+                    .get(3)
+                    .map(|letter| format!("{}A=", letter.repeat(42))),
+                external_ips: words.get(4).into_iter().flat_map(|ip| ip.parse()).collect(),
                 simulated: words[0] == "simulated",
                 ..Node::default()
             };
@@ -136,7 +203,25 @@ mod tests {
             remote,
             local,
             problems,
+            peers,
+            refused,
         } = plan;
+        let encrypted = peers.values().flat_map(|peer| &peer.cidrs).count();
+        assert_eq!(
+            encrypted,
+            if backend == Backend::WireGuard {
+                remote.len()
+            } else {
+                0
+            }
+        );
+        assert_eq!(
+            refused.len(),
+            problems
+                .iter()
+                .filter(|it| it.contains("nothing is sent"))
+                .count()
+        );
         format!("{own:?} {remote:?} {local:?} {problems:?}")
     }
 
@@ -179,6 +264,51 @@ mod tests {
             ),
         ] {
             assert_eq!(planned(nodes, Backend::Vxlan), expected, "{nodes:?}");
+        }
+    }
+
+    #[test]
+    fn wireguard_needs_a_key_at_both_ends() {
+        let me = "me 10.44.0.0/24 192.0.2.1 a 203.0.113.1";
+        for (other, backend, expected) in [
+            (
+                "192.0.2.2 b",
+                Backend::WireGuard,
+                "{10.44.1.0/24: 192.0.2.2} [] []",
+            ),
+            (
+                "192.0.2.1 b 203.0.113.2",
+                Backend::WireGuard,
+                "{10.44.1.0/24: 203.0.113.2} [] []",
+            ),
+            (
+                "192.0.2.2 b 203.0.113.1",
+                Backend::WireGuard,
+                "{10.44.1.0/24: 192.0.2.2} [] []",
+            ),
+            (
+                "192.0.2.2",
+                Backend::WireGuard,
+                r#"{} [] ["node b has no valid WireGuard key"#,
+            ),
+            (
+                "192.0.2.2 !",
+                Backend::WireGuard,
+                r#"{} [] ["node b has no valid WireGuard key"#,
+            ),
+            (
+                "127.0.0.1 b",
+                Backend::WireGuard,
+                r#"{} [] ["node b has no reachable address"#,
+            ),
+            (
+                "192.0.2.2 b",
+                Backend::Vxlan,
+                r#"{} [] ["node b uses WireGuard and this node does not"#,
+            ),
+        ] {
+            let plan = planned(&[me, &format!("b 10.44.1.0/24 {other}")], backend);
+            assert!(plan.contains(expected), "{other}: {plan}");
         }
     }
 

@@ -17,6 +17,10 @@ pub struct Host {
     pub family: Family,
     pub node_name: String,
     pub node_ip: Option<IpAddr>,
+    /// A NAT may translate these to `node_ip`.
+    pub external_ips: Vec<IpAddr>,
+    /// The node uses WireGuard, so whatever arrives on the uplink is from outside the cluster.
+    pub distrusts_uplink: bool,
     pub zone: Option<String>,
     pub pod_cidrs: Vec<IpNet>,
     pub siblings: BTreeSet<String>,
@@ -56,6 +60,12 @@ impl Host {
             family,
             node_name: config.node_name.clone(),
             node_ip: addresses.find(|address| family.has(*address)),
+            external_ips: node
+                .into_iter()
+                .flat_map(|node| node.external_ips.iter().copied())
+                .filter(|ip| family.has(*ip))
+                .collect(),
+            distrusts_uplink: node.is_some_and(|node| node.wireguard_key.is_some()),
             zone: node.and_then(|node| node.zone.clone()),
             sibling_pod_cidrs: sibling_cidrs.filter(|cidr| !overlaps(cidr)).collect(),
             siblings: siblings.iter().map(|(name, _)| (*name).clone()).collect(),

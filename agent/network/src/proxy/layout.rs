@@ -175,9 +175,11 @@ fn mark_non_pod(host: &Host) -> Vec<String> {
         .map(|cidr| format!("{ip} saddr {cidr} return"))
         .collect();
     rules.push(format!("fib saddr type local {MARK_FOR_MASQUERADE}"));
-    rules.extend(
-        host.uplink
-            .map(|index| format!("iif {index} {MARK_FOR_MASQUERADE}")),
-    );
+    let action = if host.distrusts_uplink {
+        "drop"
+    } else {
+        MARK_FOR_MASQUERADE
+    };
+    rules.extend(host.uplink.map(|index| format!("iif {index} {action}")));
     rules
 }

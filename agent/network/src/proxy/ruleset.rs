@@ -12,7 +12,6 @@ use super::host::Host;
 use super::rules::{Item, PortRules};
 use super::service::{self, Endpoints, Frontend, FrontendKind};
 use crate::cluster::{Cluster, ObjectName, Protocol};
-use crate::family::Family;
 
 /// For each UDP frontend, the endpoints that its flows may stay with, sorted.
 pub type UdpTargets = OrdMap<Frontend, Arc<[SocketAddr]>>;
@@ -79,8 +78,8 @@ impl Ruleset {
     pub fn advance(&mut self, cluster: &Cluster, mut changed: BTreeSet<ObjectName>) -> Change {
         let (mut withdrawn, mut made) = (Vec::new(), Vec::new());
         for name in &changed {
-            let old = claims(&self.cluster, name, self.host.family);
-            let new = claims(cluster, name, self.host.family);
+            let old = claims(&self.cluster, name, &self.host);
+            let new = claims(cluster, name, &self.host);
             if old != new {
                 withdrawn.extend(old);
                 made.extend(new);
@@ -173,7 +172,7 @@ impl Ruleset {
             )));
         }
         for port in service::ports(service).take(max_ports) {
-            let mut frontends = service::frontends(service, cluster_ip, port);
+            let mut frontends = service::frontends(&self.host, service, cluster_ip, port);
             frontends.retain(|(frontend, _)| {
                 let is_reserved = |address| {
                     self.host
@@ -221,15 +220,15 @@ impl Ruleset {
     }
 }
 
-fn claims(cluster: &Cluster, name: &ObjectName, family: Family) -> Vec<(Frontend, Claim)> {
-    let Some((service, cluster_ip)) = service::proxied(cluster, name, family) else {
+fn claims(cluster: &Cluster, name: &ObjectName, host: &Host) -> Vec<(Frontend, Claim)> {
+    let Some((service, cluster_ip)) = service::proxied(cluster, name, host.family) else {
         return Vec::new();
     };
     let ports = service::ports(service).take(service::max_ports(cluster, name, service));
     let name = Arc::new(name.clone());
     let mut claims = Vec::new();
     for port in ports {
-        for (frontend, kind) in service::frontends(service, cluster_ip, port) {
+        for (frontend, kind) in service::frontends(host, service, cluster_ip, port) {
             let claim = Claim {
                 kind,
                 service: name.clone(),

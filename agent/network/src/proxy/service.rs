@@ -77,6 +77,7 @@ pub fn max_ports(cluster: &Cluster, name: &ObjectName, service: &Service) -> usi
 
 /// The frontends that a port asks for, each once.
 pub fn frontends(
+    host: &Host,
     service: &Service,
     cluster_ip: IpAddr,
     port: &ServicePort,
@@ -94,6 +95,15 @@ pub fn frontends(
         frontends.extend(number.map(|number| (frontend(None, number), FrontendKind::NodePort)));
     }
     if service.service_type == ServiceType::LoadBalancer {
+        if host
+            .external_ips
+            .iter()
+            .any(|own| service.load_balancer_ips.contains(own))
+        {
+            frontends.extend(
+                unicast(host.node_ip.as_slice(), family).map(at(FrontendKind::LoadBalancer)),
+            );
+        }
         frontends.extend(
             unicast(&service.load_balancer_ips, family).map(at(FrontendKind::LoadBalancer)),
         );

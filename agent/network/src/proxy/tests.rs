@@ -81,6 +81,29 @@ fn describe(items: &[Item]) -> Vec<String> {
 
 /// The Service has an address outside the default range, as one of an added ServiceCIDR has.
 #[test]
+fn a_load_balancer_on_the_external_address_is_served_behind_a_nat() {
+    for (ingress, is_served) in [("203.0.113.1", true), ("203.0.113.2", false)] {
+        let mut cluster = Cluster::default();
+        set(
+            &mut cluster,
+            NODES,
+            "here",
+            &json!({"status": {"addresses": [{"type": "ExternalIP", "address": "203.0.113.1"}]}}),
+        );
+        let service = json!({"spec": {"type": "LoadBalancer"}, "status": {"loadBalancer": {"ingress": [{"ip": ingress}]}}});
+        set_service(&mut cluster, "web", service, &[on("there", "10.244.2.1")]);
+        let lines = describe(&Ruleset::new(host(&cluster), &cluster).1.added);
+        assert_eq!(
+            lines
+                .iter()
+                .any(|line| line.starts_with("addresses 192.0.2.1 ")),
+            is_served,
+            "{lines:?}"
+        );
+    }
+}
+
+#[test]
 fn topology_hints_narrow_the_endpoints() {
     // The hints of 10.244.2.1, .2 and .3 as `zone/node`, and which of them this node in zone a uses.
     let rows = [

@@ -84,6 +84,7 @@ fn route(node: &Namespace, name: &str, node_ip: &str, backend: Backend, objects:
         backend,
         node_ip,
         mtu: None,
+        key: None,
         bridge: "pods".to_owned(),
         tunnel: "tunnel".to_owned(),
         table: "pods".to_owned(),

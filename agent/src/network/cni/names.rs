@@ -36,7 +36,7 @@ impl Names {
         format!("reckon{}", self.id())
     }
 
-    /// The VXLAN device, the same for all agents of a cluster.
+    /// The VXLAN or WireGuard device, the same for all agents of a cluster.
     pub fn tunnel(&self) -> String {
         format!("reckonv{:08x}", word(&self.cluster, 0))
     }

@@ -19,6 +19,9 @@ pub struct NodeConfig {
     pub containerd_config_dir: Option<PathBuf>,
     pub credential_providers: Arc<Providers>,
     pub sets_kernel_defaults: bool,
+    /// The `spec.taints` of a new Node.
+    pub taints: Vec<serde_json::Value>,
+    pub external_ips: Vec<std::net::IpAddr>,
     pub port: Port,
     pub certificates: SharedCertificates,
 }

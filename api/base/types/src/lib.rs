@@ -48,3 +48,6 @@ pub fn kubernetes_minor() -> u32 {
 
 /// An immutable string that is cheap to clone, and needs no allocation up to 23 bytes.
 pub type Text = smol_str::SmolStr;
+
+/// The annotation of a Node with its agent's public WireGuard key, in base64.
+pub const WIREGUARD_KEY: &str = "reckon.dev/wireguard-key";

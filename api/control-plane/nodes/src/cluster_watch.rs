@@ -200,6 +200,9 @@ fn node(object: &Object) -> Value {
             part[section][field] = whole[section][field].clone();
         }
     }
+    if let Some(key) = whole["metadata"]["annotations"].get(types::WIREGUARD_KEY) {
+        part["metadata"]["annotations"][types::WIREGUARD_KEY] = key.clone();
+    }
     part
 }
 

@@ -9,11 +9,13 @@ use cloud::{Cloud, merge_status};
 use eventstore::{Expectation, Expected, Intent, Key, View};
 use history::restore::new_cluster::fork;
 use serde_json::{Map, Value, json};
+use types::WIREGUARD_KEY;
 use types::events::{InvolvedObject, Severity};
 use types::json::ensure_map;
 use types::write::Operation;
 
 const NODES: &str = "nodes";
+const WIREGUARD_KEY_CHARS: usize = 44;
 /// Refused labels of one Hello that are reported.
 const REFUSALS_MAX: usize = 10;
 /// The seconds for which a node may use a cached Secret or ConfigMap. An agent is sent each change.
@@ -49,13 +51,24 @@ pub(crate) fn check_simulated(view: &View, name: &str) -> Result<Expectation, St
     Ok(Expectation { key, is })
 }
 
-/// In Kubernetes every Node has annotations, and node add-ons rely on that: Flannel panics if the map is missing.
-fn ensure_annotated(node: &mut Value, hello: &Hello) {
-    if !hello.simulated {
-        ensure_map(&mut node["metadata"]["annotations"])
-            .entry(CACHE_TTL_ANNOTATION)
-            .or_insert_with(|| json!("0"));
+/// `said` is the Hello's Node.
+fn annotate(node: &mut Value, hello: &Hello, said: &Value) {
+    if hello.simulated {
+        return;
     }
+    let annotations = &mut node["metadata"]["annotations"];
+    // In Kubernetes every Node has annotations, and node add-ons rely on that: Flannel panics if the map is missing.
+    let annotations = ensure_map(annotations);
+    annotations
+        .entry(CACHE_TTL_ANNOTATION)
+        .or_insert_with(|| json!("0"));
+    match said["metadata"]["annotations"][WIREGUARD_KEY]
+        .as_str()
+        .filter(|key| key.len() == WIREGUARD_KEY_CHARS)
+    {
+        Some(key) => annotations.insert(WIREGUARD_KEY.to_owned(), json!(key)),
+        None => annotations.shift_remove(WIREGUARD_KEY),
+    };
 }
 
 impl Writer {
@@ -99,7 +112,8 @@ impl Writer {
                     "kind": "Node", "apiVersion": "v1", "metadata": {"name": self.node, "labels": allowed},
                     "spec": spec, "status": status.clone().unwrap_or_else(|| json!({})),
                 });
-                cloud.prepare_new(&mut node);ensure_annotated(&mut node, hello);
+                cloud.annotate(&mut node);
+                annotate(&mut node, hello, &said);
                 return Some((Intent::Create, vec![Operation::Create(node)]));
             };
             let mut node = object.to_value();
@@ -118,7 +132,8 @@ impl Writer {
             if let Some(status) = &status {
                 node["status"] = cloud.merge_first_status(&node["status"], status);
             }
-            cloud.annotate(&mut node);ensure_annotated(&mut node, hello);
+            cloud.annotate(&mut node);
+            annotate(&mut node, hello, &said);
             let mut operations = Vec::new();
             let (stored, wanted) = (node["spec"].get("providerID"), spec.get("providerID"));
             match (stored, wanted) {

@@ -36,7 +36,7 @@ pub(super) fn node_status(status: Value) -> Result<Value, ReportError> {
 
 /// The part of a new Node's spec that is the agent's to say.
 pub(super) fn node_spec(said: &Value) -> Result<Value, ReportError> {
-    let fields = ["podCIDR", "podCIDRs", "providerID"].into_iter();
+    let fields = ["podCIDR", "podCIDRs", "providerID", "taints"].into_iter();
     let spec = fields.filter_map(|field| Some((field, said.get(field)?.clone())));
     let mut node = decoded(&node::KIND, "spec", spec.collect())?;
     (node::KIND.hooks.default)(&mut node);

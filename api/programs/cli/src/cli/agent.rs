@@ -76,7 +76,7 @@ pub struct Args {
     /// The directory for containerd's state, images and pod volumes
     #[arg(long, value_name = "DIR", default_value = "/var/lib/reckon-agent")]
     data_dir: PathBuf,
-    /// The directory of image archives to import at startup [default: images/ in the data directory]
+    /// The directory of image archives, which are imported as they appear [default: images/ in the data directory]
     #[arg(long, value_name = "DIR")]
     images: Option<PathBuf>,
     /// An identifier that distinguishes this cluster from others on this machine [default: a digest of the CA's public key]

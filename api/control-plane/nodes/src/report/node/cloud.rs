@@ -36,14 +36,6 @@ impl Cloud {
         }
     }
 
-    pub fn prepare_new(&self, node: &mut Value) {
-        if self.external {
-            node["spec"]["taints"] =
-                json!([{"key": UNINITIALIZED, "value": "true", "effect": "NoSchedule"}]);
-        }
-        self.annotate(node);
-    }
-
     pub fn annotate(&self, node: &mut Value) {
         if let Some(ip) = &self.node_ip {
             node["metadata"]["annotations"][PROVIDED_NODE_IP] = json!(ip);

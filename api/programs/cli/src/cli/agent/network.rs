@@ -14,6 +14,8 @@ const PROXY_HEALTH_PORT: u16 = 10_256;
 enum Mode {
     /// VXLAN on UDP port 8472; works over any IP network
     Vxlan,
+    /// WireGuard on UDP port 8472, which encrypts and authenticates all that goes to a pod's address on another node
+    Wireguard,
     /// Direct routes; all nodes must be on the same layer 2 network
     Routes,
     /// The cloud provider's routes; needs --cloud-provider, whose route controller must be on
@@ -35,7 +37,8 @@ pub struct Flags {
     /// The directory of the CNI plugins for --pod-network cni, or of those that are chained to the built-in network
     #[arg(long, value_name = "DIR", default_value = "/opt/cni/bin")]
     cni_bin_dir: PathBuf,
-    /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN, or 70 with VXLAN over IPv6]
+    /// The MTU of pod interfaces [default: the MTU of the node's interface, minus 50 with VXLAN, 70 with VXLAN over IPv6, or 80
+    /// with WireGuard]
     #[arg(long, value_name = "BYTES", value_parser = clap::value_parser!(u32).range(576..=65_485))]
     mtu: Option<u32>,
     /// Disable the built-in Service proxy, in order to run another one
@@ -112,6 +115,7 @@ impl Flags {
                 .filter(|port| *port != 0),
             mode: match self.pod_network {
                 Mode::Vxlan => PodNetworkMode::Vxlan,
+                Mode::Wireguard => PodNetworkMode::WireGuard,
                 Mode::Routes => PodNetworkMode::Routes,
                 Mode::Cloud => PodNetworkMode::Cloud,
                 Mode::Cni => PodNetworkMode::Cni {

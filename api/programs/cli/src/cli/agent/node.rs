@@ -1,4 +1,4 @@
-//! The flags of `reckon agent` for the container runtime, registry credentials, the kernel, static pods and graceful node shutdown.
+//! The flags of `reckon agent` for taints, external addresses, the container runtime, registry credentials, the kernel, static pods and graceful node shutdown.
 
 use std::path::PathBuf;
 
@@ -8,10 +8,19 @@ use agent::pods::static_pods::StaticPodsConfig;
 use agent::runtime::external::parse_endpoint;
 use agent::runtime::images::providers::Providers;
 use anyhow::{Result, anyhow, bail};
+use serde_json::{Value, json};
+use types::names;
 
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct Flags {
+    /// A taint that the Node gets when it is created, such as dedicated=db:NoSchedule; may be repeated
+    #[arg(long, value_name = "KEY[=VALUE]:EFFECT", value_delimiter = ',', value_parser = taint, conflicts_with = "simulated")]
+    taint: Vec<Value>,
+    /// The address at which the node is reached from outside its network, for WireGuard and LoadBalancer Services; or an IPv4 and an
+    /// IPv6 address
+    #[arg(long, value_name = "ADDRESS[,ADDRESS]", value_parser = super::network::node_ips, conflicts_with_all = ["simulated", "cloud_provider"])]
+    node_external_ip: Option<super::network::NodeIps>,
     /// Use this running CRI runtime instead of a containerd of the agent's own, e.g. unix:///run/crio/crio.sock
     #[arg(long, value_name = "URL", value_parser = parse_endpoint, conflicts_with_all = ["simulated", "registries"])]
     container_runtime_endpoint: Option<PathBuf>,
@@ -59,6 +68,18 @@ pub struct Flags {
 
 impl Flags {
     pub fn to_config(&self) -> Result<NodeConfig> {
+        for (index, taint) in self.taint.iter().enumerate() {
+            if self.taint[..index]
+                .iter()
+                .any(|it| it["key"] == taint["key"] && it["effect"] == taint["effect"])
+            {
+                bail!(
+                    "--taint has the key {} twice with the effect {}",
+                    taint["key"],
+                    taint["effect"]
+                );
+            }
+        }
         let mut periods = self.shutdown_grace_period_by_pod_priority.clone();
         periods.sort_by_key(|period| period.priority);
         if let Some(pair) = periods
@@ -85,6 +106,13 @@ impl Flags {
             .map(|(config, programs)| Providers::load(config, programs))
             .transpose();
         Ok(NodeConfig {
+            taints: self.taint.clone(),
+            external_ips: self
+                .node_external_ip
+                .iter()
+                .flat_map(|ips| [Some(ips.primary), ips.secondary])
+                .flatten()
+                .collect(),
             runtime_endpoint: self.container_runtime_endpoint.clone(),
             static_pods,
             shutdown_periods: periods,
@@ -96,6 +124,23 @@ impl Flags {
             sets_kernel_defaults: self.set_kernel_defaults,
             ..NodeConfig::default()
         })
+    }
+}
+
+fn taint(text: &str) -> Result<Value, String> {
+    let Some((pair, effect @ ("NoSchedule" | "PreferNoSchedule" | "NoExecute"))) =
+        text.rsplit_once(':')
+    else {
+        return Err("it must end in :NoSchedule, :PreferNoSchedule or :NoExecute".to_owned());
+    };
+    let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+    match names::qualified_name(key)
+        .into_iter()
+        .chain(names::label_value(value))
+        .next()
+    {
+        Some(why) => Err(why),
+        None => Ok(json!({"key": key, "value": value, "effect": effect})),
     }
 }
 
@@ -115,6 +160,7 @@ fn period(text: &str) -> Result<Period, String> {
 
 #[cfg(test)]
 mod tests {
+    use super::{json, taint};
     use clap::{Args, Command, FromArgMatches};
 
     /// The periods as `priority=seconds`, or the error.
@@ -130,6 +176,24 @@ mod tests {
             Vec::from_iter(periods.map(|one| format!("{}={}", one.priority, one.grace_s)))
                 .join(","),
         )
+    }
+
+    #[test]
+    fn taints_are_written_as_for_kubectl() {
+        assert_eq!(
+            taint("a.b/c=d:NoExecute"),
+            Ok(json!({"key": "a.b/c", "value": "d", "effect": "NoExecute"}))
+        );
+        assert_eq!(taint("a:NoSchedule").unwrap()["value"], "");
+        for text in [
+            "a=b",
+            "a:noschedule",
+            ":NoSchedule",
+            "a=b c:NoSchedule",
+            "a=b=c:NoSchedule",
+        ] {
+            assert!(taint(text).is_err(), "{text}");
+        }
     }
 
     #[test]

@@ -12,8 +12,8 @@ use crate::cli::join::node;
 
 /// The new identity is made here, so a refused join changes nothing, and a repeated one shows the same key.
 const STAGING: &str = "rejoin";
-/// What the old cluster has given the agent, beside `pki/`.
-const OF_OLD_CLUSTER: [&str; 2] = ["session.json", "serving.pem"];
+/// The rest of the old identity, beside `pki/`.
+const OF_OLD_CLUSTER: [&str; 3] = ["session.json", "serving.pem", "cni/wireguard.key"];
 
 pub async fn run(args: &Args) -> Result<ExitCode> {
     let (data_dir, staging) = (&args.data_dir, args.data_dir.join(STAGING));

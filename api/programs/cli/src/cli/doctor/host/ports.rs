@@ -68,8 +68,8 @@ pub fn wanted(part: &Part, listen: SocketAddr) -> Vec<Port> {
             "give the agent another --proxy-health-port",
         ),
     ];
-    if uses_vxlan(part) {
-        ports.push(port("udp", 8_472, "VXLAN", "use another --pod-network"));
+    if let Some(tunnel) = tunnel(part) {
+        ports.push(port("udp", 8_472, tunnel, "use another --pod-network"));
     }
     if part.setting("cluster-dns").is_none() {
         let alternative = "make it listen on single addresses, not on all";
@@ -83,9 +83,13 @@ pub fn wanted(part: &Part, listen: SocketAddr) -> Vec<Port> {
     ports
 }
 
-pub fn uses_vxlan(part: &Part) -> bool {
+/// The protocol between the nodes.
+pub fn tunnel(part: &Part) -> Option<&'static str> {
     let mode = part.setting("pod-network");
-    mode.is_none_or(|mode| mode == "vxlan")
+    ["VXLAN", "WireGuard"].into_iter().find(|name| {
+        mode.as_ref()
+            .is_none_or(|mode| mode.eq_ignore_ascii_case(name))
+    })
 }
 
 pub fn check(part: &Part, ports: &[Port]) -> Vec<Row> {
@@ -109,7 +113,7 @@ pub fn check(part: &Part, ports: &[Port]) -> Vec<Row> {
         });
     }
     // The VXLAN device of a stopped agent stays, and has its port.
-    let is_own = |port: &&Port| part.is_installed && port.purpose == "VXLAN";
+    let is_own = |port: &&Port| part.is_installed && Some(port.purpose) == tunnel(part);
     let (mut free, before) = (Vec::new(), rows.len());
     for port in ports.iter().filter(|port| !is_own(port)) {
         match conflict(port) {

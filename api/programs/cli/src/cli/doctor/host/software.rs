@@ -8,7 +8,7 @@ use agent::AgentError;
 use agent::resources::cgroups::Hierarchy;
 use agent::runtime::containerd::ContainerdError;
 
-use super::ports::uses_vxlan;
+use super::ports::tunnel;
 use crate::cli::doctor::program;
 use crate::cli::doctor::report::{Check, Row};
 use crate::installation::Part;
@@ -55,7 +55,8 @@ pub async fn programs() -> Vec<Row> {
 
 pub fn kernel(part: &Part) -> Vec<Row> {
     let mut needed = MODULES.to_vec();
-    needed.retain(|(module, _)| *module != "vxlan" || uses_vxlan(part));
+    needed.retain(|(module, _)| *module != "vxlan" || tunnel(part) == Some("VXLAN"));
+    needed.extend((tunnel(part) == Some("WireGuard")).then_some(("wireguard", "WIREGUARD")));
     let mut rows = modules(Path::new("/"), &needed);
     let hierarchy = Hierarchy::detect(Path::new("/sys/fs/cgroup"), Vec::new());
     let mut missing = vec!["cpu", "memory", "pids"];
