@@ -52,8 +52,8 @@ ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up demo test test-system check-tiers test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
-	compatibility conformance release release-pgo package client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
-	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release
+	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
+	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
 help:
 	@echo "make up [ARGS=…]       build, and start a cluster on this machine (see 'reckon up --help')"
@@ -62,7 +62,8 @@ help:
 	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
 	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
 	@echo "make test-seeds        run 100 seeds of the simulation, optimised (RECKON_SEEDS=from..to: others)"
-	@echo "make test-host         install the package in an emulated Debian with systemd, reboot it and cut its power"
+	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
+	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
 	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter; SYSTEM=1: its system tests too)"
@@ -80,6 +81,8 @@ help:
 	@echo "make release           build the program for production, target/release/reckon"
 	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
 	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
+	@echo "make node-image        also build the image that runs a server or an agent in a container"
+	@echo "make package-arm64     cross-build the .deb and the tarball for arm64"
 	@echo "make package-client    build only the client's tarball, which is a part of that"
 	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
 	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
@@ -124,10 +127,10 @@ test-seeds: packages-build target
 	@$(FETCH) nextest
 	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(HUNDRED_SEEDS)'
 
-test-host: build packages-run packages-test packages-host sudo
+test-host: packages-run packages-test node-image
 	@$(FETCH) kubectl qemu
 	@[ $(CACHE)/guest/base.img -nt api/tests/host/guest ] || $(SUDO) env RECKON_CACHE=$(CACHE) api/tests/host/guest build
-	@.ci/isolated --root api/tests/host/run $(RECKON)
+	@for test in $(or $(ARGS),run wireguard compose); do .ci/isolated --root env PACKAGES=$(CARGO_TARGET_DIR)/packages api/tests/host/$$test $(RELEASE); done
 
 test-upgrade: build tools
 	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(END_TO_END) --profile full released_upgrade::
@@ -211,6 +214,18 @@ package-client: client
 package: release package-client
 	@packaging/build $(RELEASE) $(CARGO_TARGET_DIR)/packages
 	@packaging/build-image $(RELEASE) $(CARGO_TARGET_DIR)/packages
+	@packaging/checksums $(CARGO_TARGET_DIR)/packages
+
+node-image: package packages-host sudo
+	@$(SUDO) packaging/build-node-image "$$(ls -t $(CARGO_TARGET_DIR)/packages/reckon_*_"$$(dpkg --print-architecture)".deb | sed -n 1p)" $(CARGO_TARGET_DIR)/packages
+	@packaging/checksums $(CARGO_TARGET_DIR)/packages
+
+package-arm64: packages-build packages-arm64 target
+	@program=$$(packaging/build-arm64) && packaging/build "$$program" $(CARGO_TARGET_DIR)/packages
+	@packaging/checksums $(CARGO_TARGET_DIR)/packages
+
+test-arm64: package-arm64 packages-run sudo
+	@$(FETCH) kubectl && .ci/isolated api/tests/compatibility/arm64 $(CARGO_TARGET_DIR)/arm64/aarch64-unknown-linux-gnu/release/reckon
 
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
@@ -261,7 +276,7 @@ bench-mirror: release packages-run sudo
 bench-console: release tools
 	@api/tests/console benchmark $(RELEASE)
 
-packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-release: packages-%:
+packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release: packages-%:
 	@.ci/packages $*
 
 # A test cannot ask for the password.

@@ -41,17 +41,25 @@ jobs:
     strategy:
       matrix:
         include:
-          - { runner: ubuntu-24.04, target: packages-run package }
-          - { runner: ubuntu-24.04-arm, target: packages-run package }
+          - { runner: ubuntu-24.04, target: packages-run node-image, image: "rust:1-bookworm" }
+          - { runner: ubuntu-24.04-arm, target: packages-run node-image, image: "rust:1-bookworm" }
           - { runner: macos-15, target: package-client }
           - { runner: macos-15-intel, target: package-client }
     runs-on: ${{ matrix.runner }}
+    # A program needs a glibc as new as the one that it was linked with, so it is built on Debian 12. mmdebstrap needs to mount.
+    container:
+      image: ${{ matrix.image }}
+      options: --privileged
     timeout-minutes: 180
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
       - run: make ${{ matrix.target }}
         env:
           MAINTAINER: ${{ vars.MAINTAINER }}
@@ -69,6 +77,9 @@ jobs:
     permissions:
       contents: write
     steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
       - uses: actions/download-artifact@v4
         with:
           path: artifacts
@@ -77,10 +88,9 @@ jobs:
         run: |
           mkdir packages
           find artifacts -type f -exec cp {} packages \;
-          cd packages
-          sha256sum -- * >../SHA256SUMS
+          packaging/checksums packages
       - name: Create the draft
-        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Reckon ${GITHUB_REF_NAME#v}" --notes "" packages/* SHA256SUMS
+        run: gh release create "$GITHUB_REF_NAME" --draft --verify-tag --title "Reckon ${GITHUB_REF_NAME#v}" --notes "" packages/*
         env:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
