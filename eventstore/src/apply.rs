@@ -32,7 +32,7 @@ pub struct Applied {
 /// The log has a higher level than this binary supports, so this server must not apply it.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
 #[error(
-    "the log format version is {level}, but this binary supports versions up to {supported}: upgrade this server; its data is unchanged, and it will resume where it stopped"
+    "the format level is {level}, but this binary supports levels up to {supported}: upgrade this server; its data is unchanged, and it will resume where it stopped"
 )]
 pub struct UnsupportedVersion {
     pub level: u32,

@@ -98,7 +98,7 @@ impl Command {
         bodies.map(Body::len).sum()
     }
 
-    /// The lowest log level that allows this command.
+    /// The lowest format level that allows this command.
     pub fn level(&self) -> u32 {
         match self {
             Self::Objects(changes) => changes

@@ -1,4 +1,4 @@
-//! What an event records beyond its intent. Apply stores it as JSON and never reads it, so a new fact needs no log level.
+//! What an event records beyond its intent. Apply stores it as JSON and never reads it, so a new fact needs no format level.
 
 use std::fmt;
 

@@ -24,7 +24,7 @@ pub struct Proposal {
 impl Proposal {
     pub const MAX_BYTES: usize = 8 * 1024 * 1024;
 
-    /// The lowest log level that allows this proposal. Below it, a member may be unable to decode the proposal.
+    /// The lowest format level that allows this proposal. Below it, a member may be unable to decode the proposal.
     pub fn level(&self) -> u32 {
         let of_actor = if matches!(self.actor, Actor::Mirrored(_)) {
             VERSION_RETENTION
@@ -161,7 +161,7 @@ pub enum Intent {
 }
 
 impl Intent {
-    /// The lowest log level that allows this intent.
+    /// The lowest format level that allows this intent.
     pub fn level(&self) -> u32 {
         match self {
             Self::Prune | Self::Hold | Self::Release | Self::Restore { .. } => 2,

@@ -41,7 +41,7 @@ pub const VERSION_FACTS: u32 = 8;
 #[derive(Clone, Debug, Default)]
 pub struct View {
     pub cluster: Uuid,
-    /// The log format version; 0 before bootstrap.
+    /// The format level; 0 before bootstrap.
     pub level: u32,
     /// The revision of the last change.
     pub revision: u64,

@@ -38,7 +38,7 @@ pub enum InjectedBug {
     LostEvent,
     /// A restore leaves out its last change.
     ForgetfulRestore,
-    /// The leader assumes that every member supports the newest log format version.
+    /// The leader assumes that every member supports the newest format level.
     EarlyLevel,
     /// On a slow disk, log entries and votes are acknowledged before they are synced.
     ToldEarly,

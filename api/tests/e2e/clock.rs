@@ -103,18 +103,18 @@ fn full_start_400_days_ahead_is_corrected_and_prunes_nothing() {
     let (mut cluster, clock) = start(0, &["--history-retention=90d"]);
     let (early, _) = create(&cluster, "early");
     let backup = format!("file://{}", cluster.path("backup").display());
-    cluster.reckon_json(&["backup", "create", "--to", &backup]);
+    cluster.reckon_json(&["backup", "create", "--backup", &backup]);
     cluster.kubectl(&["delete", "configmap", "early"]);
-    cluster.reckon_json(&["backup", "create", "--to", &backup, "--new-base"]);
+    cluster.reckon_json(&["backup", "create", "--backup", &backup, "--new-base"]);
 
     restart(&mut cluster, &clock, 400 * DAY_S);
     let (ahead, ahead_s) = create(&cluster, "ahead");
     assert!((ahead_s - 400 * DAY_S).abs() < 10, "{ahead_s} s ahead");
-    cluster.reckon_json(&["backup", "create", "--to", &backup]);
-    let expire = format!("backup expire --from {backup} --retention 90d");
+    cluster.reckon_json(&["backup", "create", "--backup", &backup]);
+    let expire = format!("backup expire --backup {backup} --retention 90d");
     check_output(&cluster, &expire, true, "Nothing to expire");
     create(&cluster, "before-a-base");
-    cluster.reckon_json(&["backup", "create", "--to", &backup, "--new-base"]);
+    cluster.reckon_json(&["backup", "create", "--backup", &backup, "--new-base"]);
     check_output(&cluster, &expire, true, "Nothing to expire");
     // The leader applies the retention every 10 s.
     sleep(Duration::from_secs(11));
@@ -151,9 +151,9 @@ fn full_start_400_days_ahead_is_corrected_and_prunes_nothing() {
         assert_eq!(read.code, 200, "{read:?}");
     }
     check_output(&cluster, "replay", true, "equal");
-    cluster.reckon_json(&["backup", "create", "--to", &backup]);
+    cluster.reckon_json(&["backup", "create", "--backup", &backup]);
     check_output(&cluster, &expire, true, "Nothing to expire");
-    let diff = format!("diff configmap/settings --from {good} --backup {backup}");
+    let diff = format!("diff configmap/settings --since {good} --backup {backup}");
     check_output(&cluster, &diff, true, "");
     let history = format!("history configmap/settings --since {good} --backup {backup} -o json");
     let history: Value =
@@ -206,7 +206,7 @@ fn time_that_occurred_twice_names_its_revisions() {
     sleep(Duration::from_secs(3));
     create(&cluster, "second");
     let backup = format!("file://{}", cluster.path("backup").display());
-    cluster.reckon_json(&["backup", "create", "--to", &backup]);
+    cluster.reckon_json(&["backup", "create", "--backup", &backup]);
 
     let read = cluster.api(3).get(&format!("/at/{twice}{MAPS}"));
     assert_eq!(read.code, 400, "{read:?}");
@@ -222,18 +222,18 @@ fn time_that_occurred_twice_names_its_revisions() {
         format!("history --since {twice}"),
         format!("history --until {twice}"),
         format!("export --since {twice}"),
-        format!("diff --from {twice}"),
+        format!("diff --since {twice}"),
         format!("restore configmap/first --at {twice} --dry-run"),
         format!("undo --user admin --since {twice} --dry-run"),
-        format!("replay --from {twice}"),
+        format!("replay --since {twice}"),
         format!("hold audit --at {twice}"),
         format!("fork --at {twice}"),
         format!("history --since {twice} --backup {backup}"),
-        format!("diff --from {twice} --backup {backup}"),
-        format!("replay --from {twice} --backup {backup}"),
-        format!("restore configmap/first --at {twice} --from {backup} --dry-run"),
+        format!("diff --since {twice} --backup {backup}"),
+        format!("replay --since {twice} --backup {backup}"),
+        format!("restore configmap/first --at {twice} --backup {backup} --dry-run"),
         format!(
-            "recover --from {backup} --at {twice} --data-dir {}",
+            "recover --backup {backup} --at {twice} --data-dir {}",
             recovered.display()
         ),
     ] {

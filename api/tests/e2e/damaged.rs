@@ -98,7 +98,7 @@ impl Victim {
             "reckon member remove server-3",
             "reckon member add NAME HOST:PORT",
             "empty directory",
-            "reckon recover --from URL --data-dir DIR",
+            "reckon recover --backup URL --data-dir DIR",
         ];
         for part in parts.into_iter().chain(also.iter().copied()) {
             assert!(!well && said.contains(part), "{part:?} is not in {said}");

@@ -434,7 +434,7 @@ fn full_release_0_1_restores_a_backup_that_has_the_ca() {
     let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_1") else {
         return;
     };
-    // 0.1 reads log level 2.
+    // 0.1 reads format level 2.
     let cluster = Cluster::start(Options {
         agents: 0,
         simulated_nodes: 0,

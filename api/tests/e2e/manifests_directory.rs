@@ -508,7 +508,10 @@ fn nothing_is_applied_before_an_upgrade_is_finished() {
     let site = Site::new();
     put(&site, 1, "app.yaml", map("app", "a"));
     let mut server = site.server(1, "--init --max-level 6");
-    wait_for_event(&site, "manifests need log level 7, but the cluster is at 6");
+    wait_for_event(
+        &site,
+        "manifests need format level 7, but the cluster is at 6",
+    );
     assert_eq!(maps(&site), "");
     server.stop(Signal::SIGTERM);
     let _upgraded = site.server(1, "--init");

@@ -129,7 +129,14 @@ fn former_nodes_become_ready_past_a_webhook_that_sees_all_their_writes() {
     cluster.stop();
     let data_dir = cluster.path("server-1").display().to_string();
     fs::remove_dir_all(&data_dir).unwrap();
-    cluster.reckon_json(&["restore", "--from", &url, "--data-dir", &data_dir]);
+    cluster.reckon_json(&[
+        "recover",
+        "--without-nodes",
+        "--backup",
+        &url,
+        "--data-dir",
+        &data_dir,
+    ]);
     cluster.up();
     wait::until("the pod to run", 30, || {
         let phase = cluster.kubectl(&words("get pods -o jsonpath={.items[*].status.phase}"));

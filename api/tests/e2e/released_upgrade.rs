@@ -39,7 +39,7 @@ impl Release {
         }
     }
 
-    /// The highest log level that it reads.
+    /// The highest format level that it reads.
     fn level(self) -> u64 {
         match self {
             Self::V0_1 => 2,
@@ -120,7 +120,7 @@ fn upgrade(release: Release) {
 
     versions_become(&cluster, release, [true; 3]);
     commands_work(&cluster, released);
-    wait::until("the newest log level", 60, || {
+    wait::until("the newest format level", 60, || {
         let level = level(&cluster);
         (level == u64::from(eventstore::MAX_SUPPORTED_VERSION))
             .then_some(())

@@ -1,4 +1,4 @@
-//! `reckon replay`, with a breakpoint: on a live cluster across a change of leader and of the log level, and on its backup.
+//! `reckon replay`, with a breakpoint: on a live cluster across a change of leader and of the format level, and on its backup.
 
 use std::process::Command;
 use std::sync::Arc;

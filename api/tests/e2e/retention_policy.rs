@@ -92,7 +92,7 @@ fn the_policy_is_set_at_run_time_and_survives_a_crash() {
 #[test]
 fn an_upgraded_cluster_has_no_policy_until_it_is_told() {
     let mut cluster = one_server(&["--max-level", "6"]);
-    let refusal = "needs log format version 7, but the cluster is at 6";
+    let refusal = "needs format level 7, but the cluster is at 6";
     says(&cluster, "retention set --all 1d", false, &[refusal]);
     cluster.stop();
     cluster.set("--max-level", "7");

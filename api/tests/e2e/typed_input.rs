@@ -63,9 +63,9 @@ fn check_secrets(cluster: &Cluster, from: &str) {
     let changed = secret["metadata"]["resourceVersion"].as_str().unwrap();
     // Each command, and whether its JSON output has the values.
     for (line, in_json) in [
-        (format!("diff secret s --from {from}"), true),
+        (format!("diff secret s --since {from}"), true),
         (format!("why secret s --revision {changed}"), true),
-        (format!("diff --from {from}"), false),
+        (format!("diff --since {from}"), false),
         ("blame secret s".to_owned(), false),
     ] {
         let shows = |flags: &str| {
@@ -115,7 +115,7 @@ fn check_blame_and_diff(cluster: &Cluster, from: &str) {
 
     let diff = reckon(
         cluster,
-        &format!("diff -n default --from {from} --to now"),
+        &format!("diff -n default --since {from} --until now"),
         true,
     );
     let header = format!("--- configmaps/default/c at {from}\n");
@@ -125,7 +125,7 @@ fn check_blame_and_diff(cluster: &Cluster, from: &str) {
     );
     let summary = reckon(
         cluster,
-        &format!("diff secrets -A --from {from} --summary"),
+        &format!("diff secrets -A --since {from} --summary"),
         true,
     );
     assert_eq!(summary, "exit status: 0: updated     secrets/default/s\n");
@@ -133,26 +133,30 @@ fn check_blame_and_diff(cluster: &Cluster, from: &str) {
 
 fn check_times(cluster: &Cluster) {
     for (line, succeeds, expected) in [
-        ("diff -A --from now", true, "No differences"),
+        ("diff -A --since now", true, "No differences"),
         ("blame cm c --at -5m", false, "Taking '-5m' as 2"),
         (
-            "diff -A --from 10_minutes_ago",
+            "diff -A --since 10_minutes_ago",
             false,
             "before this cluster's first event",
         ),
         (
-            "diff cm c --from 2020-07-01_11:00",
+            "diff cm c --since 2020-07-01_11:00",
             false,
             "as 2020-07-01T11:00:00+02:00.",
         ),
-        ("diff cm c --from 2020-10-25_02:30", false, "occurs twice"),
-        ("diff cm c --from 2020-03-29_02:30", false, "does not exist"),
+        ("diff cm c --since 2020-10-25_02:30", false, "occurs twice"),
         (
-            "diff cm c --from 1600000000",
+            "diff cm c --since 2020-03-29_02:30",
+            false,
+            "does not exist",
+        ),
+        (
+            "diff cm c --since 1600000000",
             false,
             "as 2020-09-13T12:26:40Z.",
         ),
-        ("diff cm c --from 20261226", false, "If you meant a time"),
+        ("diff cm c --since 20261226", false, "If you meant a time"),
         (
             "hold h --at 2020-01-01_11:00",
             false,

@@ -16,7 +16,7 @@ use crate::harness::process::Process;
 use crate::harness::wait;
 use crate::harness::writes::Writes;
 
-/// The highest log level of this program.
+/// The highest format level of this program.
 const LEVEL: u64 = 8;
 /// Every 5 s the leader looks whether all can read the next level, and asks each for 2 s at the most.
 const LOOK: Duration = Duration::from_secs(8);
@@ -77,7 +77,7 @@ fn server_by_server_to_the_next_level() {
     let said = said_by(&old);
     assert!(
         !old.status.success()
-            && said.contains(&format!("the log format version is {LEVEL}"))
+            && said.contains(&format!("the format level is {LEVEL}"))
             && said.contains("upgrade this server"),
         "{said}"
     );

@@ -7,7 +7,7 @@ use seams::DiskOptions;
 #[derive(Clone, Debug)]
 pub struct StoreConfig {
     pub disk: DiskOptions,
-    /// The highest log level to apply. Only upgrade tests set it below this binary's maximum.
+    /// The highest format level to apply. Only upgrade tests set it below this binary's maximum.
     pub max_supported_version: u32,
     /// The limits of the watch cache, in events and in bytes of objects and envelopes. A watch that falls behind the cache reads from disk.
     pub watch_cache_events: usize,

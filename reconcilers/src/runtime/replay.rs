@@ -1,4 +1,4 @@
-//! Decides a recorded round again, and compares the result with the round's digest or, below log level 4, with its events.
+//! Decides a recorded round again, and compares the result with the round's digest or, below format level 4, with its events.
 
 use super::digest::Digester;
 use super::round::decide;

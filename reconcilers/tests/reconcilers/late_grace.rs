@@ -1,4 +1,4 @@
-//! Pods with a finalizer that outlived their grace period at log level 2, where the grace can no longer be set to 0.
+//! Pods with a finalizer that outlived their grace period at format level 2, where the grace can no longer be set to 0.
 
 use crate::testbed::{Bed, node, pod};
 use eventstore::{Key, VERSION_LATE_GRACE};

@@ -24,7 +24,7 @@ pub struct NetFaults {
     pub duplicate_rate: u64,
 }
 
-/// The RPC that asks a server for its highest supported log format version (`replica::log_version`).
+/// The RPC that asks a server for its highest supported format level (`replica::log_version`).
 const VERSION_METHOD: &str = "level";
 /// The longest delay between a message and its duplicate.
 const MAX_DUPLICATE_DELAY_MS: u64 = 2_000;
@@ -85,7 +85,7 @@ struct NetState {
     blocked_calls: Directions,
     /// For each agent, how often its connections were broken.
     connection_epochs: BTreeMap<String, u64>,
-    /// Injected bug: the log format version that every server appears to support.
+    /// Injected bug: the format level that every server appears to support.
     faked_version: Option<u32>,
     counts: NetCounts,
 }
@@ -141,7 +141,7 @@ impl SimNet {
         (state.cut, state.blocked_calls) = Default::default();
     }
 
-    /// Injected bug: answers every query for a server's supported log format version with `version`.
+    /// Injected bug: answers every query for a server's supported format level with `version`.
     pub fn fake_supported_version(&self, version: u32) {
         self.lock().faked_version = Some(version);
     }

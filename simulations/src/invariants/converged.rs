@@ -1,5 +1,5 @@
 //! Once the faults end, the cluster converges: all servers have the same revision and digest, every workload has its replicas
-//! available, every Job is finished, every node is ready, and the log format version is the highest that all servers support.
+//! available, every Job is finished, every node is ready, and the format level is the highest that all servers support.
 
 use super::Violation;
 use crate::objects::{DEFINITIONS, WIDGETS};
@@ -83,7 +83,7 @@ pub fn missing(views: &[(String, View)], servers: usize) -> Option<String> {
     }
     let level = views.first()?.1.level;
     if level != eventstore::MAX_SUPPORTED_VERSION {
-        return Some(format!("the log format version is still {level}"));
+        return Some(format!("the format level is still {level}"));
     }
     unsettled(views)
 }

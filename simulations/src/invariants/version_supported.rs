@@ -1,9 +1,9 @@
-//! Every member, running or not, supports the log format version. The members that count are those that the leader knew when it
+//! Every member, running or not, supports the format level. The members that count are those that the leader knew when it
 //! raised the version.
 
 use super::Violation;
 
-/// `version` is the leader's log format version. `members` gives each member's name and highest supported version, which is `None` if the
+/// `version` is the leader's format level. `members` gives each member's name and highest supported version, which is `None` if the
 /// member has just been removed.
 pub fn check<'a>(
     version: u32,
@@ -14,7 +14,7 @@ pub fn check<'a>(
             return Err(Violation::new(
                 "members support the log version",
                 format!(
-                    "the log format version is {version}, but member {name} supports versions up to {supported}"
+                    "the format level is {version}, but member {name} supports levels up to {supported}"
                 ),
             ));
         }
@@ -28,7 +28,7 @@ mod tests {
 
     #[test]
     fn reports_a_member_that_does_not_support_the_version() {
-        // Rows: (log format version, versions that the members support, valid)
+        // Rows: (format level, versions that the members support, valid)
         for (version, supported, valid) in [
             (0, vec![Some(1), Some(2)], true),
             (1, vec![Some(1), Some(2)], true),

@@ -1,4 +1,4 @@
-//! A cluster with one server of the previous release. The log format version stays at one that this server supports. If it is raised
+//! A cluster with one server of the previous release. The format level stays at one that this server supports. If it is raised
 //! anyway, the server stops before applying that entry, says what to do, and resumes from its own data once upgraded.
 
 use super::regressions::invite_and_join;
@@ -116,7 +116,7 @@ fn version_is_raised_only_after_the_last_upgrade() {
 async fn wait_for_version_raise(harness: &Harness) {
     harness
         .until(
-            "the log format version to be raised",
+            "the format level to be raised",
             SEVERAL_VERSION_CHECKS.as_secs(),
             async || {
                 let mut alive = harness.cluster.alive();
@@ -231,7 +231,7 @@ async fn check_bootstrap(case: &BootstrapCase) {
     wait_for_catch_up(&harness, LAST).await;
 }
 
-/// The log format version in the leader's bootstrap event.
+/// The format level in the leader's bootstrap event.
 fn initial_version(harness: &Harness) -> Option<u32> {
     let first = harness
         .replica(harness.leader()?)
@@ -246,7 +246,7 @@ fn initial_version(harness: &Harness) -> Option<u32> {
 
 fn check_upgrade_message(message: &str) {
     let upgrade = format!(
-        "the log format version is {MAX_SUPPORTED_VERSION}, but this binary supports versions up to {OLD_VERSION}: upgrade this server; its data is unchanged"
+        "the format level is {MAX_SUPPORTED_VERSION}, but this binary supports levels up to {OLD_VERSION}: upgrade this server; its data is unchanged"
     );
     assert!(message.contains(&upgrade), "{message}");
 }
@@ -291,7 +291,7 @@ fn learner_that_does_not_support_the_version_is_not_promoted() {
         harness.cluster.start(index).await.unwrap();
         let path = format!("/reckon/v1/members/{name}/promote");
         let expected = format!(
-            "the log format version is {MAX_SUPPORTED_VERSION}, but {name} supports versions up to {OLD_VERSION}: upgrade that server first"
+            "the format level is {MAX_SUPPORTED_VERSION}, but {name} supports levels up to {OLD_VERSION}: upgrade that server first"
         );
         harness
             .until(

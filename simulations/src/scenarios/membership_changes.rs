@@ -316,7 +316,7 @@ fn check_rolling(killed: bool) {
         }
         let since = Instant::now();
         harness
-            .until("the log format version to be raised", 20, async || {
+            .until("the format level to be raised", 20, async || {
                 let mut alive = harness.cluster.alive();
                 alive
                     .all(|(_, _, parts)| parts.replica.view().level == MAX_SUPPORTED_VERSION)
@@ -324,7 +324,7 @@ fn check_rolling(killed: bool) {
             })
             .await;
         sleep(Duration::from_secs(1)).await;
-        writers.check_gap(since, CLEAN_GAP, "raising the log format version");
+        writers.check_gap(since, CLEAN_GAP, "raising the format level");
         let names = writers.end();
         check_present(&harness, &names).await;
     });

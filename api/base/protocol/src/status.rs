@@ -51,9 +51,9 @@ pub struct Status {
     /// Its flags that replace parts of the retention policy while it leads.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retention_flags: Vec<String>,
-    /// The log format version.
+    /// The format level.
     pub level: u32,
-    /// The highest log format version that it reads. Absent before 0.3.
+    /// The highest format level that it reads. Absent before 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub supported_level: Option<u32>,
     /// The cluster's id.

@@ -4,11 +4,11 @@ use crate::Build;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// The log level, and what each member supports. A server answers without a leader too.
+/// The format level, and what each member supports. A server answers without a leader too.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct UpgradeStatus {
-    /// The log format version.
+    /// The format level.
     pub level: u32,
     /// Whether `--manual-upgrade` on a member that answered keeps the level from rising by itself.
     pub held: bool,
@@ -22,7 +22,7 @@ pub struct UpgradeStatus {
 pub struct UpgradeServer {
     /// Its name.
     pub name: String,
-    /// The highest log format version that it reads. Null if it did not answer.
+    /// The highest format level that it reads. Null if it did not answer.
     pub supported_level: Option<u32>,
     /// Whether it runs with `--manual-upgrade`.
     pub manual_upgrade: bool,
@@ -35,9 +35,9 @@ pub struct UpgradeServer {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct FinishedUpgrade {
-    /// The log format version before the request.
+    /// The format level before the request.
     pub previous_level: u32,
-    /// The log format version now.
+    /// The format level now.
     pub level: u32,
     /// The event that raised it. Absent if nothing was changed.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -22,7 +22,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let view = view.map_err(|error| unavailable(&error))?;
     if view.level < VERSION_RETENTION {
         return Err(conflict(format!(
-            "correcting the clock needs log format version {VERSION_RETENTION}, and the cluster has version {}; upgrade every server first, and run 'reckon upgrade finish'",
+            "correcting the clock needs format level {VERSION_RETENTION}, and the cluster is at {}; upgrade every server first, and run 'reckon upgrade finish'",
             view.level
         )));
     }

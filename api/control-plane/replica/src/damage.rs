@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 const MARKER_FILE: &str = "damaged";
 
 pub(crate) const RECOVER_FROM_BACKUP: &str =
-    "restore a backup into a new cluster: 'reckon recover --from URL --data-dir DIR'";
+    "restore a backup into a new cluster: 'reckon recover --backup URL --data-dir DIR'";
 
 /// The advice for the server `name`, when corruption keeps it from running.
 pub fn recovery_advice(name: &str) -> String {
@@ -118,7 +118,7 @@ mod tests {
             "reckon member remove server-2",
             "reckon member add NAME HOST:PORT",
             "empty directory",
-            "reckon recover --from URL --data-dir DIR",
+            "reckon recover --backup URL --data-dir DIR",
         ] {
             assert!(text.contains(part), "{part:?} is not in {text:?}");
         }

@@ -1,4 +1,4 @@
-//! The log format version (`level` in the log): the leader raises it to the highest version that every member supports.
+//! The format level (`level` in the log): the leader raises it to the highest version that every member supports.
 //!
 //! Learners count too. While a member does not answer, the version stays, because that member may run an older release. A new cluster with
 //! such a member starts at version 1. While any member has `--manual-upgrade`, only an administrator's request raises the version.
@@ -93,7 +93,7 @@ pub async fn bootstrap(replica: &Replica) -> Draft {
         Err(_) => {
             tracing::info!(
                 level = FIRST_LEVEL,
-                "a member is unreachable; bootstrapping at the first log format version, which is raised once it responds"
+                "a member is unreachable; bootstrapping at the first format level, which is raised once it responds"
             );
             (sentences::partial_bootstrap(), FIRST_LEVEL)
         }
@@ -158,7 +158,7 @@ pub async fn check_supported(replica: &Replica, member: &Peer) -> Result<(), Str
         Some(supported) if supported >= level => Ok(()),
         Some(supported) => Err(upgrade_first(member, level, supported)),
         None => Err(format!(
-            "failed to get the supported log format version of {}: check that it is running and reachable at {}, and try again",
+            "failed to get the supported format level of {}: check that it is running and reachable at {}, and try again",
             member.name, member.address
         )),
     }
@@ -173,7 +173,7 @@ pub async fn outdated(replica: &Replica, member: &Peer) -> Option<String> {
 
 fn upgrade_first(member: &Peer, level: u32, supported: u32) -> String {
     format!(
-        "the log format version is {level}, but {} supports versions up to {supported}: upgrade that server first",
+        "the format level is {level}, but {} supports levels up to {supported}: upgrade that server first",
         member.name
     )
 }
@@ -191,7 +191,7 @@ async fn ask(replica: &Replica, member: &Peer) -> Option<Support> {
         tracing::debug!(
             ?reply,
             member,
-            "failed to get a member's supported log format version"
+            "failed to get a member's supported format level"
         );
     }
     reported
@@ -252,8 +252,8 @@ async fn raise(replica: &Replica, level: u32) {
         .propose(&mut request, draft(level), Instant::now() + PROPOSE_TIMEOUT)
         .await
     {
-        Ok(_) => tracing::info!(level, "raised the log format version"),
-        Err(error) => tracing::debug!(%error, level, "failed to raise the log format version"),
+        Ok(_) => tracing::info!(level, "raised the format level"),
+        Err(error) => tracing::debug!(%error, level, "failed to raise the format level"),
     }
 }
 

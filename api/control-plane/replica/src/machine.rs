@@ -260,7 +260,7 @@ mod tests {
             level: MAX_SUPPORTED_VERSION + 1,
         };
         let upgrade = format!(
-            "the log format version is {}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: upgrade this server",
+            "the format level is {}, but this binary supports levels up to {MAX_SUPPORTED_VERSION}: upgrade this server",
             MAX_SUPPORTED_VERSION + 1
         );
         let encoded = |index, command| Bytes::from(encode(&entry(index, command)));

@@ -133,7 +133,7 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
     words
         .extend((!kinds.is_empty()).then(|| Vec::from_iter(kinds.into_iter().map(word)).join(",")));
     let single = [
-        ("--from", source.map(|it| it.url.clone())),
+        ("--backup", source.map(|it| it.url.clone())),
         ("--cluster", source.map(|it| it.cluster.to_string())),
         ("--id", undo.id.map(|id| id.to_string())),
         ("--release", undo.release),

@@ -1,4 +1,4 @@
-# What undo and restore leave as it is. docs/reference/live-state.md describes the format, and how to add entries.
+# What undo and restore leave as it is. docs/reference/restore.md describes the format, and how to add entries.
 objects:
   - why: it is a lock
     resources: [coordination.k8s.io/leases]

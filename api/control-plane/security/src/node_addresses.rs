@@ -49,7 +49,7 @@ impl Record {
         self.verified.iter().chain(&self.approved)
     }
 
-    /// None below the log level that has these objects.
+    /// None below the format level that has these objects.
     pub fn put(&self, view: &View, node: &str) -> Option<Change> {
         (view.level >= VERSION_RETENTION)
             .then(|| stored::put(Self::key(node), "NodeAddresses", self))

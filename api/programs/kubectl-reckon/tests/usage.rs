@@ -27,16 +27,25 @@ fn what_needs_the_full_program_says_so() {
     for (line, usage) in [
         ("up", "up"),
         ("server --init --data-dir d", "server"),
-        ("--context a -n b backup create --to file:///b", "backup"),
+        (
+            "--context a -n b backup create --backup file:///b",
+            "backup",
+        ),
         ("fork --help", "fork"),
         ("history pods --backup file:///b", "history --backup"),
-        ("diff --from 1 --backup file:///b", "diff --backup"),
+        ("diff --since 1 --backup file:///b", "diff --backup"),
         ("export --backup file:///b", "export --backup"),
         ("export --to-etcd http://etcd.invalid", "export --to-etcd"),
         ("replay --backup file:///b", "replay --backup"),
-        ("restore --from file:///b -n shop", "restore --from"),
-        ("restore --from file:///b --data-dir d", "restore --from"),
-        ("verify --checkpoint c --from file:///b", "verify --from"),
+        ("restore --backup file:///b -n shop", "restore --backup"),
+        (
+            "restore --backup file:///b --data-dir d",
+            "restore --backup",
+        ),
+        (
+            "verify --checkpoint c --backup file:///b",
+            "verify --backup",
+        ),
         ("secrets new-key /nonexistent/key", "secrets new-key"),
     ] {
         let (code, text) = run(line);

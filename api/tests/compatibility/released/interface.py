@@ -21,6 +21,9 @@ else:
     released = {line for file in pathlib.Path(__file__).resolve().parents[2].glob("data/released/*.flags") for line in file.read_text().splitlines()}
     for command in {tuple(line.split()[:-1]) for line in released - found}:  # those that the help does not list under "Commands:"
         found |= set(interface(sys.argv[1], command))
-    missing = sorted(released - found)
+    # Spellings that the help hides. The parser stops at an unknown flag before it reaches --help.
+    accepts = lambda words: subprocess.run([sys.argv[1], *words, "--help"], capture_output=True, timeout=20).returncode == 0
+    assert not accepts(["restore", "--unknown"]) and not accepts(["restore", "--unknown=1"])
+    missing = sorted(line for line in released - found if not (accepts(line.split()) or accepts(f"{line}=1".split())))
     print(f"{len(released) - len(missing)} of {len(released)} released flags are there", *missing, sep="; ")
     sys.exit(bool(missing) or not released)

@@ -51,7 +51,7 @@ fn wait_until(what: &str, is_done: impl Fn() -> bool) {
 fn recovers(cluster: &Cluster, url: &str) {
     let key = cluster.path("pki/recovery.key");
     let line = format!(
-        "backup verify --from {url} --recovery-key-file {}",
+        "backup verify --backup {url} --recovery-key-file {}",
         key.display()
     );
     let report = cluster.reckon_json(&words(&line));
@@ -73,12 +73,12 @@ fn a_backup_answers_as_the_cluster_did() {
     let url = format!("file://{}", place.path().display());
     let mut cluster = start("--servers 1");
     let red = paint(&cluster, "red");
-    cluster.reckon_json(&["backup", "create", "--to", &url, "--new-base"]);
+    cluster.reckon_json(&["backup", "create", "--backup", &url, "--new-base"]);
     let green = paint(&cluster, "green");
     let changes = cluster.reckon_json(&words("history cm/paint"));
     let time = changes["items"][2]["time"].as_str().unwrap();
     paint(&cluster, "blue");
-    let end = cluster.reckon_json(&["backup", "create", "--to", &url])["revision"].clone();
+    let end = cluster.reckon_json(&["backup", "create", "--backup", &url])["revision"].clone();
     let until = format!(" --until {end}");
     // The command, and what limits the live cluster to the backup's end.
     let questions = [
@@ -87,8 +87,8 @@ fn a_backup_answers_as_the_cluster_did() {
             format!("history -A --unfold --since {time} -o json"),
             &until,
         ),
-        (format!("diff cm/paint --from {green} --to {red}"), ""),
-        (format!("diff -A --from {time} --summary"), ""),
+        (format!("diff cm/paint --since {green} --until {red}"), ""),
+        (format!("diff -A --since {time} --summary"), ""),
         ("export --show-secrets".to_owned(), &until),
     ];
     let answers = questions
@@ -120,11 +120,11 @@ fn a_backup_answers_as_the_cluster_did() {
     }
     assert!(said_by(&ask("export secrets")).contains("key unavailable"));
 
-    cluster.reckon_json(&["backup", "expire", "--from", &url, "--retention", "0s"]);
+    cluster.reckon_json(&["backup", "expire", "--backup", &url, "--retention", "0s"]);
     for (line, code, expected) in [
         ("history cm/paint --until now", 0, "blue"),
         ("export --since 2", 1, "'reckon backup list'"),
-        ("diff -A --from 2", 1, "the archive begins at"),
+        ("diff -A --since 2", 1, "the archive begins at"),
         ("export --until 999999", 1, "the archive ends at"),
         ("history --since 999999", 1, "--since is later"),
         ("history --follow", 1, "need a running cluster"),
@@ -144,13 +144,13 @@ fn an_expiry_survives_kill_9() {
     let place = tempfile::tempdir().unwrap();
     let url = format!("file://{}", place.path().display());
     let cluster = start("--servers 1");
-    let made = cluster.reckon_json(&["backup", "create", "--to", &url, "--new-base"]);
+    let made = cluster.reckon_json(&["backup", "create", "--backup", &url, "--new-base"]);
     let folder = place.path().join(made["cluster"].as_str().unwrap());
     // The remains of an old base make the deletion last long enough to be killed.
     let bases = folder.join("base");
     let page = |number: usize| bases.join(format!("{:020}-{number:06}", 1));
     (0..5_000).for_each(|number| fs::write(page(number), "").unwrap());
-    let line = format!("backup expire --from {url} --retention");
+    let line = format!("backup expire --backup {url} --retention");
     let expire = |rest: &str| cluster.reckon_json(&words(&format!("{line} {rest}")));
     assert!(said_by(&cluster.reckon(&words(&format!("{line} 30")))).contains("needs a unit"));
     assert_eq!(expire("1h")["base"], Value::Null);
@@ -178,9 +178,9 @@ fn an_expiry_survives_kill_9() {
     assert_eq!((files(&bases), files(&folder.join("events"))), (1, 0));
 
     paint(&cluster, "red");
-    cluster.reckon_json(&["backup", "create", "--to", &url]);
+    cluster.reckon_json(&["backup", "create", "--backup", &url]);
     assert_eq!(expire("0s")["files"], 0, "nothing was uploaded again");
-    let list = cluster.reckon_json(&["backup", "list", "--from", &url]);
+    let list = cluster.reckon_json(&["backup", "list", "--backup", &url]);
     assert_eq!(
         (&list["items"][0]["expiredBefore"], &list["wrong"]),
         (&made["base"], &json!([]))
@@ -196,7 +196,7 @@ fn full_the_leader_expires_its_archive() {
     let mut cluster = start(&format!(
         "--servers 1 --archive {url} --archive-retention 1y"
     ));
-    let made = cluster.reckon_json(&["backup", "create", "--to", &url, "--new-base"]);
+    let made = cluster.reckon_json(&["backup", "create", "--backup", &url, "--new-base"]);
     let folder = place.path().join(made["cluster"].as_str().unwrap());
     let first = folder.join(format!("events/{:020}", 1));
     cluster.stop();

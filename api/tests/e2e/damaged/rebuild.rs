@@ -236,7 +236,7 @@ fn full_two_damaged_servers_keep_serving_and_rebuild_one_after_the_other() {
     old.damage(&cluster, 1);
     old.damage(&cluster, 2);
     for (server, other) in [(1, "server-2 is damaged"), (2, "server-1 is damaged")] {
-        let parts = [other, "server-3 does not answer", "reckon recover --from"];
+        let parts = [other, "server-3 does not answer", "reckon recover --backup"];
         wait_for_warning(&cluster, server, &parts);
     }
     // Without a healthy server, a damaged one is elected.

@@ -68,7 +68,7 @@ fn upgrade_and_roll_back(release: Release) {
     if raises_level {
         finish_is_refused(
             &cluster,
-            &format!("server-2 supports log levels up to {old_level}"),
+            &format!("server-2 supports format levels up to {old_level}"),
         );
     }
     page.follow_on("2. Upgrade the servers", &SERVERS[1..]);
@@ -77,6 +77,21 @@ fn upgrade_and_roll_back(release: Release) {
     status_becomes("NEW NEW NEW NEW NEW NEW", last_step);
     load.wait_for(WRITES_TO_COMPACT);
     check("upgraded");
+    cluster.eventually(&["create", "configmap", "undone", "--from-literal=mode=good"]);
+    let change = cluster.eventually(&[
+        "patch",
+        "configmap",
+        "undone",
+        r#"-p={"data":{"mode":"bad"}}"#,
+        "-o=jsonpath={.metadata.resourceVersion}",
+    ]);
+    super::command(&cluster, reckon(), &format!("undo {change}"));
+    let is_undone = || {
+        assert_eq!(
+            cluster.eventually(&["get", "configmap", "undone", "-o=jsonpath={.data.mode}"]),
+            "good"
+        )
+    };
     assert_eq!(level(&cluster), old_level);
     let started_by_new_agent = container_of(&cluster, "upgraded");
 
@@ -86,6 +101,7 @@ fn upgrade_and_roll_back(release: Release) {
     status_becomes("OLD OLD OLD OLD OLD OLD", "upgradeServers");
     load.wait_for(WRITES_TO_COMPACT);
     check("rolled-back");
+    is_undone();
     assert_eq!(container_of(&cluster, "upgraded"), started_by_new_agent);
     cluster.eventually(&["delete", "pod", "upgraded", "--ignore-not-found"]);
     for line in ["verify", &format!("backup verify --from {archive}")] {
@@ -104,6 +120,7 @@ fn upgrade_and_roll_back(release: Release) {
     assert!(said.contains(outcome), "{said}");
     upgrade_status_becomes(&cluster, &format!("{newest} NEW NEW NEW NEW NEW NEW none"));
     check("finished");
+    is_undone();
     println!("{} writes were acknowledged", load.finish(&cluster));
     super::command(&cluster, reckon(), "verify");
 

@@ -31,7 +31,7 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     };
     let mut servers = vec![upgrade(1, &[FLAG]), upgrade(2, &[])];
     next_step_becomes(&cluster, "upgradeServers", &["server-3"]);
-    is_refused(&cluster, &[], "server-3 supports log levels up to 5");
+    is_refused(&cluster, &[], "server-3 supports format levels up to 5");
     servers.push(upgrade(3, &[]));
 
     // The leader has no flag of its own.
@@ -42,7 +42,7 @@ fn one_server_holds_the_level_until_an_administrator_finishes() {
     let manual = [0, 1, 2].map(|it| status["servers"][it]["manualUpgrade"] == true);
     assert_eq!(manual, [true, false, false], "{status}");
     assert_eq!(status["agents"][0]["version"], env!("CARGO_PKG_VERSION"));
-    assert!(says(&cluster, "upgrade status").contains("Log level: 5, held by --manual-upgrade"));
+    assert!(says(&cluster, "upgrade status").contains("Format level: 5, held by --manual-upgrade"));
     assert!(says(&cluster, "upgrade status -o yaml").contains("held: true"));
     assert!(says(&cluster, "status").contains("An upgrade is unfinished"));
 

@@ -306,7 +306,7 @@ impl Loader {
 fn check_level(level: u32) -> Result<(), LoadError> {
     if level > MAX_SUPPORTED_VERSION {
         return Err(LoadError::Invalid(format!(
-            "the archive has log format version {level}, but this binary supports versions up to {MAX_SUPPORTED_VERSION}: use a newer release of reckon"
+            "the archive has format level {level}, but this binary supports levels up to {MAX_SUPPORTED_VERSION}: use a newer release of reckon"
         )));
     }
     Ok(())

@@ -14,7 +14,7 @@ const KIND: &Kind = &Kind("reckon events 1\n", "reckon events 2\n");
 pub struct SegmentHead {
     /// The cluster that wrote the segment.
     pub cluster: Uuid,
-    /// The log level that a reader must support.
+    /// The format level that a reader must support.
     pub level: u32,
     /// The segment covers the revisions `first..=last`. Among them, renewals may have no event.
     pub first: u64,

@@ -3,7 +3,7 @@
 //! | command | does |
 //! |---|---|
 //! | `node NAME cpu [KEY=VALUE:EFFECT …]` | a Node, ready, with taints; came through the API |
-//! | `level N` | starts over with a cluster at this log level; `raise-level N` raises it |
+//! | `level N` | starts over with a cluster at this format level; `raise-level N` raises it |
 //! | `nodes …` | see `nodes.rs` |
 //! | `cidrs CLUSTER SERVICE` | a leader with these ranges takes over |
 //! | `root-ca BASE64 …` | a leader with this CA takes over |

@@ -60,7 +60,7 @@ impl PrivateKey {
         Ok(Self { id, jwk, secret })
     }
 
-    /// From log level 7, a key has the id that Kubernetes would give it, unless it is published under its short one.
+    /// From format level 7, a key has the id that Kubernetes would give it, unless it is published under its short one.
     fn named_for(mut self, view: &View) -> Self {
         if view.level >= VERSION_RETENTION
             && keys::find(view, &self.id).is_none()

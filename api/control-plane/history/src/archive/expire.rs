@@ -110,7 +110,7 @@ fn check_level(chains: &Chains) -> Result<(), ArchiveError> {
     {
         VERSION_RECOVERY.. => Ok(()),
         level => Err(ArchiveError::Refused(format!(
-            "expiry needs log level {VERSION_RECOVERY}, and the newest base has level {level}; upgrade every server, then run \
+            "expiry needs format level {VERSION_RECOVERY}, and the newest base has level {level}; upgrade every server, then run \
              'reckon upgrade finish' and 'reckon backup create --new-base'"
         ))),
     }

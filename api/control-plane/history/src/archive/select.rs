@@ -56,7 +56,7 @@ pub async fn choose_cluster(
             archive.url()
         ))),
         (None, []) => Err(ArchiveError::Refused(format!(
-            "{} has no backup; create one with 'reckon backup create --to {}'",
+            "{} has no backup; create one with 'reckon backup create --backup {}'",
             archive.url(),
             archive.url()
         ))),

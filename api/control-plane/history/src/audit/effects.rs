@@ -1,4 +1,4 @@
-//! `GET /reckon/v1/effects`: the tree of events that an event caused, directly or through others. See docs/reference/history-api.md.
+//! `GET /reckon/v1/effects`: the tree of events that an event caused, directly or through others. See docs/reference/api.md.
 //!
 //! An event names only its cause, so the later events are scanned in order. No object is read.
 //! An event that the caller does not see is left out, and its effects hang from the nearest cause that is shown.

@@ -293,7 +293,7 @@ fn objects_changed(count: usize) -> String {
 fn happened(happened: &EventKind) -> String {
     match happened {
         EventKind::Bootstrapped { cluster, level } => {
-            format!("cluster {cluster} bootstrapped with log format version {level}")
+            format!("cluster {cluster} bootstrapped with format level {level}")
         }
         EventKind::Objects(records) => objects_changed(records.len()),
         EventKind::Round(round) | EventKind::DigestedRound(round, _) => format!(
@@ -305,7 +305,7 @@ fn happened(happened: &EventKind) -> String {
             format!("session of {node} opened on {server}")
         }
         EventKind::SessionLost { node, epoch } => format!("session {epoch} of {node} lost"),
-        EventKind::VersionRaised { level } => format!("log format version raised to {level}"),
+        EventKind::VersionRaised { level } => format!("format level raised to {level}"),
         EventKind::Pruned(horizons) => {
             let all = (horizons.all > 0).then(|| format!("all before {}", horizons.all));
             let one = |(resource, before): &(Text, u64)| format!("{resource} before {before}");

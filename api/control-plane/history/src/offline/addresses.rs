@@ -24,7 +24,7 @@ pub fn set_addresses(
     // A lone server has no peer of an earlier release, and may be unable to start at its old address.
     if state.view().level < VERSION_OWNERSHIP && found.members.len() > 1 {
         return invalid(format!(
-            "that needs log level {VERSION_OWNERSHIP}; finish the upgrade of all servers first"
+            "that needs format level {VERSION_OWNERSHIP}; finish the upgrade of all servers first"
         ));
     }
     let names = Vec::from_iter(found.members.iter().map(|it| it.name.clone()));

@@ -20,7 +20,7 @@ pub(crate) async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
     let conflict = |why: &str| StatusError::new(409, "Conflict", why, Value::Null);
     let plan = |view: &View| match Record::of(view) {
         _ if view.level < VERSION_RECOVERY => Err(conflict(
-            "the log format version has not been raised yet; upgrade every server, run 'reckon upgrade finish', and try again",
+            "the format level has not been raised yet; upgrade every server, run 'reckon upgrade finish', and try again",
         )),
         Some(record) if record.public_key == public_key => Ok(None),
         Some(_) if !asked.replace => Err(conflict(

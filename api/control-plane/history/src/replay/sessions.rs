@@ -1,4 +1,4 @@
-//! The agents' sessions and the log level as of a past revision.
+//! The agents' sessions and the format level as of a past revision.
 //!
 //! The store keeps only their current values, and has no index of their events. An estimate from the current values reads no history, and
 //! is enough for a round whose digest then matches. A search of the surrounding events gives the exact values.

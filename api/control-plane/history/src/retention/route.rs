@@ -39,7 +39,7 @@ async fn set(call: &RequestContext) -> Result<RetentionReport, StatusError> {
     let (replica, view) = (call.replica(), latest(call).await?);
     if view.level < VERSION_RETENTION {
         let why = format!(
-            "a retention policy needs log format version {VERSION_RETENTION}, but the cluster is at {}: upgrade every server first and \
+            "a retention policy needs format level {VERSION_RETENTION}, but the cluster is at {}: upgrade every server first and \
              run 'reckon upgrade finish', or use --history-retention",
             view.level
         );

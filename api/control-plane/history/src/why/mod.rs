@@ -3,7 +3,7 @@
 //! A controller's event names the revision that triggered it, and the event with that revision is the previous link. An event of a user, an
 //! agent or a server has no cause and ends the chain. If the chain reaches the horizon, the links up to there are returned.
 //! It also ends before an event that the caller does not see.
-//! `state` adds the object's present state. docs/reference/history-api.md describes the fields.
+//! `state` adds the object's present state. api/base/protocol/openapi.json describes the fields.
 
 mod autoscaling;
 mod deletion;

@@ -150,7 +150,7 @@ impl Planner<'_> {
                 format!("{plural}.{group}")
             });
         let moment = match self.inputs.is_upload {
-            true => format!("--from URL --at {}", self.inputs.past.revision()),
+            true => format!("--backup URL --at {}", self.inputs.past.revision()),
             false => format!("--at {}", self.inputs.since),
         };
         format!("use 'reckon restore {kind}/{} {moment}'", key.name)

@@ -53,7 +53,7 @@ const NAMESPACE_TERMINATING: &str = "its namespace is being deleted";
 const MAX_PASSES: usize = 64;
 
 pub const NEEDS_LEVEL: &str =
-    "needs a Reckon cluster at log format version 8 (see 'reckon upgrade status')";
+    "needs a Reckon cluster at format level 8 (see 'reckon upgrade status')";
 
 /// `notes` are those of the stages before.
 pub fn plan(inputs: &Inputs, notes: &Plan) -> Result<Plan, StatusError> {

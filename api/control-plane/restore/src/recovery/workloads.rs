@@ -1,4 +1,4 @@
-//! What a restore without `--keep-workloads` leaves out: Nodes with the objects that describe them, and the pods of controllers.
+//! What `reckon recover --without-nodes` leaves out: Nodes with the objects that describe them, and the pods of controllers.
 //! Other running pods are scheduled again, because the pod garbage collector would delete them if their node did not return.
 
 use super::{NODES, PODS, Plan, contains, controller, is_running, owners};

@@ -81,7 +81,11 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
             Arc::new(with_body(&other, &with_source(was, &snapshot))?)
         }
         None => {
-            let from = if inputs.is_upload { " --from URL" } else { "" };
+            let from = if inputs.is_upload {
+                " --backup URL"
+            } else {
+                ""
+            };
             let command = format!(
                 "reckon restore pvc/{} -n {}{from} --at {} --from-snapshots",
                 key.name,

@@ -128,7 +128,7 @@ async fn add(
     let newest = common_key(keeper, view).await.map_err(conflict)?;
     if view.level < MIN_LEVEL {
         return Err(conflict(
-            "the log format version has not been raised yet; upgrade every server, and try again",
+            "the format level has not been raised yet; upgrade every server, and try again",
         ));
     }
     let number = match &before {

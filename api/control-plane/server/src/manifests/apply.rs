@@ -47,7 +47,7 @@ pub async fn apply(api: Arc<ApiState>, file: Manifest, is_stale: bool) -> Result
         };
         if view.level < VERSION_RETENTION {
             return Err(format!(
-                "manifests need log level {VERSION_RETENTION}, but the cluster is at {}; see 'reckon upgrade status'",
+                "manifests need format level {VERSION_RETENTION}, but the cluster is at {}; see 'reckon upgrade status'",
                 view.level
             ));
         }

@@ -1,4 +1,4 @@
-//! `/reckon/v1/upgrade`: reports which log level each member supports, and raises the level on an administrator's request.
+//! `/reckon/v1/upgrade`: reports which format level each member supports, and raises the level on an administrator's request.
 
 use super::{builds, conflict};
 use apiserver::request::RequestContext;
@@ -82,7 +82,7 @@ fn target_level(level: u32, members: &[(Peer, Option<Support>)]) -> Result<u32, 
                 "{name} does not answer at {address} and may run an earlier release (start it, or run 'reckon member remove {name}')"
             )),
             Some(support) if support.level < target => Some(format!(
-                "{name} supports log levels up to {} (upgrade it)",
+                "{name} supports format levels up to {} (upgrade it)",
                 support.level
             )),
             Some(_) => None,
@@ -93,7 +93,7 @@ fn target_level(level: u32, members: &[(Peer, Option<Support>)]) -> Result<u32, 
         return Ok(target);
     }
     Err(format!(
-        "cannot raise the log level from {level} to {target}: {}",
+        "cannot raise the format level from {level} to {target}: {}",
         causes.join("; ")
     ))
 }

@@ -1,4 +1,4 @@
-//! `reckon restore --from`: restores a namespace or an object of a backup into a running cluster, or creates a new cluster as
+//! `reckon restore --backup`: restores a namespace or an object of a backup into a running cluster, or creates a new cluster as
 //! `reckon recover` does.
 
 mod upload;

@@ -1,4 +1,4 @@
-//! `reckon verify --checkpoint --from`: recomputes a checkpoint's digest from a backup.
+//! `reckon verify --checkpoint --backup`: recomputes a checkpoint's digest from a backup.
 
 use std::os::unix::fs::PermissionsExt;
 use std::process::ExitCode;
@@ -16,7 +16,7 @@ use super::progress::Progress;
 
 pub async fn run(url: &str, args: &Args) -> Result<ExitCode> {
     let trusted = args.checkpoint.read(&args.connection)?;
-    let trusted = trusted.context("--from needs --checkpoint")?;
+    let trusted = trusted.context("--backup needs --checkpoint")?;
     let cluster = args
         .checkpoint
         .cluster

@@ -12,8 +12,8 @@ pub const REVISION_GAP: u64 = 1_000_000;
 pub const URLS: &str = "\
 A URL is file:///DIR or s3://BUCKET/PREFIX. Credentials and endpoint come from the environment: AWS_ACCESS_KEY_ID, \
 AWS_SECRET_ACCESS_KEY, AWS_REGION, AWS_ENDPOINT (with AWS_ALLOW_HTTP=true for an endpoint without TLS). gs://BUCKET/PREFIX \
-(GOOGLE_SERVICE_ACCOUNT) and az://CONTAINER/PREFIX (AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY) are also accepted, but are \
-untested.";
+(GOOGLE_SERVICE_ACCOUNT) and az://CONTAINER/PREFIX (AZURE_STORAGE_ACCOUNT_NAME, AZURE_STORAGE_ACCOUNT_KEY) are also accepted. Of \
+these, az:// is tested only on an emulator, and gs:// is untested.";
 
 #[derive(clap::Args)]
 #[group(skip)]
@@ -44,37 +44,39 @@ pub struct SourceArgs {
     pub kms_endpoint: Option<String>,
 }
 
-/// The arguments that make it a restore into a running cluster.
+/// The arguments that make it a restore into a running cluster. The flags that conflict with them create a new cluster.
+/// They are released, and hidden in favour of `reckon recover`.
 const LIVE: [&str; 2] = ["object", "namespace"];
 
 #[derive(clap::Args)]
 #[group(skip)]
 pub struct RestoreFlags {
-    /// Restore from the backup at this URL: a new cluster with --data-dir, or else a namespace or an object into the running cluster
+    /// Restore a namespace or objects from the backup at this URL
     #[arg(
-        long,
+        long = "backup",
+        alias = "from",
         value_name = "URL",
         requires = "destination",
         conflicts_with = "all_namespaces"
     )]
     pub from: Option<String>,
-    /// With --from: the data directory to create for the new cluster's first server
-    #[arg(long, value_name = "DIR", requires = "from", conflicts_with_all = LIVE)]
+    /// With --backup: the data directory to create for the new cluster's first server
+    #[arg(long, value_name = "DIR", requires = "from", conflicts_with_all = LIVE, hide = true)]
     pub data_dir: Option<PathBuf>,
-    /// With --from: the id of the cluster to restore, if the URL has backups of several
+    /// With --backup: the id of the cluster to restore, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
     pub cluster: Option<Uuid>,
-    /// With --from: the number of revisions to skip, because the old cluster may have issued more than were backed up
-    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from", conflicts_with_all = LIVE)]
+    /// With --backup: the number of revisions to skip, because the old cluster may have issued more than were backed up
+    #[arg(long, value_name = "REVISIONS", default_value_t = REVISION_GAP, requires = "from", conflicts_with_all = LIVE, hide = true)]
     pub revision_gap: u64,
-    /// With --from: keep Nodes and pods, so that the agents adopt their running containers. The same as 'reckon recover'
-    #[arg(long, requires = "from", conflicts_with_all = LIVE)]
+    /// With --backup: keep Nodes and pods, so that the agents adopt their running containers. The same as 'reckon recover'
+    #[arg(long, requires = "from", conflicts_with_all = LIVE, hide = true)]
     pub keep_workloads: bool,
-    /// With --from: also load the history before the newest base that precedes the moment, which takes longer
-    #[arg(long, requires = "from", conflicts_with_all = LIVE)]
+    /// With --backup: also load the history before the newest base that precedes the moment, which takes longer
+    #[arg(long, requires = "from", conflicts_with_all = LIVE, hide = true)]
     pub full_history: bool,
-    /// With --from: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
-    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE)]
+    /// With --backup: the file that holds the passphrase of the CA in the backup [default: $RECKON_BACKUP_PASSPHRASE]
+    #[arg(long, value_name = "FILE", requires = "from", conflicts_with_all = LIVE, hide = true)]
     pub passphrase_file: Option<PathBuf>,
     /// The recovery key, which unlocks the CA, the Secrets and the servers' settings in the backup
     #[arg(long, value_name = "FILE", requires = "from")]
@@ -85,7 +87,7 @@ pub struct RestoreFlags {
     /// Protect Secrets with the KMS v2 plugin at this socket instead of a key file
     #[arg(long, value_name = "unix:///PATH", requires = "from")]
     pub kms_endpoint: Option<String>,
-    /// With --from: if the key of the backup's Secrets is lost, restore everything else
+    /// With --backup: if the key of the backup's Secrets is lost, restore everything else
     #[arg(long, requires = "from")]
     pub without_secrets: bool,
 }

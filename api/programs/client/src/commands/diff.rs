@@ -15,12 +15,12 @@ use crate::rest::RequestError;
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon diff deployment/web --from 1042 --to 1100
-  reckon diff deployment web --from 10m
-  reckon diff pod/web-1 -n shop --from 1042 --to 1100 --show-managed-fields
-  reckon diff -n shop --from yesterday --to today    a namespace
-  reckon diff deployments -A --from 1h               one kind in all namespaces
-  reckon diff -A --from 10m --summary                the cluster
+  reckon diff deployment/web --since 1042 --until 1100
+  reckon diff deployment web --since 10m
+  reckon diff pod/web-1 -n shop --since 1042 --until 1100 --show-managed-fields
+  reckon diff -n shop --since yesterday --until today    a namespace
+  reckon diff deployments -A --since 1h               one kind in all namespaces
+  reckon diff -A --since 10m --summary                the cluster
 
 For more than one object, only desired state is compared unless --show-observed is given.
 
@@ -38,10 +38,20 @@ pub struct Args {
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
     /// The revision or time (10m, yesterday, 2026-11-21T08:00:00Z) to compare from
-    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    #[arg(
+        long = "since",
+        alias = "from",
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true
+    )]
     pub from: String,
     /// The revision or time to compare to [default: now]
-    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    #[arg(
+        long = "until",
+        alias = "to",
+        value_name = "REVISION|TIME",
+        allow_hyphen_values = true
+    )]
     pub to: Option<String>,
     /// List the objects that differ, without their diffs
     #[arg(long, conflicts_with = "output")]
@@ -59,7 +69,7 @@ pub struct Args {
     pub connection: Connection,
 }
 
-/// `--from` and `--to` as the server takes them.
+/// `--since` and `--until` as the server takes them.
 pub struct Moments {
     from: String,
     to: Option<String>,

@@ -22,9 +22,9 @@ use crate::rest::Client;
 #[command(after_help = format!("\
 Examples:
   reckon replay
-  reckon replay --from 10m --controller scheduler
-  reckon replay --from 1200 --break-on deployment/web -n shop
-  reckon replay --backup s3://backups/reckon --from yesterday --to today
+  reckon replay --since 10m --controller scheduler
+  reckon replay --since 1200 --break-on deployment/web -n shop
+  reckon replay --backup s3://backups/reckon --since yesterday --until today
 
 Every round in the range is compared. Decisions that differ are always shown; --controller, --break-on and --verbose show others. The \
 exit code is 1 if a round differs. A round that is not comparable is no failure. With -o json, each line is one JSON object, and the \
@@ -33,10 +33,20 @@ last is the summary.
 {URLS}"))]
 pub struct Args {
     /// Start at this revision or time, such as 1200, 10m or yesterday [default: the start of the history]
-    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    #[arg(
+        long = "since",
+        alias = "from",
+        value_name = "MOMENT",
+        allow_hyphen_values = true
+    )]
     from: Option<String>,
     /// End at this revision or time [default: the end of the history]
-    #[arg(long, value_name = "MOMENT", allow_hyphen_values = true)]
+    #[arg(
+        long = "until",
+        alias = "to",
+        value_name = "MOMENT",
+        allow_hyphen_values = true
+    )]
     to: Option<String>,
     /// Show the decisions that concern this object, and stop after the first round in which one writes or waits
     #[arg(long, value_name = "KIND/NAME", num_args = 1..=2, action = clap::ArgAction::Set)]
@@ -59,7 +69,7 @@ pub struct Args {
     /// The id of the cluster to replay, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "backup")]
     pub cluster: Option<Uuid>,
-    /// With --backup: load the history before the newest base that precedes --from too. It has the agents' earlier sessions
+    /// With --backup: load the history before the newest base that precedes --since too. It has the agents' earlier sessions
     #[arg(long, requires = "backup")]
     pub full_history: bool,
     #[command(flatten)]
@@ -78,10 +88,10 @@ pub struct Request {
 }
 
 impl Args {
-    /// Fails if `--from` is a URL, as it is for other commands.
+    /// Fails if the first moment is a URL.
     pub fn printer(&self) -> Result<Printer> {
         if self.from.as_ref().is_some_and(|from| from.contains("://")) {
-            bail!("--from takes a revision or a time; to replay a backup, use --backup URL");
+            bail!("--since takes a revision or a time; to replay a backup, use --backup URL");
         }
         Ok(Printer {
             format: self.connection.output,

@@ -20,11 +20,10 @@ Examples:
   reckon restore configmap/a --at 120 --dry-run
   reckon restore --namespace shop --at 2026-11-21T08:00:00Z --exclude secrets
   reckon restore deployments,configmaps -l app=web --before 1042
-  reckon restore --all-namespaces --at 1042
-  reckon restore --from s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
-  reckon restore --from s3://backups/reckon --at 2026-11-21T08:00:00Z --data-dir ./new
+  reckon restore -A --at 1042
+  reckon restore --backup s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
 
-Without an object, -n or -A, the whole cluster is restored, unless the kubeconfig context sets a namespace; then -n or -A is required. \
+Name objects, a namespace with -n, or the whole cluster with -A. \
 A restore discards everybody's later changes; 'reckon undo' inverts only some.
 
 Objects that changed since that moment are reverted, deleted objects return with what they owned, and newer objects are deleted. \
@@ -37,11 +36,10 @@ as exempt, the exit code is 1.
 A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id. \
 Ctrl-C stops between two events and reports the progress; run the same command to resume.
 
-With --from and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
+With --backup and a namespace or an object, the past state comes from that backup, which may be another cluster's. The command reads it \
 and uploads the objects, up to 64 MiB, to the running cluster.
 
-With --from and --data-dir, the command creates the first server of a new cluster, as 'reckon recover' does. Unless you give \
---keep-workloads, that cluster starts without Nodes and without the pods of controllers.")]
+To create a new cluster from a backup, use 'reckon recover'.")]
 pub struct Args {
     /// What to restore: KIND/NAME..., KIND NAME... or KIND[,KIND...] [default: all objects in the namespace, or in the cluster]
     #[arg(value_name = "KIND[/NAME]")]
@@ -56,7 +54,7 @@ pub struct Args {
     #[arg(short = 'A', long, conflicts_with = "namespace")]
     all_namespaces: bool,
     /// The revision or time to restore to, such as 1042, 10m or 2026-11-21T08:00+01:00. A time of day needs an offset [default with
-    /// --from: the end of the backup]
+    /// --backup: the end of the backup]
     #[arg(
         long,
         value_name = "REVISION|TIME",
@@ -167,7 +165,7 @@ mod tests {
             ("--before 9 --at 1", None, Err("cannot be used with")),
             ("--at 1 -A cm/a b", None, Err("mixes two forms")),
             (
-                "--from file:///b --data-dir d --exclude secrets",
+                "--backup file:///b --data-dir d --exclude secrets",
                 None,
                 Err("cannot be used with"),
             ),
@@ -182,22 +180,22 @@ mod tests {
             ("--at 1 --dry-run", Some("shop"), Err("'--all-namespaces'")),
             ("--at 1 -A -n shop", None, Err("cannot be used with")),
             ("--at 1 -A cm/a", None, Err("cannot be used with")),
-            ("--from file:///b", None, Err("--data-dir")),
-            ("--from file:///b --dry-run", None, Ok("*")),
-            ("--from file:///b -n shop", None, Ok("shop")),
+            ("--backup file:///b", None, Err("--data-dir")),
+            ("--backup file:///b --dry-run", None, Ok("*")),
+            ("--backup file:///b -n shop", None, Ok("shop")),
             (
-                "--from file:///b -n shop --data-dir d",
+                "--backup file:///b -n shop --data-dir d",
                 None,
                 Err("cannot be used with"),
             ),
             (
-                "--from file:///b cm/a --keep-workloads",
+                "--backup file:///b cm/a --keep-workloads",
                 None,
                 Err("cannot be used with"),
             ),
-            ("--at 1 --keep-workloads", None, Err("--from")),
+            ("--at 1 --keep-workloads", None, Err("--backup")),
             (
-                "-A --from file:///b --data-dir d",
+                "-A --backup file:///b --data-dir d",
                 None,
                 Err("cannot be used with"),
             ),

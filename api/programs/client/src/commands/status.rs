@@ -317,7 +317,7 @@ fn source_note(summary: &Summary) -> Option<String> {
     )
 }
 
-/// Present while the servers' versions differ, or the log level is below what one of them supports.
+/// Present while the servers' versions differ, or the format level is below what one of them supports.
 fn upgrade_note(summary: &Summary) -> Option<String> {
     let statuses = summary.members.iter().filter_map(Report::status);
     let level = statuses.clone().map(|it| it.level).max()?;
@@ -326,7 +326,7 @@ fn upgrade_note(summary: &Summary) -> Option<String> {
     let cause = if versions.len() > 1 {
         "the servers run different versions".to_owned()
     } else if (1..supported).contains(&level) {
-        format!("the log level is {level}, and can rise to {supported}")
+        format!("the format level is {level}, and can rise to {supported}")
     } else {
         return None;
     };

@@ -22,7 +22,7 @@ pub struct Args {
 
 #[derive(clap::Subcommand)]
 enum Command {
-    /// Show the version of each server and agent, the log level, and the next step
+    /// Show the version of each server and agent, the format level, and the next step
     #[command(after_help = "\
 Examples:
   reckon upgrade status
@@ -30,7 +30,7 @@ Examples:
 
 Works before, during and after an upgrade, also with servers of earlier releases. The exit code is non-zero if no server responds.")]
     Status(Connection),
-    /// Raise the log level that --manual-upgrade holds. After this, no server can be rolled back
+    /// Raise the format level that --manual-upgrade holds. After this, no server can be rolled back
     #[command(after_help = "\
 Examples:
   reckon upgrade finish
@@ -67,10 +67,10 @@ async fn finish(connection: &Connection) -> Result<()> {
     let (from, to) = (finished.previous_level, finished.level);
     output::print(connection.output, &finished, || match finished.revision {
         Some(revision) => format!(
-            "Raised the log level from {from} to {to} at revision {revision}.\n\
+            "Raised the format level from {from} to {to} at revision {revision}.\n\
              There is no way back: the previous release cannot read the servers' data or new backups.\n"
         ),
-        None => format!("The log level is already {to}; nothing changed.\n"),
+        None => format!("The format level is already {to}; nothing changed.\n"),
     })?;
     // The level has risen, so a failure to list the agents must not fail the command.
     let old = progress(&client).await.map(|it| it.old_agents());

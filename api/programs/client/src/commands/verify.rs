@@ -27,7 +27,7 @@ Examples:
   reckon verify -o json
   reckon verify --checkpoint checkpoint.json
   reckon verify --checkpoint checkpoint.json --incremental
-  reckon verify --checkpoint checkpoint.json --from s3://backups/reckon --ca ca.crt
+  reckon verify --checkpoint checkpoint.json --backup s3://backups/reckon --ca ca.crt
 
 Verifies every member, including those that the kubeconfig does not list. A server runs one verification at a time, and queues the \
 others. Interrupting the command cancels the verification.

@@ -139,8 +139,8 @@ impl Command {
             Self::Export(args) if args.history.source.backup.is_some() => "export --backup",
             Self::Export(args) if args.to_etcd.is_some() => "export --to-etcd",
             Self::Replay(args) if args.backup.is_some() => "replay --backup",
-            Self::Restore(args) if args.backup.from.is_some() => "restore --from",
-            Self::Verify(args) if args.checkpoint.from.is_some() => "verify --from",
+            Self::Restore(args) if args.backup.from.is_some() => "restore --backup",
+            Self::Verify(args) if args.checkpoint.from.is_some() => "verify --backup",
             _ => return None,
         })
     }

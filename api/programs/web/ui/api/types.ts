@@ -1312,11 +1312,11 @@ export interface FieldChange {
  */
 export interface FinishedUpgrade {
   /**
-   * The log format version before the request.
+   * The format level before the request.
    */
   previousLevel: number;
   /**
-   * The log format version now.
+   * The format level now.
    */
   level: number;
   /**
@@ -3743,11 +3743,11 @@ export interface Status {
    */
   retentionFlags?: string[];
   /**
-   * The log format version.
+   * The format level.
    */
   level: number;
   /**
-   * The highest log format version that it reads. Absent before 0.3.
+   * The highest format level that it reads. Absent before 0.3.
    */
   supportedLevel?: number | null;
   /**
@@ -4070,7 +4070,7 @@ export interface UpgradeServer {
    */
   name: string;
   /**
-   * The highest log format version that it reads. Null if it did not answer.
+   * The highest format level that it reads. Null if it did not answer.
    */
   supportedLevel: number | null;
   /**
@@ -4088,11 +4088,11 @@ export interface UpgradeServer {
 }
 
 /**
- * The log level, and what each member supports. A server answers without a leader too.
+ * The format level, and what each member supports. A server answers without a leader too.
  */
 export interface UpgradeStatus {
   /**
-   * The log format version.
+   * The format level.
    */
   level: number;
   /**

@@ -1,4 +1,4 @@
-//! `GET /reckon/v1/changes`: searches history for the changes of an object, a kind, a namespace or the cluster. See docs/reference/history-api.md.
+//! `GET /reckon/v1/changes`: searches history for the changes of an object, a kind, a namespace or the cluster. See docs/reference/api.md.
 //!
 //! `range` turns times into revisions, `scan` reads one bounded page of that range, `indexed` lets it skip by the search
 //! index, `filter` chooses changes, and `item` renders them.

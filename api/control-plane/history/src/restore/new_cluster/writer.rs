@@ -65,7 +65,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Builds the event without apply, which would stamp the objects anew. Every log level has such events.
+    /// Builds the event without apply, which would stamp the objects anew. Every format level has such events.
     fn append(&mut self, steps: &[Step]) -> Result<(), ArchiveError> {
         let (view, salt) = (self.store.view(), Salt(random(self.outside.entropy)));
         let (mut records, mut bodies) = (Vec::new(), Vec::new());

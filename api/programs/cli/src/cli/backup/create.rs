@@ -24,11 +24,11 @@ use client::output;
 #[derive(clap::Args)]
 #[command(after_help = format!("\
 Examples:
-  reckon backup create --to file:///var/backups/reckon
-  reckon backup create --to s3://backups/reckon
-  reckon backup create --to s3://backups/reckon --include-ca --passphrase-file /root/passphrase
+  reckon backup create --backup file:///var/backups/reckon
+  reckon backup create --backup s3://backups/reckon
+  reckon backup create --backup s3://backups/reckon --include-ca --passphrase-file /root/passphrase
 
-A backup contains the whole history, so 'reckon restore --from URL --at MOMENT --data-dir DIR' can create a cluster as of any moment \
+A backup contains the whole history, so 'reckon recover --backup URL --at MOMENT' can create a cluster as of any moment \
 that it covers. A repeated run writes only the new events, plus any that are missing from the backup and that the cluster still has. \
 It first reads back the newest base and its events. Small files are merged into larger ones, if the credentials allow deletion. \
 Once the events since the last base outweigh it, a new base is written, from which later restores start. For continuous backups, use 'reckon server --archive URL'.
@@ -40,7 +40,7 @@ work after a restore.
 {URLS}"))]
 pub struct Args {
     /// The URL to write the backup to
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "to", value_name = "URL")]
     to: String,
     /// Write a new base now, so that restores of later moments need not read the events before it
     #[arg(long)]
@@ -183,10 +183,10 @@ fn print(
         };
         let next = match is_read_back {
             true => format!(
-                "To recover the cluster from it: reckon recover --from {url} --recovery-key-file FILE [--at REVISION|TIME]"
+                "To recover the cluster from it: reckon recover --backup {url} --recovery-key-file FILE [--at REVISION|TIME]"
             ),
             false => format!(
-                "It is not known whether the cluster can be recovered from it. To find out: reckon backup verify --from {url}"
+                "It is not known whether the cluster can be recovered from it. To find out: reckon backup verify --backup {url}"
             ),
         };
         format!(

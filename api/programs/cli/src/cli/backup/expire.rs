@@ -17,8 +17,8 @@ use client::output::{self, Format};
 #[derive(clap::Args)]
 #[command(after_help = format!("\
 Examples:
-  reckon backup expire --from s3://backups/reckon --retention 1y --dry-run
-  reckon backup expire --from s3://backups/reckon --retention 90d
+  reckon backup expire --backup s3://backups/reckon --retention 1y --dry-run
+  reckon backup expire --backup s3://backups/reckon --retention 90d
 
 Finds the newest base that is at least as old as the retention and precedes every hold in the backup, verifies it, and deletes the \
 events and bases before it. Age counts from the backup's newest event, not from this machine's clock. Keys, and other clusters at the \
@@ -27,7 +27,7 @@ URL, stay. If the command is interrupted, run it again.
 {URLS}"))]
 pub struct Args {
     /// The URL of the backup
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: String,
     /// Keep at least this much history, such as 90d; 0s keeps the newest base and what follows it
     #[arg(long, value_name = "DURATION", value_parser = duration::seconds_with_unit)]

@@ -12,7 +12,7 @@ use client::output::{self, Format, table};
 #[derive(clap::Args)]
 #[command(after_help = format!("\
 Examples:
-  reckon backup list --from s3://backups/reckon
+  reckon backup list --backup s3://backups/reckon
 
 Each row is a contiguous range of history; any moment within it can be restored. A cluster has several rows if archiving stopped for \
 longer than its history retention. The history between two rows is lost. A restore starts at the newest base before its moment; bases within a row are \
@@ -21,7 +21,7 @@ listed below the table.
 {URLS}"))]
 pub struct Args {
     /// The URL of the backups
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: String,
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]

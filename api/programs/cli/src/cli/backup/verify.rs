@@ -18,8 +18,8 @@ use client::signal::shutdown_signal;
 #[derive(clap::Args)]
 #[command(after_help = format!("\
 Examples:
-  reckon backup verify --from s3://backups/reckon
-  reckon backup verify --from s3://backups/reckon --recovery-key-file recovery.key
+  reckon backup verify --backup s3://backups/reckon
+  reckon backup verify --backup s3://backups/reckon --recovery-key-file recovery.key
 
 Reads every file, and needs temporary space for the history in $TMPDIR. Reports gaps: history that the cluster pruned before it was \
 archived. Fails if a file is corrupt, or is missing between other files, unless other files cover the same revisions. To repair a \
@@ -31,7 +31,7 @@ recovery too, and fails if that does.
 {URLS}"))]
 pub struct Args {
     /// The URL of the backup
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: String,
     /// The id of the cluster to verify, if the URL has backups of several [default: the newest descendant]
     #[arg(long, value_name = "ID")]

@@ -38,7 +38,7 @@ const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 #[command(after_help = format!("\
 Examples:
   reckon fork --at 10m
-  reckon fork --from s3://backups/reckon --at 2026-11-21T08:00:00Z
+  reckon fork --backup s3://backups/reckon --at 2026-11-21T08:00:00Z
   reckon fork --at 1042 --data-dir ./incident   keep it when it ends
   reckon fork --data-dir ./incident             continue a kept fork
 
@@ -52,9 +52,9 @@ pub struct Args {
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
     at: Option<String>,
     /// Fork the backup at this URL instead of the kubeconfig's cluster
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: Option<String>,
-    /// With --from: the id of the cluster to fork, if the URL has backups of several
+    /// With --backup: the id of the cluster to fork, if the URL has backups of several
     #[arg(long, value_name = "ID", requires = "from")]
     cluster: Option<Uuid>,
     /// Keep the fork in this directory, or continue the fork that it holds [default: a temporary directory]
@@ -94,7 +94,7 @@ async fn start(args: &Args, directory: &mut Directory) -> Result<ExitCode> {
     let kept = directory.record()?;
     if kept.is_some() && (args.at.is_some() || args.from.is_some()) {
         bail!(
-            "{} already holds a fork: omit --at and --from to continue it, or use another --data-dir",
+            "{} already holds a fork: omit --at and --backup to continue it, or use another --data-dir",
             directory.root().display()
         );
     }

@@ -27,7 +27,7 @@ pub async fn run(request: &Request, dry_run: bool, format: Option<Format>) -> Re
         if dry_run {
             return try_out(request, &options, keys.ca, format).await;
         }
-        let data_dir = data_dir.context("--from needs --data-dir DIR, or --dry-run")?;
+        let data_dir = data_dir.context("--backup needs --data-dir DIR, or --dry-run")?;
         create(request, data_dir, &options, keys, format).await
     };
     let stop = shutdown_signal()?;

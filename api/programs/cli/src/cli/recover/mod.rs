@@ -20,9 +20,9 @@ use client::output::Format;
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key --dry-run
-  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key
-  reckon recover --from s3://backups/reckon --recovery-key-file recovery.key --at 10m
+  reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key --dry-run
+  reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key
+  reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key --at 10m
 
 Every object comes back as it was at that moment, with its uid, creation time and status. What must not go back is taken from the end \
 of the backup: revocations, shreds, retired keys, holds, finished Jobs, and the locks and volume attachments of running pods. Old join \
@@ -32,7 +32,7 @@ Stop all old servers first, and leave the agents running: they rejoin and keep t
 it prints, or, on one machine, run 'reckon up --data-dir DIR'.")]
 pub struct Args {
     /// The URL of the backup
-    #[arg(long, value_name = "URL")]
+    #[arg(long = "backup", alias = "from", value_name = "URL")]
     from: String,
     /// The revision or time to recover to, such as 1042, 10m or 2026-11-21T08:00+01:00 [default: the end of the backup]
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
@@ -57,6 +57,9 @@ pub struct Args {
     /// If the key of the backup's Secrets is lost, recover everything else
     #[arg(long)]
     without_secrets: bool,
+    /// If the nodes are lost too: leave out the Nodes and the pods of controllers
+    #[arg(long)]
+    without_nodes: bool,
     /// Go on although part of the backup after --at is unreadable, so that revocations and replaced keys there are undone
     #[arg(long, requires = "at")]
     accept_unreadable: bool,
@@ -71,7 +74,7 @@ pub struct Args {
     output: Option<Format>,
 }
 
-/// What `reckon recover` or `reckon restore --from` asks for.
+/// What `reckon recover` or `reckon restore --backup` asks for.
 pub struct Request {
     pub url: String,
     pub cluster: Option<Uuid>,
@@ -112,7 +115,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         at,
         data_dir: (!is_trial).then_some(args.data_dir),
         revision_gap: args.revision_gap,
-        keep_workloads: true,
+        keep_workloads: !args.without_nodes,
         full_history: args.full_history,
         passphrase_file: args.passphrase_file,
         keys: args.keys,

@@ -27,7 +27,7 @@ fn workloads(options: &RestoreOptions) -> &'static str {
             "Nodes and pods are kept: agents that rejoin adopt these pods' containers, and stop all others."
         }
         false => {
-            "Nodes and running pods are not kept: agents that rejoin replace all their containers. --keep-workloads avoids that."
+            "Nodes and running pods are not kept: agents that rejoin replace all their containers. A plain 'reckon recover' keeps them."
         }
     }
 }

@@ -1,4 +1,4 @@
-//! `reckon restore --from` into a running cluster: reads one namespace or object from the backup, and adds it to the request.
+//! `reckon restore --backup` into a running cluster: reads one namespace or object from the backup, and adds it to the request.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;

@@ -69,7 +69,7 @@ pub struct TunableArgs {
     /// Write nothing that the previous release cannot read until 'reckon upgrade finish', so that an upgrade can be rolled back
     #[arg(long, env = "RECKON_MANUAL_UPGRADE", value_parser = clap::builder::FalseyValueParser::new())]
     pub manual_upgrade: bool,
-    /// For tests: the highest log format version (level) to support
+    /// For tests: the highest format level to support
     #[arg(long, value_name = "LEVEL", hide = true, value_parser = clap::value_parser!(u32).range(1..=i64::from(Config::MAX_SUPPORTED_VERSION)))]
     pub max_level: Option<u32>,
     #[command(flatten)]

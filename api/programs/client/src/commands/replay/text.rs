@@ -152,7 +152,7 @@ fn summary(summary: &ReplaySummary) -> Vec<String> {
     };
     match breakpoint.round {
         Some(round) => lines.push(format!(
-            "Stopped at the breakpoint {} in round {round}. Continue with --from {}.",
+            "Stopped at the breakpoint {} in round {round}. Continue with --since {}.",
             key(&breakpoint.key),
             round + 1
         )),

@@ -7,7 +7,7 @@ use types::json::text;
 
 use crate::output::{self, table};
 
-/// Releases 0.1 and 0.2 both call themselves 0.1.0. Each has its name, its highest log level and its agents' `kubeletVersion` here.
+/// Releases 0.1 and 0.2 both call themselves 0.1.0. Each has its name, its highest format level and its agents' `kubeletVersion` here.
 pub(super) const RELEASE_0_1: (&str, u32, &str) = ("0.1", 2, "v1.37.0-reckon-0.1.0");
 pub(super) const RELEASE_0_2: (&str, u32, &str) = ("0.2", 5, "v1.36.2-reckon-0.1.0");
 const EARLY_RELEASES: [(&str, u32, &str); 2] = [RELEASE_0_1, RELEASE_0_2];
@@ -99,7 +99,7 @@ impl Progress {
         progress
     }
 
-    /// The highest log level that any server supports.
+    /// The highest format level that any server supports.
     fn target_level(&self) -> u32 {
         let supported = self.servers.iter().filter_map(|it| it.supported_level);
         supported.fold(self.level, u32::max)
@@ -211,12 +211,14 @@ impl Progress {
     fn level_note(&self) -> String {
         let (level, target) = (self.level, self.target_level());
         if level == target {
-            format!("Log level: {level}")
+            format!("Format level: {level}")
         } else if self.held {
-            format!("Log level: {level}, held by --manual-upgrade. The upgrade can be rolled back.")
+            format!(
+                "Format level: {level}, held by --manual-upgrade. The upgrade can be rolled back."
+            )
         } else {
             format!(
-                "Log level: {level}. Without --manual-upgrade it rises to {target} once every server supports that, and then there is no way back."
+                "Format level: {level}. Without --manual-upgrade it rises to {target} once every server supports that, and then there is no way back."
             )
         }
     }

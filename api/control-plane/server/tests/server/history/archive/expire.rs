@@ -266,7 +266,7 @@ async fn nothing_expires_while_an_upgrade_can_be_rolled_back() {
         match Plan::new(&archive, end.cluster, 0, None).await {
             Ok(plan) => assert!(level == 6 && plan.base.is_some(), "{plan:?}"),
             Err(error) => assert!(
-                level == 5 && error.to_string().contains("needs log level 6"),
+                level == 5 && error.to_string().contains("needs format level 6"),
                 "{error}"
             ),
         }
