@@ -1,4 +1,4 @@
-//! Under continuous writes an idle follower learns the commit index periodically, and one with waiting clients learns it at once.
+//! A follower learns the commit index at once, so its watches, reads and writes wait for no heartbeat.
 
 use super::*;
 use eventstore::{Actor, Cause, Command, Intent};
@@ -6,7 +6,7 @@ use replica::Draft;
 
 const ROUNDS: u32 = 60;
 /// The number of consecutive writes before each measurement.
-const WRITES: u32 = 80;
+const WRITES: u32 = 8;
 
 /// Proposes directly to a replica, without a client's network delay.
 async fn write(replica: &Replica) -> u64 {
@@ -43,7 +43,7 @@ async fn latencies(leader: &Replica, mut operation: impl AsyncFnMut()) -> (Durat
 }
 
 #[test]
-fn follower_reads_and_writes_do_not_wait_for_the_periodic_commit_notification() {
+fn a_follower_learns_of_commits_at_once() {
     run_scenario(async {
         let harness = Harness::start(0, None).await;
         let leader = harness.replica(harness.leader().unwrap()).clone();
@@ -62,10 +62,9 @@ fn follower_reads_and_writes_do_not_wait_for_the_periodic_commit_notification() 
             write(&follower).await;
         });
         let forwarded = forwarded.await;
-        // A message between servers takes 1 ms. An idle follower learns of a commit a little later, with the next notification. A write may
-        // have to wait for the response to a message that is already in flight to the follower.
+        // A message between servers takes 1 ms. A write may have to wait for the response to a message that is already in flight to the follower.
         let ms = Duration::from_millis;
-        assert!(lag.0 == ms(0) && lag.1 > ms(1) && lag.1 <= ms(6), "{lag:?}");
+        assert!(lag.0 == ms(0) && lag.1 <= ms(1), "{lag:?}");
         assert!(read.0 == ms(2) && read.1 <= ms(3), "{read:?}");
         assert!(
             forwarded.0 == ms(4) && forwarded.1 <= ms(6),
