@@ -18,7 +18,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::sync::{Mutex, Semaphore};
-use tokio::task::spawn_blocking;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio::time::{Instant, timeout_at};
 use types::error::StatusError;
 use zeroize::Zeroizing;
@@ -31,6 +31,8 @@ const ID_CHARS: usize = 16;
 /// Signatures that are computed at once. Each takes a thread for a millisecond or two.
 const SIGNATURES_MAX: usize = 4;
 
+type Pkcs8 = Zeroizing<Vec<u8>>;
+
 pub(super) struct PrivateKey {
     pub id: String,
     pub jwk: Jwk,
@@ -38,7 +40,7 @@ pub(super) struct PrivateKey {
 }
 
 impl PrivateKey {
-    pub fn generate_pkcs8() -> Result<Zeroizing<Vec<u8>>, String> {
+    pub fn generate_pkcs8() -> Result<Pkcs8, String> {
         let der = KeyPair::generate(KeySize::Rsa2048).and_then(|pair| pair.as_der());
         let der = der.map_err(|error| format!("failed to generate an RSA key: {error}"))?;
         Ok(Zeroizing::new(der.as_ref().to_vec()))
@@ -80,11 +82,28 @@ impl PrivateKey {
     }
 }
 
+/// On a slow machine, generating a key takes longer than a request may. The next request then waits for the same key.
+#[derive(Default)]
+pub(super) struct KeyGeneration(Mutex<Option<JoinHandle<Result<Pkcs8, String>>>>);
+
+impl KeyGeneration {
+    pub async fn resume_or_start(
+        &self,
+        generate: impl FnOnce() -> Result<Pkcs8, String> + Send + 'static,
+    ) -> Result<Pkcs8, StatusError> {
+        let mut running = self.0.lock().await;
+        let result = join(running.get_or_insert_with(|| spawn_blocking(generate))).await;
+        *running = None;
+        result
+    }
+}
+
 pub(super) struct Signer {
     replica: Replica,
     path: PathBuf,
     /// Locked while a key is being replaced.
     current: Mutex<Option<Arc<PrivateKey>>>,
+    generation: KeyGeneration,
     threads: Semaphore,
 }
 
@@ -94,6 +113,7 @@ impl Signer {
             replica,
             path: data_dir.join(FILE),
             current: Mutex::default(),
+            generation: KeyGeneration::default(),
             threads: Semaphore::new(SIGNATURES_MAX),
         }
     }
@@ -131,7 +151,10 @@ impl Signer {
         if let Some(key) = usable(&current, &view) {
             return Ok(key);
         }
-        let der = blocking(PrivateKey::generate_pkcs8).await?;
+        let der = self
+            .generation
+            .resume_or_start(PrivateKey::generate_pkcs8)
+            .await?;
         let key = PrivateKey::from_pkcs8(&der)
             .map_err(|why| failed(&why))?
             .named_for(&view);
@@ -178,8 +201,11 @@ impl ServiceAccounts {
 async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, String> + Send + 'static,
 ) -> Result<T, StatusError> {
-    let result = spawn_blocking(work).await;
-    let result = result.unwrap_or_else(|panic| Err(panic.to_string()));
+    join(&mut spawn_blocking(work)).await
+}
+
+async fn join<T>(task: &mut JoinHandle<Result<T, String>>) -> Result<T, StatusError> {
+    let result = task.await.unwrap_or_else(|panic| Err(panic.to_string()));
     result.map_err(|why| failed(&why))
 }
 

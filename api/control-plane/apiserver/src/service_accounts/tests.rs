@@ -3,13 +3,15 @@
 use super::cache::{Cache, ENTRIES_MAX};
 use super::issue::claims;
 use super::keys::PublicKey;
-use super::signer::PrivateKey;
+use super::signer::{KeyGeneration, PrivateKey};
 use super::verified::{Refusal, Verified, has_own_issuer};
 use super::{BoundObject, TokenSettings, TokenSpec};
 use eventstore::{Body, Deletion, Key, Object, Salt, Stamps, State, Time, View};
 use jsonwebtoken::{Algorithm, EncodingKey, Header};
 use serde_json::{Value, json};
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
+use std::time::Duration;
+use tokio::time::timeout;
 use uuid::Uuid;
 
 const NOW_S: i64 = 1_000_000;
@@ -257,4 +259,17 @@ fn a_token_needs_the_right_signature_issuer_and_audience() {
         let found = verdict(&token, audience, &view, 0);
         assert!(found.starts_with(expected), "{found}");
     }
+}
+
+#[tokio::test]
+async fn a_key_that_outlasts_its_request_goes_to_the_next_one_only() {
+    let generation = KeyGeneration::default();
+    let (finish, finished) = mpsc::channel();
+    let slow = generation.resume_or_start(move || Ok(finished.recv().unwrap()));
+    assert!(timeout(Duration::from_millis(1), slow).await.is_err());
+    finish.send(vec![1].into()).unwrap();
+
+    let next = || generation.resume_or_start(|| Ok(vec![2].into()));
+    assert_eq!(*next().await.unwrap(), [1]);
+    assert_eq!(*next().await.unwrap(), [2]);
 }
