@@ -12,7 +12,7 @@ use crate::set_claims::{self, STATEFUL_SETS};
 use crate::writers::{Version, Writers};
 use eventstore::{Folded, Key, Object, View};
 use kinds::catalog::Catalog;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
 use types::json::{ensure_list, items};
@@ -116,14 +116,32 @@ impl Cascade {
         self.claims.retain(|claim| is_wanted(&claim.key));
     }
 
-    /// `is_done`: the undo has already written the object. `has_returned`: it came back after this version, and that is inverted too.
+    /// `is_done`: the undo has already written the object. `inverted`: the selected changes, and those of earlier runs.
     pub fn effects(
         &self,
         writers: &Writers,
         view: &View,
         is_done: impl Fn(&Key) -> bool,
-        has_returned: impl Fn(&Object) -> bool,
+        inverted: &BTreeMap<Key, Vec<Folded>>,
     ) -> Result<Effects, StatusError> {
+        let inverted_after = |was: &Object| {
+            let (revision, uid) = (was.revision(), was.uid());
+            inverted
+                .get(&was.key)
+                .into_iter()
+                .flatten()
+                .filter(move |it| {
+                    it.revision > revision && it.after.as_ref().is_some_and(|new| new.uid() == uid)
+                })
+        };
+        let has_returned = |was: &Object| inverted_after(was).any(|it| it.before.is_none());
+        let has_regained = |was: &Object, owner: &Uuid| {
+            let is_owned = |it: &Arc<Object>| owner_uids(it).contains(owner);
+            inverted_after(was).any(|it| {
+                it.before.as_ref().is_some_and(|old| !is_owned(old))
+                    && it.after.as_ref().is_some_and(is_owned)
+            })
+        };
         let change = |before: &Arc<Object>, after: Option<&Arc<Object>>| Folded {
             key: before.key.clone(),
             revision: before.revision() + 1,
@@ -165,7 +183,9 @@ impl Cascade {
             };
             match link {
                 // It was orphaned, or had another owner. If it is gone, that is another change.
-                Link::Owner(uid) if !owner_uids(&last).contains(uid) => {
+                Link::Owner(uid)
+                    if !owner_uids(&last).contains(uid) || has_regained(object, uid) =>
+                {
                     orphans.push((object.clone(), *uid));
                 }
                 Link::Owner(_)

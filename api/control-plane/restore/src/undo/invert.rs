@@ -112,17 +112,10 @@ impl Undo {
         view: &View,
         is_done: &dyn Fn(&Key) -> bool,
     ) -> Result<Expanded, StatusError> {
-        let has_returned = |was: &Object| {
-            self.changes.get(&was.key).into_iter().flatten().any(|it| {
-                it.revision > was.revision()
-                    && it.before.is_none()
-                    && it.after.as_ref().is_some_and(|new| new.uid() == was.uid())
-            })
-        };
         let (mut changes, mut dependents) = (self.changes.clone(), self.followers.clone());
         let mut orphans = BTreeMap::<_, Vec<_>>::new();
         for cascade in &self.cascades {
-            let effects = cascade.effects(writers, view, is_done, has_returned)?;
+            let effects = cascade.effects(writers, view, is_done, &self.changes)?;
             for change in effects
                 .changes
                 .into_iter()

@@ -370,6 +370,12 @@ async fn an_undo_keeps_the_changes_of_everybody_else() {
     check_undos(0..12).await;
 }
 
+/// In this history, ann orphans a claim and then labels it, and the undo needs a second run.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_second_run_of_an_undo_keeps_the_owner_that_the_first_gave_back() {
+    check_undos(45..46).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn full_restores_after_more_histories() {
