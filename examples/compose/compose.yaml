@@ -6,9 +6,10 @@ x-node: &node
   restart: unless-stopped
   stop_grace_period: 30s
 
+# The longest election timeout, because all five nodes share the CPUs of one host.
 x-server: &server
   <<: *node
-  command: server --join https://172.28.44.11:6443
+  command: server --election-timeout 1500ms --join https://172.28.44.11:6443
 
 x-agent: &agent
   <<: *node
@@ -21,7 +22,7 @@ x-agent: &agent
 services:
   server-1:
     <<: *server
-    command: server --init
+    command: server --election-timeout 1500ms --init
     hostname: server-1
     networks: {default: {ipv4_address: 172.28.44.11}}
     ports: ["127.0.0.1:${RECKON_PORT:-6443}:6443"]
