@@ -83,6 +83,8 @@ pub struct Containerd {
     drop_ins: PathBuf,
     /// How often it was killed since its last answer.
     kills: AtomicU32,
+    /// What `inputs` gave before the configuration was read, so that a change during the start is noticed.
+    pub inputs_at_start: Vec<String>,
 }
 
 impl Containerd {
@@ -142,7 +144,9 @@ impl Containerd {
             generated,
             drop_ins: drop_ins.to_owned(),
             kills: AtomicU32::new(0),
+            inputs_at_start: Vec::new(),
         };
+        containerd.inputs_at_start = containerd.inputs();
         let (file, config) = (containerd.config_file(), containerd.checked_config()?);
         containerd.snapshotter = drop_ins::snapshotter(&config)
             .unwrap_or(snapshotter)

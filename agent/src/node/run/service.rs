@@ -82,7 +82,7 @@ impl RuntimeService {
         let Some(containerd) = self.own() else {
             return std::future::pending().await;
         };
-        let mut checked = containerd.inputs();
+        let mut checked = containerd.inputs_at_start.clone();
         loop {
             let before = containerd.inputs();
             tokio::time::sleep(SETTLE_TIME).await;
