@@ -1,7 +1,7 @@
 //! Computes each changed object without the selected changes, by inverting them newest first on top of its live version.
 
-use super::Undo;
 use super::cascade::with_owner;
+use super::{Undo, creates};
 use crate::caller::Caller;
 use crate::dependents::{Dependents, Link, owner_uids};
 use crate::desired::{desired_state, with_body};
@@ -252,21 +252,7 @@ impl Inverter<'_> {
 
     /// A later deletion is a conflict, unless the object's creation is undone too.
     fn note_deletion(&mut self, object: &Arc<Object>) -> Result<(), StatusError> {
-        let creates = |it: &Folded| {
-            it.before.is_none()
-                && it
-                    .after
-                    .as_ref()
-                    .is_some_and(|new| new.uid() == object.uid())
-        };
-        if !self
-            .undo
-            .changes
-            .get(&object.key)
-            .into_iter()
-            .flatten()
-            .any(creates)
-        {
+        if !creates(&self.undo.changes, object) {
             let later = self.writers.after(object, MAX_VERSIONS)?;
             self.conflict(&object.key, "it has been deleted since", &later);
         }

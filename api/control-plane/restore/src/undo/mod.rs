@@ -172,8 +172,25 @@ impl Undo {
                 .map(|it| it.version.clone())
                 .collect();
         }
+        // No returning object waits for one whose creation is undone too.
+        let Cleanup { included, others } = &mut self.cleanup;
+        for deletions in [included, others] {
+            deletions.retain(|it| !creates(&self.changes, &it.object));
+        }
         Ok(())
     }
+}
+
+/// Whether one of the changes is the object's creation.
+fn creates(changes: &BTreeMap<Key, Vec<Folded>>, object: &Object) -> bool {
+    let mut changes = changes.get(&object.key).into_iter().flatten();
+    changes.any(|it| {
+        it.before.is_none()
+            && it
+                .after
+                .as_ref()
+                .is_some_and(|new| new.uid() == object.uid())
+    })
 }
 
 /// Sorts the selected changes, drops those that cannot be undone, and returns the first.

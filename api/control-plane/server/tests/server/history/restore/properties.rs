@@ -376,6 +376,12 @@ async fn a_second_run_of_an_undo_keeps_the_owner_that_the_first_gave_back() {
     check_undos(45..46).await;
 }
 
+/// In this history, ann creates a claim, and deletes it while she holds the finalizer of a terminating object.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_claim_whose_creation_is_undone_holds_nothing_back() {
+    check_undos(87..88).await;
+}
+
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
 async fn full_restores_after_more_histories() {
