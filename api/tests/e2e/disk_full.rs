@@ -1,5 +1,6 @@
 //! Disks that fill up and are emptied again: real servers, the directory of each on a small disk of its own.
 
+mod database;
 mod history;
 mod small_cluster;
 mod steady_state;

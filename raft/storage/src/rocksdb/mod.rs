@@ -7,6 +7,7 @@ mod column_families;
 mod delete_files_in_range;
 mod error;
 mod framing;
+mod full_disk;
 pub(crate) mod open_files;
 mod options;
 mod prefetch;
@@ -140,7 +141,11 @@ impl Drop for RocksDb {
 
 impl Disk for RocksDb {
     fn write(&self, batch: Batch, synced: Synced) -> Result<(), DiskError> {
-        self.write_batch(&batch, synced)
+        self.retry_after_recovery(|| self.write_batch(&batch, synced))?;
+        if !self.wal && synced == Synced::Yes {
+            self.flush()?;
+        }
+        Ok(())
     }
 
     fn view(&self) -> Result<Box<dyn Reader>, DiskError> {
@@ -166,13 +171,15 @@ impl Disk for RocksDb {
     }
 
     fn flush(&self) -> Result<(), DiskError> {
-        let result = if self.wal {
-            self.db.flush_wal(true)
-        } else {
-            let families = self.families.handles(&self.db).all();
-            self.db.flush_cfs_opt(&families, &FlushOptions::default())
-        };
-        result.map_err(|error| self.failed("flushing", error))
+        self.retry_after_recovery(|| {
+            let result = if self.wal {
+                self.db.flush_wal(true)
+            } else {
+                let families = self.families.handles(&self.db).all();
+                self.db.flush_cfs_opt(&families, &FlushOptions::default())
+            };
+            result.map_err(|error| self.failed("flushing", error))
+        })
     }
 
     fn checkpoint(&self, into: &str) -> Result<(), DiskError> {

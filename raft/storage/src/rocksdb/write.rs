@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use rocksdb::{WriteBatch, WriteOptions};
-use seams::{Batch, Disk, DiskError, Operation, Range, Synced};
+use seams::{Batch, DiskError, Operation, Range, Synced};
 
 use super::RocksDb;
 
@@ -50,9 +50,6 @@ impl RocksDb {
             .map_err(|error| self.failed("writing to", error))?;
         for (prefix, from, to) in deletable {
             self.deletable.put(prefix, from.clone(), to.clone());
-        }
-        if !self.wal && synced == Synced::Yes {
-            self.flush()?;
         }
         Ok(())
     }
