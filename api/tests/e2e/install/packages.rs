@@ -34,11 +34,9 @@ fn check_files(site: &Site, prefix: &str) -> PathBuf {
         tool(site, &site.program.to_string_lossy(), "version --client").trim()
     );
     let program = site.path(&format!("root{prefix}/bin/reckon"));
-    let link = tool(
-        site,
-        "readelf",
-        &format!("--string-dump .gnu_debuglink {}", program.display()),
-    );
+    let dump = format!("--string-dump .gnu_debuglink {}", program.display());
+    // The section ends with a checksum, which need not be UTF-8.
+    let link = said_by(&run(&mut site.command(Path::new("readelf"), &dump), ""));
     let debug = link
         .split_whitespace()
         .find(|it| it.ends_with(".debug"))
