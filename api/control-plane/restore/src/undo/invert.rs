@@ -17,6 +17,7 @@ use admission::write::SECRETS;
 use eventstore::{Folded, Key, Object, View};
 use kinds::catalog::Catalog;
 use serde_json::Value;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
@@ -79,14 +80,18 @@ impl Undo {
             };
             changes.sort_by_key(|change| change.revision);
             let live = live.filter(|live| !live.is_terminating());
-            let mut target = changes.iter().try_rfold(live.clone(), |target, change| {
-                inverter.invert(change, target)
-            })?;
-            for (was, owner) in orphans.remove(&key).unwrap_or_default() {
+            let mut lost_owners = orphans.remove(&key).unwrap_or_default();
+            lost_owners.sort_by_key(|(was, _)| Reverse(was.revision()));
+            let mut target = live.clone();
+            // An owner returns at the point where it was lost, because an earlier selected change may have added it.
+            for (was, owner) in lost_owners {
+                let earlier = changes.partition_point(|it| it.revision <= was.revision());
+                target = inverter.invert_all(&changes.split_off(earlier), target)?;
                 if let Some(orphan) = target.as_mut().filter(|target| target.uid() == was.uid()) {
                     *orphan = with_owner(orphan, &was, owner)?;
                 }
             }
+            let target = inverter.invert_all(&changes, target)?;
             if target != live || dependents.contains(&key) {
                 targets.insert(key, target);
             }
@@ -160,6 +165,13 @@ struct Inverter<'a> {
 }
 
 impl Inverter<'_> {
+    /// `changes` are in the order of their revisions.
+    fn invert_all(&mut self, changes: &[Folded], current: Target) -> Result<Target, StatusError> {
+        changes
+            .iter()
+            .try_rfold(current, |target, change| self.invert(change, target))
+    }
+
     /// `current` is the object with the newer selected changes inverted already.
     fn invert(&mut self, change: &Folded, current: Target) -> Result<Target, StatusError> {
         let (before, after) = (

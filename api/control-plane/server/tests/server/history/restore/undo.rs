@@ -339,3 +339,33 @@ async fn a_selection_that_names_nothing_is_an_error() {
         );
     }
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_orphan_regains_no_owner_that_an_undone_change_gave_it() {
+    let server = server().await;
+    let first = put(&server, MAPS, map("first", "1")).await;
+    let second = put(&server, MAPS, map("second", "1")).await;
+    let before = put(&server, MAPS, owned_by(&first, true, map("owned", "1"))).await;
+    let references = &before["metadata"]["ownerReferences"];
+    let added = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": "second", "uid": second["metadata"]["uid"]});
+    let (selection, owned) = (by_ann(&server).await, format!("{MAPS}/owned"));
+    let adoption = json!({"metadata": {"ownerReferences": [references[0], added]}});
+    write_as(&server, "ann", &format!("PATCH {owned}"), adoption).await;
+    let owners = [format!("{MAPS}/first"), format!("{MAPS}/second")];
+    for path in &owners {
+        let options = json!({"propagationPolicy": "Orphan"});
+        write_as(&server, "ann", &format!("DELETE {path}"), options).await;
+        gone(&server, path).await;
+    }
+
+    for run in ["first run", "second run"] {
+        let done = undo(&server, selection.clone()).await;
+        let lists = json!([done["left"], done["conflicts"], done["differences"]]);
+        assert_eq!(lists, json!([[], null, null]), "{run}");
+        for path in &owners {
+            there(&server, path).await;
+        }
+        let now = field(&server, &owned, "/metadata/ownerReferences").await;
+        assert_eq!(&now, references, "{run}");
+    }
+}
