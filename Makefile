@@ -225,6 +225,7 @@ package-arm64: packages-build packages-arm64 target
 	@packaging/checksums $(CARGO_TARGET_DIR)/packages
 
 test-arm64: package-arm64 packages-run sudo
+	@for deb in $(CARGO_TARGET_DIR)/packages/*_arm64.deb; do dpkg-deb --field $$deb Depends | grep -v arm64 || { echo "$$deb depends on a cross-build's package"; exit 1; }; done
 	@$(FETCH) kubectl && .ci/isolated api/tests/compatibility/arm64 $(CARGO_TARGET_DIR)/arm64/aarch64-unknown-linux-gnu/release/reckon
 
 test-release: PROGRAM := $(RELEASE)
