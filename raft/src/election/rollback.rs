@@ -30,8 +30,8 @@ pub(crate) struct RollbackGuard {
     log: LogStore,
     applied: watch::Receiver<Option<Position>>,
     state: Mutex<State>,
-    /// Whether each peer has answered or timed out since the start.
-    has_asked_peers: watch::Sender<bool>,
+    /// True once each peer has answered or timed out since the start, and false if the node stopped before that.
+    has_asked_peers: watch::Sender<Option<bool>>,
     has_evidence: watch::Sender<bool>,
 }
 
@@ -56,7 +56,7 @@ impl RollbackGuard {
             id,
             applied,
             state: Mutex::default(),
-            has_asked_peers: watch::Sender::new(is_new),
+            has_asked_peers: watch::Sender::new(is_new.then_some(true)),
             has_evidence: watch::Sender::new(is_new),
             log,
         };
@@ -165,16 +165,21 @@ impl RollbackGuard {
     }
 
     pub(crate) fn record_peers_asked(&self) {
-        self.has_asked_peers.send_replace(true);
+        self.has_asked_peers.send_replace(Some(true));
     }
 
-    pub(crate) async fn peers_asked(&self) {
-        // This cannot fail, because `self` holds the sender.
-        let _ = self
-            .has_asked_peers
-            .subscribe()
-            .wait_for(|asked| *asked)
-            .await;
+    pub(crate) fn record_stop(&self) {
+        self.has_asked_peers
+            .send_modify(|asked| *asked = asked.or(Some(false)));
+    }
+
+    /// Fails if the node stops first.
+    pub(crate) async fn peers_asked(&self) -> Result<(), &'static str> {
+        let mut asked = self.has_asked_peers.subscribe();
+        match asked.wait_for(Option::is_some).await.as_deref() {
+            Ok(Some(true)) => Ok(()),
+            _ => Err("this server has stopped"),
+        }
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {

@@ -417,6 +417,7 @@ impl From<Arc<Inner>> for Node {
 impl Inner {
     fn stop_tasks(&self) {
         self.handler_slot.close();
+        self.transport.rollback.record_stop();
         self.tasks().drain(..).for_each(|task| task.abort());
     }
 

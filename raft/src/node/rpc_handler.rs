@@ -255,7 +255,10 @@ impl RpcHandler {
 
     async fn may_follow(&self, leader: NodeId, vote: WireVote) -> Result<(), Refusal> {
         let guard = &self.transport.rollback;
-        self.witness.before_call(leader).await;
+        self.witness
+            .before_call(leader)
+            .await
+            .map_err(unavailable)?;
         guard.may_follow(leader, vote.term).map_err(unavailable)
     }
 
@@ -316,7 +319,7 @@ impl RpcHandler {
 
     async fn vote(&self, from: NodeId, ballot: RequestVote, pre: bool) -> Result<Bytes, Refusal> {
         let guard = &self.transport.rollback;
-        self.witness.before_call(from).await;
+        self.witness.before_call(from).await.map_err(unavailable)?;
         guard
             .may_vote(from, ballot.vote.term, ballot.last)
             .map_err(unavailable)?;

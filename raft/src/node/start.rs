@@ -197,8 +197,9 @@ impl Inner {
             if transport.step_down.is_held() {
                 allowed.notified().await;
             }
-            transport.rollback.peers_asked().await;
-            campaign.await;
+            if transport.rollback.peers_asked().await.is_ok() {
+                campaign.await;
+            }
         };
         let mut tasks = vec![
             tokio::spawn(tasks::finite("raft-status", publisher.run())),

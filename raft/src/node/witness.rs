@@ -61,14 +61,14 @@ impl Witness {
             self.transport.rollback.record_peers_asked();
             sleep(INTERVAL).await;
         }
-        self.transport.rollback.record_peers_asked();
+        self.transport.rollback.record_stop();
     }
 
     /// Delays a leader's or a candidate's call until a rollback would have been noticed. An old disk may name none of today's members,
     /// and then has nobody to ask, so an unknown caller waits until the members have asked.
-    pub(super) async fn before_call(&self, caller: NodeId) {
+    pub(super) async fn before_call(&self, caller: NodeId) -> Result<(), &'static str> {
         let guard = &self.transport.rollback;
-        guard.peers_asked().await;
+        guard.peers_asked().await?;
         let is_known = self
             .raft
             .metrics()
@@ -79,6 +79,7 @@ impl Witness {
         if !is_known {
             guard.wait_for_evidence(INTERVAL + 2 * DEADLINE).await;
         }
+        Ok(())
     }
 
     /// A machine that is rolled back with its memory does not restart. It must find out before the leader sends the entries again.

@@ -87,7 +87,11 @@ impl PeerClient {
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, Unreachable<Types>> {
-        self.transport.rollback.peers_asked().await;
+        self.transport
+            .rollback
+            .peers_asked()
+            .await
+            .map_err(Unreachable::from_string)?;
         self.transport
             .rollback
             .may_lead(self.to.id)

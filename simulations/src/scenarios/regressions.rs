@@ -15,7 +15,9 @@
 //! | – | a stopped server was kept alive by its own RPC handler | `simulations::cluster::stopped_server_is_freed` |
 
 use super::{Harness, done, refused, run_scenario};
+use crate::cluster::SimCluster;
 use crate::fakes::{SimDisks, SimRng};
+use crate::invariants::leaks::Incarnations;
 use crate::workload::prepare;
 use http::{Method, StatusCode};
 use serde_json::json;
@@ -193,5 +195,23 @@ fn seed_281_rollback_to_before_all_peers_is_noticed() {
             .until("the rollback to be noticed", 8, noticed)
             .await;
         assert!(rollback.found < rollback.acknowledged);
+    });
+}
+
+/// Seed 27: a server stopped while it was first asking its peers about a rollback, and the leader's calls waited for that forever.
+#[test]
+fn seed_27_server_that_stops_during_its_start_is_freed() {
+    run_scenario(async {
+        let incarnations = Incarnations::default();
+        let cluster = SimCluster::new(1, 3, None, 8, incarnations.clone());
+        let mut harness = Harness::from_cluster(cluster, 0).await;
+        let (restarted, silent) = (harness.followers()[0], harness.followers()[1]);
+        harness.cut_off(silent);
+        harness.cluster.crash(restarted);
+        harness.cluster.start(restarted).await.unwrap();
+        sleep(Duration::from_millis(400)).await;
+        harness.cluster.crash(restarted);
+        sleep(Duration::from_secs(61)).await;
+        incarnations.check_crashed_freed().unwrap();
     });
 }
