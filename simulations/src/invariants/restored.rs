@@ -38,6 +38,8 @@ const TOKEN_VOLUME: &str = "kube-api-access-";
 /// The uncompressed segment size. Small, so that a run has several segments even if it archives only once.
 const SEGMENT_BYTES: usize = 1 << 20;
 const REVISION_GAP: u64 = 1_000;
+/// More than a run writes under one pod's name.
+const POD_VERSIONS_MAX: usize = 10_000;
 
 fn violated(detail: impl ToString) -> Violation {
     Violation::new(NAME, detail.to_string())
@@ -210,6 +212,34 @@ pub fn desired_in(
         }
     }
     Ok(all)
+}
+
+/// Marks the pods of revision `at` that finished later, and were deleted only after that. A live restore does not run them again.
+pub fn mark_finished_since(
+    store: &Store,
+    at: u64,
+    then: &mut DesiredState,
+) -> Result<(), Violation> {
+    let view = store.view();
+    for (key, desired) in then.iter_mut().filter(|(key, _)| key.resource == "pods") {
+        let uid = store
+            .object_at(key, at)
+            .map_err(violated)?
+            .map(|pod| pod.uid());
+        let is_alive = |pod: &Object| Some(pod.uid()) == uid && !pod.is_terminating();
+        if view.get(key).is_some_and(|pod| is_alive(pod)) {
+            continue;
+        }
+        let versions = store
+            .history(key, None, POD_VERSIONS_MAX)
+            .map_err(violated)?;
+        let last = versions
+            .into_iter()
+            .filter_map(|version| version.after)
+            .find(|pod| is_alive(pod));
+        desired.ended |= last.is_some_and(|pod| has_ended(&pod, &pod.to_value()));
+    }
+    Ok(())
 }
 
 /// Returns `None` for an object that is being deleted, or that a controller recreates.

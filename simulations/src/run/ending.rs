@@ -130,7 +130,8 @@ pub(super) async fn check_restores(
     let hold = json!({"name": "undo", "at": at.to_string()});
     post(cluster, &name, "/reckon/v1/holds", &hold).await?;
     for at in [at, end] {
-        let then = restored::desired_at(&store, secrets, at)?;
+        let mut then = restored::desired_at(&store, secrets, at)?;
+        restored::mark_finished_since(&store, at, &mut then)?;
         let body = json!({"at": at.to_string()});
         let result = post(cluster, &name, "/reckon/v1/restore", &body).await?;
         let view = converge(cluster, faults, |cluster| checker.check_servers(cluster)).await?;
