@@ -56,10 +56,10 @@ impl HistoryInvariant for Workloads {
         let envelope = &event.envelope;
         if let Some((round, _)) = envelope.happened.round() {
             self.affinity.begin_round(round.world);
+            self.cron_once.begin_round(round.world);
         }
-        // After a step back, the scheduled times come again.
-        if let EventKind::ClockStepped { by_ms: ..0 } = envelope.happened {
-            self.cron_once = cron_once::CronOnce::default();
+        if let EventKind::ClockStepped { by_ms: by_ms @ ..0 } = envelope.happened {
+            self.cron_once.step_back(envelope.last, by_ms);
         }
         let author = Author {
             actor: &envelope.actor,

@@ -126,3 +126,30 @@ fn each_invariant_rejects_its_violation() {
         assert_eq!(Vec::from_iter(results), expected);
     }
 }
+
+#[test]
+fn a_job_is_checked_in_the_period_in_which_its_round_decided() {
+    let now = Time::parse(TIME).unwrap();
+    let author = Author {
+        actor: &Actor::Server {
+            name: "server-1".into(),
+        },
+        intent: &Intent::Create,
+        time: now,
+    };
+    let mut workloads = Workloads::default();
+    workloads.cron_once.step_back(10, -365 * 86_400_000);
+    for (name, world, scheduled, is_valid) in [
+        ("due-before-the-step", 9, "2027-01-01T00:01:00Z", true),
+        ("twice", 9, "2027-01-01T00:01:00Z", false),
+        ("never-due", 9, "2027-01-01T00:02:00Z", false),
+        ("no-longer-due", 10, "2027-01-01T00:01:00Z", false),
+        ("due-after-the-step", 10, TIME, true),
+    ] {
+        workloads.cron_once.begin_round(world);
+        let job = json!({"metadata": {"annotations": {"batch.kubernetes.io/cronjob-scheduled-timestamp": scheduled}}});
+        let key = Key::new(JOBS, "default", name);
+        let result = workloads.change(&key, 11, Some(owned("CronJob", job)), &author);
+        assert_eq!(result.is_ok(), is_valid, "{name}");
+    }
+}
