@@ -43,6 +43,15 @@ pub struct Share {
     amount: usize,
 }
 
+/// Wakes the waiters that stood back for an empty-handed one, whether that was served or cancelled.
+struct WakeOnDrop<'a>(&'a Notify);
+
+impl Drop for WakeOnDrop<'_> {
+    fn drop(&mut self) {
+        self.0.notify_waiters();
+    }
+}
+
 impl Pool {
     pub fn new(capacity: usize) -> Self {
         Self(Arc::new(Inner {
@@ -77,11 +86,14 @@ impl Pool {
         let mut share = self.empty_share(holder);
         let queue = self.lock().of(&share).queue.clone();
         let _first = queue.lock().await;
+        // Declared first, so that it is dropped after the turn, or after the place in its queue.
+        let mut wake_others = None;
         let mut turn = None;
         loop {
             let released = self.0.released.notified();
             let is_empty_handed = self.lock().of(&share).held == 0;
             if is_empty_handed && turn.is_none() {
+                wake_others.get_or_insert_with(|| WakeOnDrop(&self.0.released));
                 turn = Some(self.0.empty_handed.lock().await);
             }
             if (turn.is_some() || self.0.empty_handed.try_lock().is_ok())
@@ -166,6 +178,7 @@ impl Drop for Share {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::task::{Context, Waker};
     use std::time::Duration;
 
     #[test]
@@ -178,6 +191,25 @@ mod tests {
         assert!(pool.lock().holders.is_empty());
         let (_huge, _forced) = (pool.try_take("a", 100).unwrap(), pool.force("a", 4));
         assert_eq!([all("a").len(), all("b").len()], [0, 2]);
+    }
+
+    #[test]
+    fn a_waiter_is_woken_when_the_one_before_it_is_cancelled_or_served() {
+        let context = &mut Context::from_waker(Waker::noop());
+        for is_cancelled in [true, false] {
+            let pool = Pool::new(100);
+            let half = pool.try_take("a", 50).unwrap();
+            let _one = pool.try_take("b", 1).unwrap();
+            let mut large = Box::pin(pool.take("c", 50));
+            let mut small = Box::pin(pool.take("b", 1));
+            assert!(large.as_mut().poll(context).is_pending());
+            let _half = is_cancelled.then_some(half);
+            assert!(small.as_mut().poll(context).is_pending());
+            let served = large.as_mut().poll(context);
+            assert_eq!(served.is_pending(), is_cancelled);
+            drop(large);
+            assert!(small.as_mut().poll(context).is_ready(), "{is_cancelled}");
+        }
     }
 
     #[tokio::test(start_paused = true)]
