@@ -40,6 +40,8 @@ pub struct Plan {
     pub conflicts: Vec<Note>,
     /// The writes that must pass a team's checks before any step is applied. They include those that a later plan will make.
     pub checks: Vec<Write>,
+    /// A creation for each cancelled deletion. It must pass the same checks, as if the object were gone.
+    pub cancellations: Vec<Write>,
     /// The objects that the restore deletes, and the addresses and ports that it releases.
     pub freed: BTreeSet<Key>,
     /// The view that `checks` refer to.

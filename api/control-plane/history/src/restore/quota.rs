@@ -6,28 +6,29 @@ use admission::plugins::{policy_version_key, recounted_quota};
 use admission::write::{Origin, Overlay, Prepared, Transaction, Write};
 use apiserver::request::RequestContext;
 use apiserver::response::propose_error;
-use eventstore::{Change, Mutation, View};
+use eventstore::{Change, Key, Mutation, View};
 use restore_rules::desired::with_body;
-use restore_rules::step::{Action, Plan, Step};
+use restore_rules::step::{Action, Step};
 use std::collections::BTreeSet;
 use types::error::StatusError;
 use types::quota::QUOTAS;
 use types::write::Operation;
 
-/// `view` without what the plan frees, and with the quotas counted accordingly.
+/// `view` without the objects `absent`, and with the quotas that apply to `writes` counted accordingly.
 pub(super) fn net_view(
     call: &RequestContext,
     view: &View,
-    plan: &Plan,
+    absent: &BTreeSet<Key>,
+    writes: &[&Write],
 ) -> Result<View, StatusError> {
-    let freed = plan.freed.iter().filter(|key| view.get(key).is_some());
+    let freed = absent.iter().filter(|key| view.get(key).is_some());
     let removals = freed.map(|key| Change {
         key: key.clone(),
         what: Mutation::Remove,
     });
     let mut state = after(view, &call.request(), removals.collect()).map_err(propose_error)?;
     let cluster = Overlay::new(state.view().clone());
-    for namespace in BTreeSet::from_iter(plan.checks.iter().map(|write| &write.key.namespace)) {
+    for namespace in BTreeSet::from_iter(writes.iter().map(|write| &write.key.namespace)) {
         for quota in cluster.list(QUOTAS, namespace) {
             if let Some(recounted) = recounted_quota(quota, &cluster) {
                 state.insert_base_object(with_body(quota, &recounted)?);

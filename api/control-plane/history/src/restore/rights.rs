@@ -16,7 +16,7 @@ use restore_rules::Caller;
 use restore_rules::step::Plan;
 use seams::blocking;
 use serde_json::Value;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 use types::access::Decision;
@@ -48,7 +48,7 @@ impl Rights {
 
     /// False if the restore must plan again, because a write was refused.
     pub async fn admit(&mut self, plan: &Plan, view: &View) -> Result<bool, StatusError> {
-        if plan.checks.is_empty() {
+        if plan.checks.is_empty() && plan.cancellations.is_empty() {
             return Ok(true);
         }
         let checks = plan.checks.iter();
@@ -58,8 +58,32 @@ impl Rights {
         if !self.admit_all(deletions, view.clone()).await {
             return Ok(false);
         }
-        let net = blocking(|| quota::net_view(&self.call, view, plan))?;
-        Ok(self.admit_all(others, net).await)
+        if !self
+            .admit_without(&plan.freed, others.clone(), view)
+            .await?
+        {
+            return Ok(false);
+        }
+        if plan.cancellations.is_empty() {
+            return Ok(true);
+        }
+        // The other writes are repeated, because a creation may need them, as a RoleBinding needs its Role.
+        let cancelled = BTreeSet::from_iter(plan.cancellations.iter().map(|it| it.key.clone()));
+        let others = others.into_iter().filter(|it| !cancelled.contains(&it.key));
+        let writes = plan.cancellations.iter().chain(others).collect();
+        self.admit_without(&(&plan.freed | &cancelled), writes, view)
+            .await
+    }
+
+    /// Admits the writes as if the objects `absent` were gone.
+    async fn admit_without(
+        &mut self,
+        absent: &BTreeSet<Key>,
+        writes: Vec<&Write>,
+        view: &View,
+    ) -> Result<bool, StatusError> {
+        let net = blocking(|| quota::net_view(&self.call, view, absent, &writes))?;
+        Ok(self.admit_all(writes, net).await)
     }
 
     /// In one transaction, so that quotas count them all.

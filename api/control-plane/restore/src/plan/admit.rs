@@ -34,7 +34,7 @@ impl Planner<'_> {
     }
 
     /// Whether the write must still pass admission as the caller.
-    fn needs_check(&self) -> bool {
+    pub(super) fn needs_check(&self) -> bool {
         !self.inputs.caller.is_administrator() && !self.inputs.is_mirror
     }
 

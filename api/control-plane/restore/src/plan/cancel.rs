@@ -6,16 +6,17 @@ use std::sync::Arc;
 
 use admission::write::Write;
 use eventstore::{Key, Mutation, Object, PODS, View, namespace_of};
+use kinds::kind::{Kind, Nature};
 use protocol::FieldChange;
 use serde_json::Value;
 use types::definition::DEFINITIONS;
-use types::json::take_from;
+use types::json::{items, take_from};
 use types::write::Operation;
 
 use super::family::Findings;
 use super::{Inputs, Planner, claim_swap};
-use crate::definitions::definition_key;
-use crate::desired::with_body;
+use crate::definitions::{definition_key, kind_for};
+use crate::desired::{recreated, with_body};
 use crate::history::Read;
 use crate::moment::copy_state;
 use crate::related::Related;
@@ -82,7 +83,7 @@ impl Presumed {
                 }
             } else if !inputs.restored.contains_key(key)
                 && owners::all(catalog, &was.to_value()).all(|it| it.key.resource != PODS)
-                && (kind.nature == kinds::kind::Nature::Desired || key.resource == "nodes")
+                && (kind.nature == Nature::Desired || key.resource == "nodes")
             {
                 let has_own_status = kind.definition.is_some()
                     || matches!(&*key.resource, "namespaces" | DEFINITIONS);
@@ -121,8 +122,8 @@ fn revived(current: &Object, last: &Value, with_status: bool) -> Read<Object> {
 }
 
 impl Planner<'_> {
-    /// Gives each cancelled object a step. Cancelling takes the rights to create and to update it.
-    pub(super) fn cancel_deletions(&mut self) {
+    /// Gives each cancelled object a step. Cancelling takes the right to update it, and must pass the checks of its creation.
+    pub(super) fn cancel_deletions(&mut self) -> Read<()> {
         let Inputs {
             view,
             catalog,
@@ -141,7 +142,7 @@ impl Planner<'_> {
                 .map(|verb| Write::new(kind, key.clone(), verb(Value::Null)));
             if let Err(refusal) = writes.try_for_each(|write| caller.check_write(&write)) {
                 self.skip(key, &refusal.status.message);
-            } else if !planned.contains(key) {
+            } else if self.check_as_creation(kind, key)? && !planned.contains(key) {
                 let step = Step::direct(
                     kind,
                     object,
@@ -157,6 +158,30 @@ impl Planner<'_> {
                 });
             }
         }
+        Ok(())
+    }
+
+    /// Records the creation that stands for a cancelled deletion in the caller's checks. False: the object is skipped.
+    fn check_as_creation(&mut self, kind: &Kind, key: &Key) -> Read<bool> {
+        let planned = self.overlay.get(key).filter(|_| self.needs_check());
+        let Some(object) = planned.cloned() else {
+            return Ok(true);
+        };
+        let kind = match kind_for(kind, &object) {
+            Ok(kind) => kind,
+            Err(why) => {
+                self.skip(key, &why);
+                return Ok(false);
+            }
+        };
+        let Some(value) = self.open_or_skip(&kind, &object)? else {
+            return Ok(false);
+        };
+        let owners = items(&value["metadata"]["ownerReferences"]).to_vec();
+        let create = Operation::Create(recreated(&kind, value, owners));
+        let write = Write::new(&kind, key.clone(), create);
+        self.plan.cancellations.push(write);
+        Ok(true)
     }
 
     /// An operator may be in the middle of its clean-up, and no expectation stops it.

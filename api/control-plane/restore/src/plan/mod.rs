@@ -73,7 +73,7 @@ pub fn plan(inputs: &Inputs, notes: &Plan) -> Result<Plan, StatusError> {
             planner.plan_kind(kind)?;
         }
         planner.create_classes()?;
-        planner.cancel_deletions();
+        planner.cancel_deletions()?;
         planner.failure.take().map_or(Ok(()), Err)?;
         if planner.is_consistent()? {
             return planner.finish();

@@ -1,5 +1,6 @@
 //! Restores on one server without sockets, its reconcilers running.
 
+mod admission;
 mod batches;
 mod checks;
 mod definitions;

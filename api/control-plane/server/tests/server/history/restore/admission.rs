@@ -1,0 +1,182 @@
+//! For each kind and each sort of step: what the plain API refuses to a team, its undo refuses too, and what it allows, the undo does.
+
+use super::checks::as_team;
+use super::*;
+use crate::harness::MAPS;
+
+const RBAC: &str = "/apis/rbac.authorization.k8s.io/v1/namespaces/default";
+const ADMISSION: &str = "/apis/admissionregistration.k8s.io/v1";
+
+/// What the undo has to do.
+#[derive(Clone, Copy, Debug, PartialEq)]
+enum Step {
+    Create,
+    Update,
+    Delete,
+    Cancel,
+    CancelAndUpdate,
+}
+
+/// The team may do everything in `default`, except to grant rights that it lacks.
+async fn server_with_namespace_admin() -> Server {
+    let server = server().await;
+    furnished(&server, "default").await;
+    let verbs = [
+        "get", "list", "watch", "create", "update", "patch", "delete",
+    ];
+    let rule = json!({"apiGroups": ["*"], "verbs": verbs, "resources": ["*"]});
+    let role = json!({"metadata": {"name": "team"}, "rules": [rule]});
+    put(&server, &format!("{RBAC}/roles"), role).await;
+    let binding = json!({"metadata": {"name": "team"}, "roleRef": {"kind": "Role", "name": "team"}, "subjects": [{"kind": "User", "name": "team"}]});
+    put(&server, &format!("{RBAC}/rolebindings"), binding).await;
+    server
+}
+
+/// Denies the team the operation that an object's label `deny` names.
+async fn install_policy(server: &Server) {
+    let rule =
+        json!({"apiGroups": ["*"], "apiVersions": ["*"], "operations": ["*"], "resources": ["*"]});
+    let expression = "request.userInfo.username != 'team' || (object == null ? oldObject : object).metadata.labels.deny != request.operation";
+    let policy = json!({"matchConstraints": {"resourceRules": [rule]}, "validations": [{"expression": expression}]});
+    let binding = json!({"policyName": "deny", "validationActions": ["Deny"]});
+    for (plural, spec) in [("policies", policy), ("policybindings", binding)] {
+        let object = json!({"metadata": {"name": "deny"}, "spec": spec});
+        put(
+            server,
+            &format!("{ADMISSION}/validatingadmission{plural}"),
+            object,
+        )
+        .await;
+    }
+}
+
+fn binding_to(role: &str) -> Value {
+    json!({"roleRef": {"kind": "ClusterRole", "name": role}, "subjects": [{"kind": "User", "name": "friend"}]})
+}
+
+/// An administrator makes the change that calls for `step`, and the team undoes it. An error has the reasons why the object stays.
+async fn undo(
+    server: &Server,
+    list: &str,
+    object: &Value,
+    step: Step,
+    denied: &str,
+) -> Result<(), String> {
+    let name = format!("{step:?}-{denied}").to_lowercase();
+    let path = format!("{list}/{name}");
+    let mut metadata = json!({"name": name, "labels": {"deny": denied, "value": "old"}});
+    if matches!(step, Step::Cancel | Step::CancelAndUpdate) {
+        metadata["finalizers"] = json!(["example.com/hold"]);
+    }
+    let object = with(object, "metadata", metadata);
+    let mut since = newest(server).await + 1;
+    write_as(server, "ann", &format!("POST {list}"), object).await;
+    if step != Step::Delete {
+        since = newest(server).await + 1;
+    }
+    if matches!(step, Step::Update | Step::CancelAndUpdate) {
+        let change = json!({"metadata": {"labels": {"value": "new"}}});
+        write_as(server, "ann", &format!("PATCH {path}"), change).await;
+    }
+    if !matches!(step, Step::Update | Step::Delete) {
+        let options = json!({"propagationPolicy": "Background"});
+        write_as(server, "ann", &format!("DELETE {path}"), options).await;
+    }
+    if step == Step::Create {
+        gone(server, &path).await;
+    }
+    let request =
+        json!({"namespace": "default", "undo": {"user": "ann", "since": since.to_string()}});
+    let done = as_team(server, request, 200).await;
+    let metadata = field(server, &path, "/metadata").await;
+    let is_alive = metadata.is_object() && metadata["deletionTimestamp"].is_null();
+    let is_undone = match step {
+        Step::Delete => !is_alive,
+        Step::Update => metadata["labels"]["value"] == "old",
+        Step::Create | Step::Cancel | Step::CancelAndUpdate => is_alive,
+    };
+    is_undone.then_some(()).ok_or(done["left"].to_string())
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_policy_decides_each_sort_of_step_for_each_kind() {
+    let server = server_with_namespace_admin().await;
+    define_runs(&server).await;
+    install_policy(&server).await;
+    let template =
+        json!({"spec": {"restartPolicy": "Never", "containers": [{"name": "c", "image": "i"}]}});
+    let kinds = [
+        (MAPS, map("", "text")),
+        (SECRETS, json!({"stringData": {"k": "v"}})),
+        (CLAIMS, claim("")),
+        (RUNS, a_run("")),
+        (DEPLOYMENTS, deployment("web", 0)),
+        ("/api/v1/namespaces/default/services", service("")),
+        (
+            "/apis/batch/v1/namespaces/default/jobs",
+            json!({"spec": {"suspend": true, "template": template}}),
+        ),
+        (&format!("{RBAC}/rolebindings"), binding_to("view")),
+    ];
+    for (list, object) in kinds {
+        for (step, operations) in [
+            (Step::Create, &["CREATE"][..]),
+            (Step::Update, &["UPDATE"]),
+            (Step::Delete, &["DELETE"]),
+            (Step::Cancel, &["CREATE"]),
+            (Step::CancelAndUpdate, &["CREATE", "UPDATE"]),
+        ] {
+            let allowed = undo(&server, list, &object, step, "nothing").await;
+            assert_eq!(allowed, Ok(()), "{list} {step:?}");
+            for denied in operations {
+                let result = undo(&server, list, &object, step, denied).await;
+                let is_denied = result
+                    .as_ref()
+                    .is_err_and(|why| why.contains("ValidatingAdmissionPolicy"));
+                assert!(is_denied, "{list} {step:?} {denied}: {result:?}");
+            }
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn no_step_grants_rights_that_the_team_lacks() {
+    let server = server_with_namespace_admin().await;
+    let role = json!({"rules": [{"apiGroups": ["*"], "verbs": ["*"], "resources": ["*"]}]});
+    for (plural, object) in [
+        ("roles", role),
+        ("rolebindings", binding_to("cluster-admin")),
+    ] {
+        for step in [
+            Step::Create,
+            Step::Update,
+            Step::Cancel,
+            Step::CancelAndUpdate,
+        ] {
+            let result = undo(
+                &server,
+                &format!("{RBAC}/{plural}"),
+                &object,
+                step,
+                "nothing",
+            )
+            .await;
+            let is_denied = result
+                .as_ref()
+                .is_err_and(|why| why.contains("attempting to grant"));
+            assert!(is_denied, "{plural} {step:?}: {result:?}");
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cancelled_deletion_fits_the_quota_that_its_object_fills() {
+    let server = server_with_namespace_admin().await;
+    let quotas = "/api/v1/namespaces/default/resourcequotas";
+    let quota =
+        json!({"metadata": {"name": "q"}, "spec": {"hard": {"persistentvolumeclaims": "1"}}});
+    put(&server, quotas, quota).await;
+    listed(&server, quotas, |all| all[0]["status"]["used"].is_object()).await;
+    let result = undo(&server, CLAIMS, &claim(""), Step::Cancel, "nothing").await;
+    assert_eq!(result, Ok(()));
+}
