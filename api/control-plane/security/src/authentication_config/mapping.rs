@@ -6,6 +6,9 @@ use serde_json::{Value, json};
 use types::access::User;
 use types::names;
 
+/// Users and groups with this prefix have built-in rights.
+const RESERVED_PREFIX: &str = "system:";
+
 #[derive(Debug)]
 pub struct Mapping {
     /// Each claim with the value that it must have.
@@ -157,6 +160,16 @@ impl Mapping {
             let info = json!({"username": user.name, "uid": user.uid, "groups": user.groups, "extra": user.extra});
             check(&self.user_rules, &info)?;
         }
+        if !self.username.may_give(&user.name) {
+            return Err(format!(
+                "the username {:?} is reserved; to allow it, name {RESERVED_PREFIX:?} in claimMappings.username",
+                user.name
+            ));
+        }
+        // The token stays valid, because some issuers put every user into such a group.
+        if let Some(source) = &self.groups {
+            user.groups.retain(|group| source.may_give(group));
+        }
         Ok(user)
     }
 
@@ -219,6 +232,15 @@ impl Source {
                 Err(why) => fail(&format!(".expression: {why}")),
             },
         }
+    }
+
+    /// A reserved name must be asked for by the mapping, because users can often choose their own claims.
+    fn may_give(&self, name: &str) -> bool {
+        let written = match self {
+            Self::Claim { prefix, .. } => prefix,
+            Self::Expression(expression) => &expression.source,
+        };
+        !name.starts_with(RESERVED_PREFIX) || written.contains(RESERVED_PREFIX)
     }
 
     /// Without the prefix.

@@ -52,6 +52,9 @@ fn an_invalid_file_names_the_field() {
 fn claims_become_a_user_or_a_refusal() {
     let groups = json!({"claimMappings": {"groups": {"claim": "roles", "prefix": "id:"}, "uid": {"claim": "sub"}}});
     let email = json!({"claimMappings": {"username": {"claim": "email", "prefix": ""}}});
+    let bare_groups = json!({"claimMappings": {"groups": {"claim": "roles", "prefix": ""}}});
+    let nodes = json!({"claimMappings": {"username": {"prefix": "system:node:"}}});
+    let masters = json!({"claimMappings": {"groups": {"expression": "dyn(claims.roles).filter(g, g == 'system:masters' || !g.startsWith('system:'))"}}});
     let expressions = json!({"claimMappings": {
         "groups": {"expression": "claims.roles.split(',')"},
         "extra": [
@@ -76,6 +79,12 @@ fn claims_become_a_user_or_a_refusal() {
         (&username("claims.email_verified ? claims.email : ''"), json!({"email": "a@b.c", "email_verified": false}), Err("the username is empty")),
         (&expressions, json!({"sub": "ann", "roles": "a,,b", "the-team": "red"}), Ok(json!({"username": "id:ann", "groups": ["a", "b"], "extra": {"example.com/team": ["red"]}}))),
         (&expressions, json!({"sub": "ann"}), Err("groups: no such key")),
+        (&email, json!({"email": "system:kube-controller-manager"}), Err("is reserved")),
+        (&username("claims.sub"), json!({"sub": "system:serviceaccount:a:b"}), Err("is reserved")),
+        (&bare_groups, json!({"sub": "ann", "roles": ["system:masters", "dev"]}), Ok(json!({"username": "id:ann", "groups": ["dev"]}))),
+        (&expressions, json!({"sub": "ann", "roles": "a,system:masters", "the-team": ""}), Ok(json!({"username": "id:ann", "groups": ["a"]}))),
+        (&nodes, json!({"sub": "n1"}), Ok(json!({"username": "system:node:n1"}))),
+        (&masters, json!({"sub": "ann", "roles": ["system:masters", "system:nodes"]}), Ok(json!({"username": "id:ann", "groups": ["system:masters"]}))),
         (&rules, json!({"sub": "ann", "hd": "example.com", "mfa": true}), Ok(json!({"username": "id:ann"}))),
         (&rules, json!({"sub": "ann", "mfa": true}), Err("the claim \"hd\" is not")),
         (&rules, json!({"sub": "ann", "hd": "example.com", "mfa": false}), Err("failed: use MFA")),
