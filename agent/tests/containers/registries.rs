@@ -195,10 +195,12 @@ impl Registry {
         authority
             .distinguished_name
             .push(rcgen::DnType::CommonName, "private CA");
-        let authority =
-            rcgen::CertifiedIssuer::self_signed(authority, rcgen::KeyPair::generate().unwrap())
-                .unwrap();
-        let key = rcgen::KeyPair::generate().unwrap();
+        let authority = rcgen::CertifiedIssuer::self_signed(
+            authority,
+            rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        )
+        .unwrap();
+        let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let server = rcgen::CertificateParams::new(["127.0.0.1".to_owned()]).unwrap();
         fs::write(dir.join("ca.crt"), authority.pem()).unwrap();
         fs::write(

@@ -26,7 +26,8 @@ impl Pki {
     pub fn make(directory: &Path, servers: &[String]) -> Result<Self> {
         std::fs::create_dir_all(directory)
             .with_context(|| format!("cannot create {}", directory.display()))?;
-        let key = KeyPair::generate().context("cannot generate a key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("cannot generate a key")?;
         let mut params = params_for("reckon-bench-ca", None);
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
@@ -81,7 +82,8 @@ impl Pki {
         group: &str,
         is_server: bool,
     ) -> Result<(String, String)> {
-        let key = KeyPair::generate().context("cannot generate a key")?;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+            .context("cannot generate a key")?;
         let mut params = params_for(name, Some(group));
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];

@@ -271,7 +271,8 @@ fn key(directory: &Directory, name: &str) -> Result<KeyPair> {
         return KeyPair::from_pem(&pem)
             .with_context(|| format!("{} is not a PEM private key", path.display()));
     }
-    let key = KeyPair::generate().context("failed to generate a private key")?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .context("failed to generate a private key")?;
     directory.write(&file, key.serialize_pem().as_bytes(), 0o600)?;
     Ok(key)
 }

@@ -40,7 +40,10 @@ impl WebhookServer {
         let listener = TcpListener::bind((address, 0)).unwrap();
         let port = listener.local_addr().unwrap().port();
         let leaf = CertificateParams::new([name.to_owned()]).unwrap();
-        let (mut ca, ca_key) = (leaf.clone(), KeyPair::generate().unwrap());
+        let (mut ca, ca_key) = (
+            leaf.clone(),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+        );
         ca.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         ca.distinguished_name
             .push(rcgen::DnType::CommonName, "webhook CA");
@@ -49,7 +52,7 @@ impl WebhookServer {
         let (certificate, key) = match is_self_signed {
             true => (root, ca_key),
             false => {
-                let key = KeyPair::generate().unwrap();
+                let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
                 (leaf.signed_by(&key, &Issuer::new(ca, ca_key)).unwrap(), key)
             }
         };

@@ -101,7 +101,11 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
 fn issue_certificates(site: &Site) {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
+    let authority = CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap();
     fs::write(site.path("ca.crt"), authority.pem()).unwrap();
     for (name, group) in [("server-1", SERVERS_GROUP), ("admin", "system:masters")] {
         let names = [name, "127.0.0.11"].into_iter().chain(SERVED_NAMES);
@@ -112,7 +116,7 @@ fn issue_certificates(site: &Site) {
             .push(DnType::OrganizationName, group);
         let end = Utc::now() + Days::new(10);
         params.not_after = rcgen::date_time_ymd(end.year(), end.month() as u8, end.day() as u8);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let certificate = params.signed_by(&key, &authority).unwrap().pem();
         fs::write(site.path(&format!("{name}.crt")), certificate).unwrap();
         fs::write(site.path(&format!("{name}.key")), key.serialize_pem()).unwrap();

@@ -33,7 +33,7 @@ impl Networked {
     /// Hosts whose names begin with `server` are the first members. Nothing is started.
     pub fn new(names: &[&str]) -> Self {
         let hosts = Hosts::new(names);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         fs::write(
@@ -95,7 +95,7 @@ impl Networked {
 
     /// Signs one, and returns the flags that name its files.
     fn certificate(&self, file: &str, user: &str, group: &str, names: &[String]) -> [String; 3] {
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let mut params = CertificateParams::new(names).unwrap();
         params.distinguished_name.push(DnType::CommonName, user);
         params

@@ -24,7 +24,11 @@ fn authority(name: &str) -> Authority {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap()
 }
 
 fn site_with_authority() -> (Site, Authority) {
@@ -50,7 +54,7 @@ fn issue(site: &Site, authority: &Authority, name: &str, group: &str, edit: Edit
         .distinguished_name
         .push(DnType::OrganizationName, group);
     edit(&mut params);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let certificate = params.signed_by(&key, authority).unwrap().pem();
     fs::write(site.path(&format!("{name}.crt")), certificate).unwrap();
     fs::write(site.path(&format!("{name}.key")), key.serialize_pem()).unwrap();

@@ -122,7 +122,7 @@ fn subject(name: &str, group: &str, hosts: Vec<String>) -> CertificateParams {
 
 /// Creates a request for `NAME.key`, and returns what kubectl said.
 fn request(site: &Site, name: &str, group: &str) -> String {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     fs::write(site.path(&format!("{name}.key")), key.serialize_pem()).unwrap();
     let request = subject(name, group, Vec::new()).serialize_request(&key);
     let object = json!({
@@ -238,7 +238,7 @@ fn renew_before_expiry(site: &Site, server: &Process, agent: &Process) {
 fn replace_the_ca(site: &Site, agent: &Process) {
     let mut params = subject("new-ca", "test", Vec::new());
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let new = params.self_signed(&key).unwrap().pem();
     let old = site.read("server-1/pki/ca.crt") + "\n";
     let install = |bundle: &str| {

@@ -15,7 +15,7 @@ pub fn authority() -> (Authority, String) {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     set_validity(&mut params, NOW_S - YEAR_S..NOW_S + 2 * YEAR_S);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let pem = params.self_signed(&key).unwrap().pem();
     (Authority::new(&pem, &key.serialize_pem()).unwrap(), pem)
 }
@@ -28,6 +28,7 @@ pub(crate) fn request(name: &str, group: &str, hosts: &[&str]) -> String {
     params.distinguished_name.push(DnType::CommonName, name);
     let subject = &mut params.distinguished_name;
     subject.push(DnType::OrganizationName, group);
-    let request = params.serialize_request(&KeyPair::generate().unwrap());
+    let request =
+        params.serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     request.unwrap().pem().unwrap()
 }

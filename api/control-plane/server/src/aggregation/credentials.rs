@@ -81,8 +81,14 @@ impl Own {
         let mut ca = named(format!("front-proxy-ca:{server}"));
         ca.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         ca.key_usages = vec![KeyUsagePurpose::KeyCertSign];
-        let ca = CertifiedIssuer::self_signed(ca, KeyPair::generate()?)?;
-        let (mut client, key) = (named(COMMON_NAME.to_owned()), KeyPair::generate()?);
+        let ca = CertifiedIssuer::self_signed(
+            ca,
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        )?;
+        let (mut client, key) = (
+            named(COMMON_NAME.to_owned()),
+            KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?,
+        );
         client.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         client.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
         client.use_authority_key_identifier_extension = true;

@@ -378,7 +378,8 @@ fn own_key(path: &Path) -> Result<KeyPair> {
         Ok(pem) => KeyPair::from_pem(&pem)
             .with_context(|| format!("{} is not a PEM private key", path.display())),
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
-            let key = KeyPair::generate().context("failed to generate a private key")?;
+            let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                .context("failed to generate a private key")?;
             write(path, key.serialize_pem().as_bytes(), 0o600)?;
             Ok(key)
         }

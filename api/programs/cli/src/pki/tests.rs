@@ -92,7 +92,9 @@ fn an_authority_that_can_not_be_used_is_never_replaced() {
         (
             0,
             |pki| {
-                let another = KeyPair::generate().unwrap().serialize_pem();
+                let another = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                    .unwrap()
+                    .serialize_pem();
                 fs::write(pki.join("ca.key"), another).unwrap();
             },
             "it does not match ca.key",

@@ -43,7 +43,8 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let key = KeyPair::generate().context("failed to generate a private key")?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .context("failed to generate a private key")?;
     let request = CertificateParams::default()
         .serialize_request(&key)
         .and_then(|request| request.pem())

@@ -15,7 +15,11 @@ const SERVER: Usage = Usage::Server {
 fn authority() -> CertifiedIssuer<'static, KeyPair> {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap()
 }
 
 fn server_params() -> CertificateParams {
@@ -95,7 +99,10 @@ fn each_mismatch_is_named() {
         ),
         (|_| (), Usage::SimulatedNodes, &["O=system:simulated-nodes"]),
     ];
-    let (authority, key) = (authority(), KeyPair::generate().unwrap());
+    let (authority, key) = (
+        authority(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     for (edit, usage, expected) in rows {
         let mut params = server_params();
         edit(&mut params);
@@ -110,7 +117,10 @@ fn each_mismatch_is_named() {
 
 #[test]
 fn another_authority_and_unreadable_files_are_named() {
-    let (own, key) = (authority(), KeyPair::generate().unwrap());
+    let (own, key) = (
+        authority(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     let pem = server_params().signed_by(&key, &own).unwrap().pem();
     for (chain, ca, expected) in [
         (&*pem, &*authority().pem(), "signed by another authority"),
@@ -127,7 +137,8 @@ fn signed_certificates_fit_and_keep_every_group() {
     let issuer = authority();
     let ca = issuer.pem();
     let signer = Authority::new(&ca, &issuer.key().serialize_pem()).unwrap();
-    let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap());
+    let request = CertificateParams::default()
+        .serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let (request, now) = (request.unwrap().pem().unwrap(), UnixTime::now());
     let at = crate::authority::Now {
         unix_s: now.as_secs() as i64,

@@ -15,13 +15,14 @@ const JOIN: &str = "/reckon/v1/join";
 
 /// A request for a certificate, for a key of its own.
 pub(crate) fn request() -> String {
-    let request = CertificateParams::default().serialize_request(&KeyPair::generate().unwrap());
+    let request = CertificateParams::default()
+        .serialize_request(&KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     request.unwrap().pem().unwrap()
 }
 
 /// The only server of a cluster, which signs.
 pub(crate) async fn signing(folder: &std::path::Path) -> (Server, MemoryHub, String) {
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let ca_pem = params.self_signed(&key).unwrap().pem();
@@ -158,7 +159,7 @@ async fn a_key_that_came_with_a_token_gets_another_certificate_while_it_is_a_mem
     refused(join(again).await, unknown);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_certificate_joins_when_it_is_invited_and_with_one_disk() {
     let folder = tempfile::tempdir().unwrap();
     let (server, hub, ca_pem) = signing(folder.path()).await;

@@ -111,7 +111,8 @@ fn a_request_proves_its_key_and_cannot_change() {
 
 #[test]
 fn a_signer_answers_once_with_a_certificate_that_fits() {
-    let [key, other] = [(); 2].map(|()| KeyPair::generate().unwrap());
+    let [key, other] =
+        [(); 2].map(|()| KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap());
     let condition = |name: &str| {
         format!(
             "{{type: {name}, status: 'True', reason: A, message: '', lastTransitionTime: '2026-01-02T03:00:00Z'}}"

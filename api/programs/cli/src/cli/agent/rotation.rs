@@ -157,7 +157,8 @@ pub async fn request(
     node: &str,
     address: Option<IpAddr>,
 ) -> Result<(String, String)> {
-    let key = KeyPair::generate().context("failed to generate a private key")?;
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .context("failed to generate a private key")?;
     let mut params = CertificateParams::default();
     params.distinguished_name = DistinguishedName::new();
     let subject = &mut params.distinguished_name;

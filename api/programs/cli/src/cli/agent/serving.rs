@@ -63,8 +63,10 @@ impl Flags {
         };
         if given.is_none() {
             if !Identity::read(&files).is_ok_and(|it| it.http1_config().is_ok()) {
-                let made = rcgen::generate_simple_self_signed([address.to_string()])?;
-                store(&own, &made.cert.pem(), &made.signing_key.serialize_pem())?;
+                let key = rcgen::KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)?;
+                let certificate =
+                    rcgen::CertificateParams::new([address.to_string()])?.self_signed(&key)?;
+                store(&own, &certificate.pem(), &key.serialize_pem())?;
             }
             tasks::spawn(
                 "serving-renewal",

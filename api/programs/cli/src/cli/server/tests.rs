@@ -51,8 +51,12 @@ async fn a_server_that_joined_gets_a_new_certificate_when_it_starts() {
     let path = |name: &str| folder.path().join(name).display().to_string();
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    let authority = CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap();
-    let key = KeyPair::generate().unwrap();
+    let authority = CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     let (ca, ca_key, cert, cert_key) = (path("ca.crt"), path("ca.key"), path("crt"), path("key"));
     fs::write(&ca, authority.pem()).unwrap();
     fs::write(&ca_key, authority.key().serialize_pem()).unwrap();

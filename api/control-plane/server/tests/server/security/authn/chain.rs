@@ -88,7 +88,10 @@ async fn certificates_name_a_user_or_a_front_proxy_and_never_both() {
         ("x-extra-a.io%2fscope", "all"),
     ];
 
-    let (mut params, key) = (CertificateParams::default(), KeyPair::generate().unwrap());
+    let (mut params, key) = (
+        CertificateParams::default(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     params.distinguished_name.push(DnType::CommonName, "proxy");
     let uid = DnType::CustomDnType(vec![1, 3, 6, 1, 4, 1, 57683, 2]);
     params.distinguished_name.push(uid, "u-1");

@@ -34,7 +34,11 @@ pub fn ca(name: &str) -> Ca {
     let mut params = CertificateParams::default();
     params.distinguished_name.push(DnType::CommonName, name);
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
+    CertifiedIssuer::self_signed(
+        params,
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    )
+    .unwrap()
 }
 
 pub fn file(content: impl AsRef<[u8]>) -> NamedTempFile {
@@ -59,7 +63,7 @@ pub async fn start(authentication: AuthenticationConfig) -> Result<Server, Strin
 pub async fn mock(ca: &Ca, name: &str, client_cas: Option<&str>, handler: Handler) -> u16 {
     let (params, key) = (
         CertificateParams::new([name.to_owned()]),
-        KeyPair::generate().unwrap(),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
     );
     let certificate = params.unwrap().signed_by(&key, ca).unwrap();
     let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());

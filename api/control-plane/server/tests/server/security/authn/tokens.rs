@@ -83,9 +83,11 @@ struct SigningKey(Header, EncodingKey);
 impl SigningKey {
     fn new(id: &str, algorithm: Algorithm) -> Self {
         let key = match algorithm {
-            Algorithm::ES256 => {
-                EncodingKey::from_ec_der(&KeyPair::generate().unwrap().serialize_der())
-            }
+            Algorithm::ES256 => EncodingKey::from_ec_der(
+                &KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+                    .unwrap()
+                    .serialize_der(),
+            ),
             Algorithm::HS256 => EncodingKey::from_secret(&[7; 32]).unwrap(),
             _ => {
                 let pair = KeyPair::generate_for(&rcgen::PKCS_RSA_SHA256).unwrap();

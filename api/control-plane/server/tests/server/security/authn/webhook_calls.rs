@@ -25,7 +25,10 @@ async fn a_validating_webhook_gets_credentials_and_the_uid_of_a_new_object() {
             answer(200, &review)
         })
     });
-    let (ca, key) = (ca("webhooks"), KeyPair::generate().unwrap());
+    let (ca, key) = (
+        ca("webhooks"),
+        KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap(),
+    );
     let host = format!(
         "127.0.0.1:{}",
         mock(&ca, "127.0.0.1", Some(&ca.pem()), handler).await

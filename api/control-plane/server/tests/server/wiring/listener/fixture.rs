@@ -69,7 +69,7 @@ impl Server {
         };
         let mut params = CertificateParams::default();
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let ca_key = file("ca.key", key.serialize_pem());
         let authority = CertifiedIssuer::self_signed(params, key).unwrap();
         let (certificate, key) = issue(&authority, "server-1", SERVERS_GROUP);
@@ -181,7 +181,7 @@ impl Server {
         let member = json!({"name": name, "address": address});
         let (code, added) = self.post(ADMIN, "/reckon/v1/members", member).await;
         assert_eq!(code, 201, "{added}");
-        let key = KeyPair::generate().unwrap();
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
         let request = CertificateParams::default().serialize_request(&key);
         let request = request.unwrap().pem().unwrap();
         let body = json!({"token": added["token"], "certificateRequest": request});
@@ -204,7 +204,7 @@ pub fn issue(
     let subject = &mut params.distinguished_name;
     subject.push(DnType::CommonName, name);
     subject.push(DnType::OrganizationName, organization);
-    let key = KeyPair::generate().unwrap();
+    let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
     (params.signed_by(&key, authority).unwrap(), key)
 }
 
