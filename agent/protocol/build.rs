@@ -20,5 +20,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         .build_client(true)
         .build_server(true)
         .compile_fds(files)?;
+    println!("cargo:rerun-if-changed=cri.proto");
+    tonic_prost_build::configure()
+        .build_server(false)
+        .compile_fds(protox::compile(["cri.proto"], ["."])?)?;
     Ok(())
 }

@@ -42,7 +42,6 @@ mod min_free_space;
 mod node;
 mod offline;
 mod read_index;
-mod runtime;
 mod snapshot;
 mod state_machine;
 mod status;

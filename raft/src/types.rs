@@ -6,13 +6,11 @@
 use std::fmt;
 
 use bytes::Bytes;
-use openraft::impls::leader_id_std;
+use openraft::impls::{TokioRuntime, leader_id_std};
 use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use seams::Peer;
 use serde::{Deserialize, Serialize};
-
-use crate::runtime::RaftRuntime;
 
 /// A server's id. It is never reused for another disk, even after the server's removal.
 pub type NodeId = u64;
@@ -88,7 +86,7 @@ openraft::declare_raft_types!(
 );
 
 /// The runtime, with randomness that is seeded when the node starts.
-pub(crate) type Seeded = DeterministicRng<RaftRuntime>;
+pub(crate) type Seeded = DeterministicRng<TokioRuntime>;
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;

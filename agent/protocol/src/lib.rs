@@ -10,6 +10,12 @@ pub mod proto {
     tonic::include_proto!("reckon.agent.v1");
 }
 
+/// The messages and clients of the container runtime.
+#[allow(clippy::all)]
+pub mod cri {
+    tonic::include_proto!("runtime.v1");
+}
+
 /// Whether the agents of one cluster also belong to the other. A cluster that was recovered from one server's disk gets a new UUID whose
 /// first half is that of the old one.
 pub fn has_nodes_of(cluster_id: &str, other: &str) -> bool {

@@ -8,7 +8,7 @@ use agent_dns::{HostResolver, service_env};
 use agent_network::cluster::{Cluster, ClusterWatch, ObjectName};
 use agent_network::policy::{Enforcement, Policies, Sandbox};
 use agent_network::proxy::Ports;
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde_json::{Value, json};
 use tokio::sync::watch;
 use types::pod::Pod;

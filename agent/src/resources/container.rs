@@ -1,6 +1,6 @@
 //! The resources in CRI requests: shares, quota, memory, swap, huge pages and the OOM score. Pure.
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use types::pod::{Container, Pod, QosClass};
 use types::quantity::Quantity;
 use types::resources::Resources;

@@ -15,7 +15,7 @@ pub mod thresholds;
 use std::path::Path;
 use std::sync::Arc;
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde_json::Value;
 use tokio::sync::watch;
 use types::pod::{Container, Pod};

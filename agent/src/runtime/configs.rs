@@ -4,7 +4,7 @@ mod security;
 
 use std::collections::HashMap;
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use types::pod::{Container, Pod};
 
 use super::features::NodeFeatures;
@@ -61,7 +61,6 @@ pub fn sandbox(
                 .collect(),
             ..node.resources.for_sandbox(pod)
         }),
-        ..Default::default()
     }
 }
 

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use agent_protocol::cri;
+use agent_protocol::cri::image_service_client::ImageServiceClient;
+use agent_protocol::cri::runtime_service_client::RuntimeServiceClient;
 use async_trait::async_trait;
 use futures::future::try_join_all;
 use hyper_util::rt::TokioIo;
-use k8s_cri::v1 as cri;
-use k8s_cri::v1::image_service_client::ImageServiceClient;
-use k8s_cri::v1::runtime_service_client::RuntimeServiceClient;
 use tokio::net::UnixStream;
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde_json::Value;
 use thiserror::Error;
 use tokio::net::UnixStream;

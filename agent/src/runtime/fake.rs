@@ -274,7 +274,7 @@ impl ContainerRuntime for FakeRuntime {
     async fn update_container_resources(
         &self,
         id: &str,
-        resources: k8s_cri::v1::LinuxContainerResources,
+        resources: agent_protocol::cri::LinuxContainerResources,
     ) -> Result<(), RuntimeError> {
         let (quota, memory) = (resources.cpu_quota, resources.memory_limit_in_bytes);
         self.call(format!("update {id} {quota} {memory}"));

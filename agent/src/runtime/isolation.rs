@@ -9,7 +9,7 @@ use std::ops::Range;
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde::{Deserialize, Serialize};
 use types::pod::Pod;
 

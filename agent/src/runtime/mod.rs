@@ -21,8 +21,8 @@ pub mod unsupported;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use agent_protocol::cri::{AuthConfig, ContainerConfig, PodSandboxConfig};
 use async_trait::async_trait;
-use k8s_cri::v1::{AuthConfig, ContainerConfig, PodSandboxConfig};
 use thiserror::Error;
 
 use crate::resources::config::CgroupDriver;
@@ -67,9 +67,9 @@ pub struct ExecOutput {
 /// A request for a URL of the runtime's streaming server.
 #[derive(Debug, Clone)]
 pub enum StreamRequest {
-    Exec(k8s_cri::v1::ExecRequest),
-    Attach(k8s_cri::v1::AttachRequest),
-    PortForward(k8s_cri::v1::PortForwardRequest),
+    Exec(agent_protocol::cri::ExecRequest),
+    Attach(agent_protocol::cri::AttachRequest),
+    PortForward(agent_protocol::cri::PortForwardRequest),
 }
 
 /// An image that is there.
@@ -183,7 +183,7 @@ pub trait ContainerRuntime: Send + Sync {
     async fn update_container_resources(
         &self,
         id: &str,
-        resources: k8s_cri::v1::LinuxContainerResources,
+        resources: agent_protocol::cri::LinuxContainerResources,
     ) -> Result<(), RuntimeError>;
     async fn exec(
         &self,

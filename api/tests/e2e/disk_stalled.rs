@@ -1,4 +1,5 @@
 //! The leader's disk stalls while a client writes. The server stays live, another takes over, and nothing is lost.
+//! A follower whose disk stalls does not count towards a majority.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -11,7 +12,7 @@ use http::Method;
 use serde_json::json;
 
 use crate::harness::api::Api;
-use crate::harness::cluster::{Cluster, Options};
+use crate::harness::cluster::{Cluster, Options, said_by};
 use crate::harness::disks::Disk;
 use crate::harness::wait;
 
@@ -107,5 +108,36 @@ fn the_server_answers_the_others_go_on_and_nothing_is_lost() {
             .find(|name| !there.contains(name.as_str()));
         assert_eq!(lost, None, "on server {server}");
     }
+    cluster.stop();
+}
+
+#[test]
+#[ignore = "system"]
+fn a_stalled_follower_keeps_a_healthy_one_from_being_removed() {
+    let mut cluster = Cluster::prepare(Options {
+        agents: 0,
+        simulated_nodes: 0,
+        flags: &["--election-timeout=1500ms"],
+    });
+    let memory = Disk::in_memory(cluster.path("memory"));
+    let disk = memory.within(cluster.path("server-3"));
+    cluster.up();
+    cluster.lead("server-1");
+    let leader = cluster.api(1);
+    let answers_becomes = |expected: bool| {
+        wait::until("the leader's view of server-3", 30, || {
+            let members = leader.get("/reckon/v1/members").body;
+            let answers = &members["members"][2]["answers"];
+            (*answers == expected).then_some(()).ok_or(members)
+        });
+    };
+    answers_becomes(true);
+    let frozen = disk.freeze();
+    assert!(create(&leader, "stalls", 30));
+    answers_becomes(false);
+    let refusal = said_by(&cluster.reckon(&["member", "remove", "server-2"]));
+    assert!(refusal.contains("restart server-3 first"), "{refusal}");
+    drop(frozen);
+    answers_becomes(true);
     cluster.stop();
 }

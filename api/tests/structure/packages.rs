@@ -4,7 +4,6 @@ use std::collections::BTreeSet;
 
 /// Names are without `reckon-`. A row names only rows above it, so the table has no cycle. Tests may use more.
 const LAYERS: &[(&str, &str)] = &[
-    ("base2histogram", ""),
     ("atomic-file", ""),
     ("seams", ""),
     ("raft-storage", "atomic-file seams"),

@@ -45,6 +45,9 @@ const CACHE_BYTES_MAX: usize = 8 << 20;
 /// The commit index gets a write of its own if no other write has carried it for this long. Such a write costs a sync, which delays new
 /// entries.
 const COMMIT_WRITE_DELAY: Duration = Duration::from_millis(200);
+/// The disk counts as stalled while one write takes longer than this.
+const STALLED_AFTER: Duration = Duration::from_secs(1);
+
 /// An amount of log, such as the most that is kept before a snapshot's index. As a limit, both bounds apply.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct LogSize {
@@ -82,6 +85,7 @@ struct LogInner {
 #[derive(Default)]
 pub(crate) struct Log {
     pub(crate) vote: Option<Vote>,
+    has_voted_since_start: bool,
     pub(crate) purged: Option<LogId>,
     pub(crate) committed: Option<LogId>,
     /// When the commit index last changed, if that change is not on disk yet.
@@ -108,6 +112,8 @@ pub(crate) struct Log {
     writing: bool,
     /// The lowest index in the group that is being written.
     in_flight: Option<u64>,
+    /// When the write of that group began.
+    write_started: Option<Instant>,
 }
 
 struct Write {
@@ -191,6 +197,12 @@ impl LogStore {
     /// The index of the oldest entry that is not synced yet, if any.
     pub(crate) fn unsynced_from(&self) -> Option<u64> {
         self.shared.inner.lock().unsynced_from()
+    }
+
+    /// Whether the current write has taken longer than `STALLED_AFTER`.
+    pub(crate) fn is_stalled(&self) -> bool {
+        let started = self.shared.inner.lock().write_started;
+        started.is_some_and(|at| at.elapsed() > STALLED_AFTER)
     }
 
     /// The size of the entries after `index`, or of all entries for `None`.

@@ -68,8 +68,14 @@ impl RaftLogReader<Types> for LogStore {
         Box::pin(futures::StreamExt::flatten(batches))
     }
 
+    /// A vote from before the start is returned as uncommitted. Otherwise openraft would renew that leader's lease, and refuse every
+    /// candidate meanwhile. That protects only lease reads, which Reckon does not use.
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
-        Ok(self.shared.inner.lock().vote)
+        let log = self.shared.inner.lock();
+        Ok(log.vote.map(|vote| Vote {
+            committed: vote.committed && log.has_voted_since_start,
+            ..vote
+        }))
     }
 }
 
@@ -89,6 +95,10 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        self.shared.inner.lock().has_voted_since_start = true;
+        if self.vote() == Some(*vote) {
+            return Ok(());
+        }
         let mut batch = Batch::new();
         batch.put(VOTE_KEY, codec::encode(&WireVote::from(vote)));
         let started = Instant::now();

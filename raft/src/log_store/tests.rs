@@ -139,10 +139,8 @@ async fn log_state_survives_reopening() {
         (state.last_purged_log_id, state.last_log_id),
         (Some(entry(3).log_id), Some(entry(8).log_id))
     );
-    assert_eq!(
-        again.read_vote().await.unwrap(),
-        Some(Vote::new_committed(3, 2))
-    );
+    assert_eq!(again.vote(), Some(Vote::new_committed(3, 2)));
+    assert_eq!(again.read_vote().await.unwrap(), Some(Vote::new(3, 2)));
     assert_eq!(again.read_committed().await.unwrap(), Some(entry(7).log_id));
     assert_eq!(
         again.try_get_log_entries(..).await.unwrap(),

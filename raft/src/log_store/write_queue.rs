@@ -79,6 +79,7 @@ impl LogInner {
         {
             let mut log = self.lock();
             log.in_flight = None;
+            log.write_started = None;
             if result.is_ok() {
                 log.evict();
             }
@@ -124,6 +125,7 @@ impl LogInner {
             }
         }
         log.in_flight = group.iter().filter_map(|write| write.first_index).min();
+        log.write_started = Some(Instant::now());
         Some((group, self.failed.borrow().clone()))
     }
 

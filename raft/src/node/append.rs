@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
@@ -81,31 +82,37 @@ impl Node {
     /// Appends that arrive during a sync or a replication round are batched, so throughput grows with concurrency. A leader that is
     /// partitioned from the majority waits until it is deposed ([`AppendError::Unknown`]) or reconnected, so callers need their own
     /// deadline.
-    pub async fn append(&self, payload: Bytes, term: Option<u64>) -> Result<Position, AppendError> {
-        let bytes = payload.len();
-        if bytes > ENTRY_BYTES_MAX {
-            return Err(AppendError::TooLarge { bytes });
-        }
-        let limits = &self.inner().appends;
-        let _count = limits.count.try_acquire().map_err(|_| AppendError::Full)?;
-        let _bytes = limits
-            .bytes
-            .try_acquire_many(bytes as u32)
-            .map_err(|_| AppendError::Full)?;
-
-        let until = Instant::now() + CONFIRMED_DEADLINE;
-        loop {
-            match self.try_append(payload.clone(), term).await {
-                Err(AttemptError::Unconfirmed) if Instant::now() < until => {
-                    tokio::time::sleep(CONFIRMED_RETRY).await
-                }
-                Err(AttemptError::Unconfirmed) => {
-                    return Err(AppendError::NotLeader { leader: None });
-                }
-                Err(AttemptError::Final(error)) => return Err(error),
-                Ok(position) => return Ok(position),
+    pub fn append(
+        &self,
+        payload: Bytes,
+        term: Option<u64>,
+    ) -> BoxFuture<'_, Result<Position, AppendError>> {
+        Box::pin(async move {
+            let bytes = payload.len();
+            if bytes > ENTRY_BYTES_MAX {
+                return Err(AppendError::TooLarge { bytes });
             }
-        }
+            let limits = &self.inner().appends;
+            let _count = limits.count.try_acquire().map_err(|_| AppendError::Full)?;
+            let _bytes = limits
+                .bytes
+                .try_acquire_many(bytes as u32)
+                .map_err(|_| AppendError::Full)?;
+
+            let until = Instant::now() + CONFIRMED_DEADLINE;
+            loop {
+                match self.try_append(payload.clone(), term).await {
+                    Err(AttemptError::Unconfirmed) if Instant::now() < until => {
+                        tokio::time::sleep(CONFIRMED_RETRY).await
+                    }
+                    Err(AttemptError::Unconfirmed) => {
+                        return Err(AppendError::NotLeader { leader: None });
+                    }
+                    Err(AttemptError::Final(error)) => return Err(error),
+                    Ok(position) => return Ok(position),
+                }
+            }
+        })
     }
 
     async fn try_append(

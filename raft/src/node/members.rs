@@ -114,6 +114,7 @@ impl Node {
                 peer.id
             )));
         }
+        self.term_established().await;
         let learner = self
             .raft()
             .add_learner(peer.id, Address::from(peer), false)
@@ -196,8 +197,19 @@ impl Node {
     }
 
     async fn change(&self, change: ChangeMembers<NodeId, Address>) -> Result<(), ChangeError> {
+        self.term_established().await;
         let changed = self.raft().change_membership(change, false).await;
         changed.map(drop).map_err(change_error)
+    }
+
+    /// Waits briefly for a new leader's first commit, before which openraft refuses a membership change.
+    async fn term_established(&self) {
+        let mut metrics = self.raft().metrics();
+        let established = metrics.wait_until(|it| {
+            let applied_term = it.last_applied.map(|id| id.leader_id.term);
+            it.state != openraft::ServerState::Leader || applied_term == Some(it.current_term)
+        });
+        let _ = timeout(SETTLE_TIMEOUT, established).await;
     }
 }
 

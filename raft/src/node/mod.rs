@@ -22,6 +22,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use seams::{ByteStream, DamageTracker, Handler, Network, NetworkError, Peer, Statistics};
 use tokio::sync::watch;
@@ -123,12 +124,10 @@ impl Node {
 
     /// Waits until this server sees a later term, or stops. New entries do not wake it, so it is cheap enough for every proposal.
     pub async fn term_ended(&self, term: u64) {
-        let mut server_metrics = self.inner.raft.server_metrics();
-        while server_metrics.borrow_and_update().vote.leader_id().term <= term {
-            if server_metrics.changed().await.is_err() {
-                return;
-            }
-        }
+        let mut votes = self.inner.raft.watch_vote_progress();
+        let later = votes.wait_until(|vote| vote.is_some_and(|it| it.leader_id().term > term));
+        // This fails only if the node has stopped.
+        let _ = later.await;
     }
 
     /// Watches the status.
@@ -150,8 +149,8 @@ impl Node {
 
     /// Waits until this server has applied every entry that was acknowledged before the call, and returns that read index. Works on any
     /// server, and times out after 5 s.
-    pub async fn read_index(&self) -> Result<u64, ReadError> {
-        self.inner.reads.read().await
+    pub fn read_index(&self) -> BoxFuture<'_, Result<u64, ReadError>> {
+        Box::pin(async move { self.inner.reads.read().await })
     }
 
     /// The log's clock, on a leader that has applied an entry of its term; it never goes back. None on any other server.

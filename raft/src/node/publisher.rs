@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use openraft::metrics::RaftServerMetrics;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -14,7 +15,7 @@ use crate::membership::{Rejection, RejectionKind};
 use crate::state_machine::Raft;
 use crate::status::Status;
 use crate::transport::TransportShared;
-use crate::types::{Metrics, NodeId, Position, StoredMembership};
+use crate::types::{Metrics, NodeId, Position, StoredMembership, Types};
 
 /// A requested snapshot that has not appeared is requested again after this long.
 const SNAPSHOT_RETRY: Duration = Duration::from_secs(60);
@@ -52,6 +53,7 @@ impl Publisher {
         // Changes of the leader or the membership are published at once.
         let mut server_metrics = self.raft.server_metrics();
         loop {
+            let published = server_metrics.borrow_and_update().clone();
             self.update();
             if self.wants_snapshot() && self.raft.trigger().snapshot().await.is_err() {
                 break;
@@ -69,7 +71,7 @@ impl Publisher {
             };
             tokio::select! {
                 biased;
-                changed = server_metrics.changed() => if changed.is_err() { break },
+                changed = server_metrics.wait_until(|now| role_changed(&published, now)) => if changed.is_err() { break },
                 changed = self.failed.changed() => if changed.is_err() { break },
                 changed = self.log_failed.changed() => if changed.is_err() { break },
                 changed = self.refused.changed() => if changed.is_err() { break },
@@ -112,7 +114,7 @@ impl Publisher {
             changed
         });
         if membership_changed {
-            // openraft's clients keep the address with which they were created.
+            // An earlier redirection must not outlast the member's next move.
             for (id, before) in self.membership.iter().flat_map(|it| it.nodes()) {
                 if let Some(now) = membership.get_node(id).filter(|now| *now != before) {
                     self.transport.network.redirect(now.peer(*id));
@@ -204,6 +206,15 @@ impl Publisher {
             .map(|(id, matched)| (*id, matched.map(|at| at.index)))
             .collect()
     }
+}
+
+/// Ignores the time of the last contact with the leader, which changes with every append.
+fn role_changed(before: &RaftServerMetrics<Types>, now: &RaftServerMetrics<Types>) -> bool {
+    before.vote != now.vote
+        || before.state != now.state
+        || before.current_leader != now.current_leader
+        || before.membership_config.log_id() != now.membership_config.log_id()
+        || before.committed_membership_config.log_id() != now.committed_membership_config.log_id()
 }
 
 #[cfg(test)]

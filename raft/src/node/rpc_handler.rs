@@ -9,8 +9,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use openraft::errors::RaftError;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, TransferLeaderError, TransferLeaderRequest,
-    VoteRequest,
+    AppendEntriesRequest, AppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest,
 };
 use openraft::type_config::alias::SnapshotOf;
 use seams::{ByteStream, Handler, PeerIdentity, Refusal, RefusalCode, Worker};
@@ -20,6 +19,7 @@ use serde::de::DeserializeOwned;
 use super::donor::Donor;
 use super::witness::{WITNESS, Witness};
 use crate::codec::{self, WireVote};
+use crate::log_store::LogStore;
 use crate::membership::{CallerAuthorizer, Rejection, RejectionKind, removed};
 use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
@@ -37,6 +37,7 @@ pub(crate) type Handlers = Arc<RwLock<BTreeMap<String, Arc<dyn Handler>>>>;
 
 pub(crate) struct RpcHandler {
     pub(crate) raft: Raft,
+    pub(crate) log: LogStore,
     pub(crate) transport: Arc<TransportShared>,
     pub(crate) reads: ReadIndex,
     pub(crate) handlers: Handlers,
@@ -284,6 +285,7 @@ impl RpcHandler {
             }));
         }
         let term = append.vote.term;
+        let is_heartbeat = entries.is_empty();
         let request = AppendEntriesRequest {
             vote: append.vote.into(),
             prev_log_id: append.previous.map(LogId::from),
@@ -292,15 +294,12 @@ impl RpcHandler {
         };
         let response = self.raft.append_entries(request).await.map_err(failed)?;
         let outcome = match response {
-            AppendEntriesResponse::Success => AppendOutcome::Success,
-            AppendEntriesResponse::PartialSuccess(upto) => {
-                AppendOutcome::Partial(upto.map(Position::from))
-            }
-            AppendEntriesResponse::Conflict => {
+            Ok(_) => AppendOutcome::Success,
+            Err(AppendError::Conflict { .. }) => {
                 self.witness.on_conflict(leader_id).await;
                 AppendOutcome::Conflict
             }
-            AppendEntriesResponse::HigherVote(vote) => AppendOutcome::HigherVote((&vote).into()),
+            Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote((&vote).into()),
         };
         // A deposed leader does not count as a leader, and its clock is ignored.
         if !matches!(outcome, AppendOutcome::HigherVote(_)) {
@@ -310,6 +309,11 @@ impl RpcHandler {
             if let Some(clock_ms) = append.clock_ms {
                 self.transport.time.record_leader_clock(term, clock_ms);
             }
+        }
+        // openraft answers a heartbeat without the disk. The leader would count this server towards a quorum, and let a healthy member
+        // be removed.
+        if is_heartbeat && matches!(outcome, AppendOutcome::Success) && self.log.is_stalled() {
+            return Err(unavailable("this server's disk is stalled"));
         }
         Ok(self.reply(AppendReply {
             wall_ms: self.transport.time.wall_ms(),
@@ -330,7 +334,9 @@ impl RpcHandler {
         }
         let last = ballot.last.map(LogId::from);
         let mut request = VoteRequest::new(Vote::from(ballot.vote), last);
-        request.leadership_transfer = ballot.transfer;
+        if ballot.transfer {
+            request.leadership_transfer_from = self.leader_before(ballot.vote.term).await?;
+        }
         let response = if pre {
             let response = self.raft.pre_vote(request).await;
             // Checked afterwards, because the pre-vote may have been queued behind a vote.
@@ -362,6 +368,14 @@ impl RpcHandler {
             granted: response.vote_granted,
             last: response.last_log_id.map(Position::from),
         }))
+    }
+
+    /// The vote of the leader whose transfer started the election in `term`, if this server follows it. The request does not name that
+    /// leader, but a transfer's target campaigns in the next term, and a term has only one leader.
+    async fn leader_before(&self, term: u64) -> Result<Option<Vote>, Refusal> {
+        let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
+        let vote = vote.map_err(unavailable)?;
+        Ok((vote.leader_id().term + 1 == term).then_some(vote))
     }
 
     async fn transfer(&self, transfer: Transfer) -> Result<Bytes, Refusal> {

@@ -8,6 +8,7 @@ use std::io;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use openraft::errors::{InitializeError, RaftError};
 use openraft::{Config, SnapshotPolicy};
 use seams::{DiskError, DiskOptions, Peer, Seams, Worker};
@@ -75,7 +76,15 @@ impl StartError {
 
 impl Node {
     /// Starts a node: reads its log, reapplies the entries known to be committed, and begins to take part in the cluster.
-    pub async fn start(
+    pub fn start(
+        config: NodeConfig,
+        seams: Seams,
+        machine: Box<dyn Machine>,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::start_unboxed(config, seams, machine))
+    }
+
+    async fn start_unboxed(
         mut config: NodeConfig,
         seams: Seams,
         machine: Box<dyn Machine>,
@@ -124,6 +133,7 @@ impl Node {
         let handler_slot = HandlerSlot::new(RpcHandler {
             witness: witness.clone(),
             callers: callers.clone(),
+            log: log.clone(),
             raft: raft.clone(),
             transport: transport.clone(),
             reads: reads.clone(),
@@ -327,12 +337,12 @@ fn raft_config(config: &NodeConfig, cluster: &str) -> Result<Config, StartError>
         // `Publisher` triggers snapshots and purges by bytes, which openraft cannot count.
         snapshot_policy: SnapshotPolicy::Never,
         max_in_snapshot_log_to_keep: u64::MAX,
-        backoff: BACKOFF.to_owned(),
+        backoff: Some(BACKOFF.to_owned()),
         enable_elect: !config.stepped_down && !config.holds_elections,
         // A follower that was rolled back gets its entries again.
         allow_log_reversion: Some(true),
         enable_pre_vote: Some(true),
-        // A restarted leader must be re-elected, because its last commits may not be on its disk.
+        // Otherwise a restarted leader campaigns at once, without a pre-vote and even if it must not lead.
         enable_leader_restore: Some(false),
         ..Config::default()
     };

@@ -1,7 +1,7 @@
 //! Leadership transfer.
 //!
-//! Once told to transfer, openraft's leader accepts no writes, confirms no reads and sends no heartbeats, and it never resumes. So only a
-//! member that agrees to lead is chosen, and if it does not take over, the old leader ends its term and may campaign as a follower.
+//! Once told to transfer, openraft's leader accepts no writes, confirms no reads and sends no heartbeats. So only a member that agrees to
+//! lead is chosen. If it does not take over, openraft campaigns again. A leader that must not campaign, or finds no majority, ends its term.
 
 use std::future::Future;
 use std::time::Duration;
@@ -182,7 +182,7 @@ impl OutgoingLeader {
         };
         let mut request = VoteRequest::new(Vote::new(term + 1, target), last);
         // Otherwise the leader's lease would reject the vote.
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = Some(own);
         if let Err(error) = self.raft.vote(request).await {
             tracing::warn!(%error, "failed to step down after a failed leadership transfer");
         }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, TransferLeaderError,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
@@ -115,7 +115,7 @@ impl PeerClient {
         let body = RequestVote {
             vote: (&rpc.vote).into(),
             last: rpc.last_log_id.map(Position::from),
-            transfer: rpc.leadership_transfer,
+            transfer: rpc.leadership_transfer_from.is_some(),
         };
         let voted: VoteReply = self.call(method, body, deadline).await?;
         Ok(VoteResponse::new(
@@ -133,7 +133,7 @@ impl RaftNetworkV2<Types> for PeerClient {
         &mut self,
         mut rpc: AppendEntriesRequest<Types>,
         _: RPCOption,
-    ) -> Result<AppendEntriesResponse<Types>, RPCError<Types>> {
+    ) -> Result<AppendResult<Types>, RPCError<Types>> {
         // Only a leader sends appends.
         self.transport.id_mismatch.record_leader_contact();
         if self.disk_full {
@@ -151,16 +151,19 @@ impl RaftNetworkV2<Types> for PeerClient {
             .record_wall_clock(self.to.id, appended.wall_ms);
         let last = rpc.entries.last().map(|entry| entry.log_id);
         Ok(match appended.outcome {
-            AppendOutcome::Success if self.disk_full && last.is_some() => {
-                self.disk_full = false;
-                AppendEntriesResponse::PartialSuccess(last)
+            AppendOutcome::Success => {
+                self.disk_full &= last.is_none();
+                Ok(last.or(rpc.prev_log_id))
             }
-            AppendOutcome::Success => AppendEntriesResponse::Success,
-            AppendOutcome::Partial(upto) => {
-                AppendEntriesResponse::PartialSuccess(upto.map(LogId::from))
+            AppendOutcome::Partial(upto) => Ok(upto.map(LogId::from)),
+            AppendOutcome::Conflict => {
+                let impossible = || Unreachable::from_string("a conflict before the first entry");
+                Err(AppendError::Conflict {
+                    log_id: rpc.prev_log_id.ok_or_else(impossible)?,
+                    hint: None,
+                })
             }
-            AppendOutcome::Conflict => AppendEntriesResponse::Conflict,
-            AppendOutcome::HigherVote(vote) => AppendEntriesResponse::HigherVote(vote.into()),
+            AppendOutcome::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
             AppendOutcome::NoSpace => {
                 self.disk_full = true;
                 // Otherwise openraft would soon resend all entries. Heartbeats use another client, and are not delayed.

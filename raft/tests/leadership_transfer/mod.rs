@@ -113,7 +113,7 @@ impl Interceptor for SlowAppends {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_transfer_just_after_the_start_reaches_its_target() {
     let is_slow = Arc::<AtomicBool>::default();
     let switch = is_slow.clone();
@@ -141,4 +141,23 @@ async fn a_transfer_just_after_the_start_reaches_its_target() {
     };
     let (moved, ()) = tokio::join!(node.transfer_leadership(Some(target)), restore);
     assert_eq!((moved, node.status().term), (Ok(target), term + 1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_membership_change_waits_for_the_new_leaders_first_commit() {
+    let is_slow = Arc::<AtomicBool>::default();
+    let switch = is_slow.clone();
+    let wrap_network = move |inner| intercepted(inner, SlowAppends(switch.clone()));
+    let cluster = Cluster::start_with_network(3, slow_elections, wrap_network).await;
+    let position = cluster.append(payload(0)).await;
+    cluster.applied(position.index).await;
+    let leader = cluster.leader().await;
+    let target = cluster.node(leader % 3 + 1);
+    is_slow.store(true, Ordering::SeqCst);
+    let change = async {
+        target.watch().wait_for(|it| it.leads()).await.unwrap();
+        target.add_learner(&peer(4)).await
+    };
+    let transfer = cluster.node(leader).transfer_leadership(Some(target.id()));
+    assert_eq!(tokio::join!(transfer, change), (Ok(target.id()), Ok(())));
 }

@@ -5,9 +5,9 @@ use super::{Harness, NODE_GRACE_S, done, run_scenario};
 use crate::cluster::SimCluster;
 use crate::fakes::DiskFaults;
 use crate::history::HistoryChecker;
-use crate::invariants::Violation;
 use crate::invariants::acknowledged::Write;
 use crate::invariants::leaks::Incarnations;
+use crate::invariants::{Violation, panics};
 use crate::workload::ClientLog;
 use eventstore::Key;
 
@@ -56,7 +56,14 @@ fn outage_loses_writes_only_if_syncs_are_skipped() {
             assert_eq!(after_an_outage(seed, false).await, Ok(()), "seed {seed}")
         });
         let mut result = Ok(());
-        run_scenario(async { result = after_an_outage(seed, true).await });
+        run_scenario(async {
+            result = after_an_outage(seed, true).await;
+            // Raft's own assertions may notice too that a committed entry is gone.
+            if let Err(panic) = panics::check() {
+                assert!(panic.detail.contains("<= self.committed()"), "{panic}");
+                panics::start_recording();
+            }
+        });
         if let Err(violation) = result {
             assert_eq!(
                 violation.invariant, "no acknowledged write lost",

@@ -8,8 +8,8 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use agent_network::family::Family;
+use agent_protocol::cri::PortMapping;
 use ipnet::IpNet;
-use k8s_cri::v1::PortMapping;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 use tokio::process::Command;

@@ -5,9 +5,9 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use agent_protocol::cri;
 use agent_protocol::tunnel::{BACKEND_LINGER, CHUNK_BYTES, FRAME_QUEUE, is_global_unicast, pump};
 use agent_streaming::{Channels, Service};
-use k8s_cri::v1 as cri;
 use tokio::net::TcpStream;
 use tokio::sync::mpsc;
 use tokio::time::timeout;

@@ -268,7 +268,7 @@ impl ActionRunner {
             .map_err(|error| RuntimeError::Failed(error.to_string()))
     }
 
-    fn sandbox_config(&self, attempt: u32) -> k8s_cri::v1::PodSandboxConfig {
+    fn sandbox_config(&self, attempt: u32) -> agent_protocol::cri::PodSandboxConfig {
         let mut config = configs::sandbox(
             &self.pod,
             attempt,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use agent_protocol::cri;
 use agent_protocol::plugins::devices::device_plugin_client::DevicePluginClient;
 use agent_protocol::plugins::devices::{
     AllocateRequest, ContainerPreferredAllocationRequest, DeviceIds, PreferredAllocationRequest,
 };
-use k8s_cri::v1 as cri;
 use types::pod::Pod;
 
 use super::Devices;

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use agent_protocol::cri;
 use agent_protocol::plugins::devices::ContainerAllocateResponse;
-use k8s_cri::v1 as cri;
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, Default, Serialize, Deserialize)]

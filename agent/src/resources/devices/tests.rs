@@ -4,9 +4,9 @@ mod plugin;
 
 use std::time::Duration;
 
+use agent_protocol::cri;
 use agent_protocol::plugins::devices::RegisterRequest;
 use agent_protocol::plugins::devices::registration_client::RegistrationClient;
-use k8s_cri::v1 as cri;
 use tokio::io::AsyncWriteExt;
 use types::pod::Pod;
 

@@ -1,8 +1,8 @@
 //! CRI's security contexts of a sandbox and of a container. A field that the node cannot enforce is left out here, and keeps new pods
 //! from starting (`runtime::unsupported`).
 
-use k8s_cri::v1 as cri;
-use k8s_cri::v1::security_profile::ProfileType;
+use agent_protocol::cri;
+use agent_protocol::cri::security_profile::ProfileType;
 use types::pod::{Container, Pod, Profile, SeLinuxOptions};
 
 use super::namespaces;
@@ -79,7 +79,6 @@ pub(super) fn container(
         capabilities: Some(cri::Capability {
             add_capabilities: own.capabilities.add.clone(),
             drop_capabilities: own.capabilities.drop.clone(),
-            ..Default::default()
         }),
         privileged: own.privileged,
         namespace_options: Some(namespaces(pod)),

@@ -1,6 +1,6 @@
 //! Converts CRI's status, image and statistics responses to the agent's types.
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde_json::Value;
 
 use crate::runtime::{

@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use tonic::Status;
 
 use super::{CALL_TIMEOUT, CriRuntime, within};

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use agent_protocol::cri::AuthConfig;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD;
-use k8s_cri::v1::AuthConfig;
 use serde::Deserialize;
 
 use crate::session::objects::Data;

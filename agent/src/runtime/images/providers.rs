@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
-use k8s_cri::v1::AuthConfig;
+use agent_protocol::cri::AuthConfig;
 use serde::Deserialize;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;

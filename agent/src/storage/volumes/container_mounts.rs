@@ -6,7 +6,7 @@ use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use serde_json::{Value, json};
 use types::pod::{Container, Pod, Volume, VolumeMount};
 

@@ -56,7 +56,7 @@ pub fn is_excepted(url: &Uri, exceptions: &str) -> bool {
     let matcher = Matcher::builder()
         .all("http://proxy.invalid")
         .no(exceptions)
-        .build();
+        .build_lossy();
     exceptions.split(',').any(|entry| entry.trim() == "*") || matcher.intercept(url).is_none()
 }
 
@@ -74,7 +74,10 @@ pub fn connector(
         return Some(Connector::new(tcp.map_err(BoxError::from)));
     };
     // The matcher separates the URL's credentials from its address.
-    let proxy = Matcher::builder().all(proxy_url).build().intercept(url)?;
+    let proxy = Matcher::builder()
+        .all(proxy_url)
+        .build_lossy()
+        .intercept(url)?;
     match proxy.uri().scheme_str()? {
         "http" => {
             let mut tunnel = Tunnel::new(proxy.uri().clone(), tcp);

@@ -4,6 +4,7 @@ use super::System;
 use crate::pki::Pki;
 use anyhow::{Context, Result};
 use bytes::Bytes;
+use etcd::kv_client::KvClient;
 use proto::log_client::LogClient;
 use proto::{GetRequest, PutRequest};
 use tonic::transport::{Certificate, Channel, ClientTlsConfig, Endpoint, Identity};
@@ -13,10 +14,15 @@ mod proto {
     tonic::include_proto!("reckon.log.v1");
 }
 
+#[allow(clippy::all)]
+mod etcd {
+    tonic::include_proto!("etcdserverpb");
+}
+
 /// Cheap to clone; clones share the one HTTP/2 connection.
 #[derive(Clone)]
 pub enum Connection {
-    Etcd(Box<etcd_client::KvClient>),
+    Etcd(KvClient<Channel>),
     Reckon(LogClient<Channel>),
 }
 
@@ -32,11 +38,7 @@ impl Connection {
             .await
             .with_context(|| format!("failed to connect to {address}"))?;
         Ok(match system {
-            System::Etcd => {
-                let channel = etcd_client::Channel::Tonic(channel);
-                let client = etcd_client::Client::from_channel(channel, None).await?;
-                Self::Etcd(Box::new(client.kv_client()))
-            }
+            System::Etcd => Self::Etcd(KvClient::new(channel)),
             System::Reckon => Self::Reckon(LogClient::new(channel)),
         })
     }
@@ -44,7 +46,12 @@ impl Connection {
     pub async fn put(&mut self, key: &str, value: Bytes) -> Result<()> {
         match self {
             Self::Etcd(client) => {
-                client.put(key, value, None).await?;
+                let request = etcd::Entry {
+                    key: key.to_owned().into(),
+                    value,
+                    lease: 0,
+                };
+                client.put(request).await?;
             }
             Self::Reckon(client) => {
                 let request = PutRequest {
@@ -60,7 +67,13 @@ impl Connection {
     /// A linearizable read in both systems. Fails if the key does not exist.
     pub async fn get(&mut self, key: &str) -> Result<()> {
         let found = match self {
-            Self::Etcd(client) => client.get(key, None).await?.count() == 1,
+            Self::Etcd(client) => {
+                let request = etcd::Keys {
+                    key: key.to_owned().into(),
+                    ..etcd::Keys::default()
+                };
+                client.range(request).await?.into_inner().count == 1
+            }
             Self::Reckon(client) => {
                 let request = GetRequest {
                     key: key.to_owned(),

@@ -1,6 +1,6 @@
 //! Builds the runtime's configuration of one attempt of a container: its restrictions, environment, volumes and devices.
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use types::pod::Container;
 
 use super::ActionRunner;

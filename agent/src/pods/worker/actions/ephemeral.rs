@@ -1,6 +1,6 @@
 //! Puts an ephemeral container into the PID namespace of its target container.
 
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use types::pod::Container;
 
 use super::ActionRunner;

@@ -1,6 +1,6 @@
 //! Provides a container's image: from the node, from an archive, or from a registry with the pod's `imagePullSecrets`.
 
-use k8s_cri::v1::AuthConfig;
+use agent_protocol::cri::AuthConfig;
 use types::pod::Container;
 
 use super::ActionRunner;

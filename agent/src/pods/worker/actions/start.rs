@@ -4,7 +4,7 @@
 use super::stop::POST_START_ERROR;
 use super::{ActionRunner, Outcome};
 use crate::storage::setup_error::SetupError;
-use k8s_cri::v1 as cri;
+use agent_protocol::cri;
 use types::pod::Container;
 
 /// (reason, reason once its back-off is waited for, cause)

@@ -263,7 +263,7 @@ fn a_block_volume_is_a_device_and_no_mount() {
     nix::sys::stat::mknod(&disk, kind, mode, 0).unwrap();
     let pod = node.prepare(&dirs).unwrap();
     let container = &pod.spec.containers[0];
-    let expected = k8s_cri::v1::Device {
+    let expected = agent_protocol::cri::Device {
         container_path: "/dev/x".into(),
         host_path: disk.to_str().unwrap().into(),
         permissions: "mrw".into(),

@@ -102,7 +102,7 @@ impl Transport {
             Some(proxy) if proxy.starts_with("https://") => {
                 let proxy = Matcher::builder()
                     .all(proxy)
-                    .build()
+                    .build_lossy()
                     .intercept(url)
                     .context(INVALID_PROXY)?;
                 let mut tunnel = Tunnel::new(
