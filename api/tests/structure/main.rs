@@ -7,6 +7,7 @@
 
 mod feature_gates;
 mod folders;
+mod hot_code;
 mod module_tree;
 mod packages;
 
@@ -26,6 +27,17 @@ fn workspace_packages() -> Vec<Value> {
     );
     let mut metadata: Value = serde_json::from_slice(&output.stdout).unwrap();
     serde_json::from_value(metadata["packages"].take()).unwrap()
+}
+
+#[test]
+fn tests_and_seeds_run_with_the_assertions_of_raft() {
+    let manifest: toml::Table = include_str!("../../../Cargo.toml").parse().unwrap();
+    for profile in ["dev", "seeds"] {
+        for package in ["openraft", "validit"] {
+            let setting = &manifest["profile"][profile]["package"][package]["debug-assertions"];
+            assert_eq!(setting.as_bool(), Some(true), "{package} in {profile}");
+        }
+    }
 }
 
 #[test]

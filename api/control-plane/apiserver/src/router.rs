@@ -37,6 +37,7 @@ use kinds::catalog::Catalog;
 use kinds::kind::{ALL_VERBS, Kind, Subresource};
 use prometheus_client::collector::Collector;
 use replica::AUDIT_ID;
+use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use tokio::time::Instant;
 use tracing::Instrument;
@@ -47,8 +48,9 @@ use types::error::StatusError;
 const MAX_LOGGED_ID_BYTES: usize = 128;
 
 /// The API of one server. Cheap to clone.
+// `dyn` keeps the compiler from proving that each field is `Send`, for every future that holds this.
 #[derive(Clone)]
-pub struct Api(Arc<Inner>);
+pub struct Api(Arc<dyn Deref<Target = Inner> + Send + Sync>);
 
 /// Marks a response that a stopping server does not wait for.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,13 +105,13 @@ impl Api {
         let mut routes = extensions.routes;
         routes.push(Box::new(AtomicApply));
         let flow_control = FlowControl::new(&state.replica().view());
-        Self(Arc::new(Inner {
+        Self(Arc::new(Box::new(Inner {
             state,
             flow_control,
             memory: ServerMemory::new(),
             history_memory: shares::Pool::new(history_memory::MAX_BYTES),
             routes,
-        }))
+        })))
     }
 
     pub fn state(&self) -> &ApiState {

@@ -20,6 +20,7 @@ pub mod keys;
 mod leadership;
 pub mod log_version;
 mod machine;
+pub mod maintenance;
 pub mod majority;
 pub mod membership;
 mod notices;

@@ -10,6 +10,7 @@ use eventstore::{
     Rejection, encode_large,
 };
 use eventstore_disk::{ProposalResult, ReadError, StoreError};
+use futures::future::BoxFuture;
 use seams::Peer;
 use std::pin::pin;
 use std::sync::Arc;
@@ -31,7 +32,16 @@ const RETRY_AFTER_S: u32 = 1;
 impl Replica {
     /// Proposes a draft, and returns once this server has applied it. After a rejection the caller can read again and retry with
     /// the same request, which counts as a new attempt.
-    pub async fn propose(
+    pub fn propose<'a>(
+        &'a self,
+        request: &'a mut Request,
+        draft: Draft,
+        deadline: Instant,
+    ) -> BoxFuture<'a, Result<Arc<Event>, ProposeError>> {
+        Box::pin(self.propose_unboxed(request, draft, deadline))
+    }
+
+    async fn propose_unboxed(
         &self,
         request: &mut Request,
         draft: Draft,

@@ -17,8 +17,10 @@ use crate::{IdGenerator, Request, TooLarge, Unavailable, audit_id, machine};
 
 use eventstore::{Actor, Cause, Entry, Position, View};
 use eventstore_disk::Store;
+use futures::future::BoxFuture;
 use raft::Node;
 use seams::Seams;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
 use std::time::Duration;
@@ -29,8 +31,9 @@ use uuid::Uuid;
 const REVISION_WAIT: Duration = Duration::from_secs(3);
 
 /// One server without sockets. Cheap to clone.
+// `dyn` keeps the compiler from proving that each field is `Send`, for every future that holds this.
 #[derive(Clone)]
-pub struct Replica(pub(crate) Arc<Inner>);
+pub struct Replica(pub(crate) Arc<dyn Deref<Target = Inner> + Send + Sync>);
 
 pub(crate) struct Inner {
     name: String,
@@ -77,7 +80,14 @@ pub type Tamper = Arc<dyn Fn(Position, &mut Entry) + Send + Sync>;
 
 impl Replica {
     /// Opens the store, and starts Raft and the proposal queue. Must be called within a tokio runtime.
-    pub async fn start(mut config: ReplicaConfig, seams: Seams) -> Result<Self, StartError> {
+    pub fn start(
+        config: ReplicaConfig,
+        seams: Seams,
+    ) -> BoxFuture<'static, Result<Self, StartError>> {
+        Box::pin(Self::start_unboxed(config, seams))
+    }
+
+    async fn start_unboxed(mut config: ReplicaConfig, seams: Seams) -> Result<Self, StartError> {
         let fence = Fence::read(&*seams.directory).map_err(eventstore_disk::StoreError::from)?;
         config.raft.stepped_down = fence.why().is_some();
         let database = machine::current_database(&*seams.directory)?;
@@ -108,7 +118,7 @@ impl Replica {
         );
         let forward = Forward::new(node.clone(), config.queue, seams.entropy.next_u64());
         let ids = IdGenerator::new(seams.entropy.clone());
-        Ok(Self(Arc::new(Inner {
+        Ok(Self(Arc::new(Box::new(Inner {
             name: config.name,
             started: Instant::now(),
             store,
@@ -133,7 +143,7 @@ impl Replica {
             scrub,
             rebuild,
             certificate_expiry_s: AtomicI64::new(i64::MAX),
-        })))
+        }))))
     }
 
     pub fn name(&self) -> &str {
@@ -232,29 +242,33 @@ impl Replica {
 
     /// A view that holds everything acknowledged anywhere before this call (read index; one round serves all who wait, and this
     /// server has applied up to it).
-    pub async fn linearizable(&self, deadline: Instant) -> Result<View, Unavailable> {
-        if let Some(why) = self.refusal() {
-            return Err(Unavailable(why.to_string()));
-        }
-        if !self.wait_for_majority(deadline).await {
-            return Err(Unavailable(format!("{NO_MAJORITY}; {NEXT_STEP}")));
-        }
-        let confirmed = async {
-            self.0
-                .node
-                .read_index()
-                .await
-                .map_err(|error| match error {
-                    raft::ReadError::NoLeader(_) => Unavailable(format!("{error}; {NEXT_STEP}")),
-                    error => Unavailable(error.to_string()),
-                })?;
-            Ok(self.0.store.view())
-        };
-        timeout_at(deadline, confirmed).await.unwrap_or_else(|_| {
-            Err(Unavailable(
-                "timed out confirming the read with a majority of the servers; try again"
-                    .to_owned(),
-            ))
+    pub fn linearizable(&self, deadline: Instant) -> BoxFuture<'_, Result<View, Unavailable>> {
+        Box::pin(async move {
+            if let Some(why) = self.refusal() {
+                return Err(Unavailable(why.to_string()));
+            }
+            if !self.wait_for_majority(deadline).await {
+                return Err(Unavailable(format!("{NO_MAJORITY}; {NEXT_STEP}")));
+            }
+            let confirmed = async {
+                self.0
+                    .node
+                    .read_index()
+                    .await
+                    .map_err(|error| match error {
+                        raft::ReadError::NoLeader(_) => {
+                            Unavailable(format!("{error}; {NEXT_STEP}"))
+                        }
+                        error => Unavailable(error.to_string()),
+                    })?;
+                Ok(self.0.store.view())
+            };
+            timeout_at(deadline, confirmed).await.unwrap_or_else(|_| {
+                Err(Unavailable(
+                    "timed out confirming the read with a majority of the servers; try again"
+                        .to_owned(),
+                ))
+            })
         })
     }
 

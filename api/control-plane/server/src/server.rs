@@ -13,7 +13,7 @@ use crate::log::Log;
 use crate::virtual_ip::Holder;
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation};
-use futures::future::OptionFuture;
+use futures::future::{BoxFuture, OptionFuture};
 use history::archive;
 use nodes::Kubelets;
 use raft_grpc::TonicNetwork;
@@ -42,7 +42,7 @@ const RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 const USAGE_PERIOD_VARIABLE: &str = "RECKON_METRICS_PERIOD_MS";
 
 /// Runs until `stop` resolves, then drains its clients, hands over leadership and flushes.
-pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), RunError> {
+pub async fn run(config: Config, stop: impl Future<Output = ()> + Send) -> Result<(), RunError> {
     let socket = listener::bind(config.listen).map_err(|error| RunError::Listen {
         listen: config.listen,
         error,
@@ -53,9 +53,28 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), R
 /// `limits` is called once the data directory is open, which raises the limit of open files.
 pub async fn run_on(
     socket: TcpListener,
-    limits: impl FnOnce() -> Limits,
+    limits: impl FnOnce() -> Limits + Send + 'static,
     config: Config,
-    stop: impl Future<Output = ()>,
+    stop: impl Future<Output = ()> + Send,
+) -> Result<(), RunError> {
+    serve_boxed(socket, Box::new(limits), config, Box::pin(stop)).await
+}
+
+/// Neither generic nor `async`, so that the server is compiled in this package and not in its caller's.
+fn serve_boxed(
+    socket: TcpListener,
+    limits: Box<dyn FnOnce() -> Limits + Send>,
+    config: Config,
+    stop: BoxFuture<'_, ()>,
+) -> BoxFuture<'_, Result<(), RunError>> {
+    Box::pin(serve(socket, limits, config, stop))
+}
+
+async fn serve(
+    socket: TcpListener,
+    limits: Box<dyn FnOnce() -> Limits + Send>,
+    config: Config,
+    stop: BoxFuture<'_, ()>,
 ) -> Result<(), RunError> {
     outbound::proxy::set_cluster_ranges(&[&config.service_cidr, &config.cluster_cidr]);
     let identity = tls::Identity::read(&config.identity_files())?;

@@ -14,14 +14,16 @@ use admission::write::{Authorizer, Dynamic, Environment, Origin, Write};
 use eventstore::View;
 use eventstore::{Actor, Key};
 use replica::Replica;
+use std::ops::Deref;
 use std::sync::{Arc, OnceLock};
 use types::error::StatusError;
 use types::json::text;
 use types::write::Operation;
 
 /// The way into the log for every writer of objects. Cheap to clone.
+// `dyn` keeps the compiler from proving that each field is `Send`, for every future that holds this.
 #[derive(Clone)]
-pub struct Registry(Arc<Inner>);
+pub struct Registry(Arc<dyn Deref<Target = Inner> + Send + Sync>);
 
 struct Inner {
     replica: Replica,
@@ -46,7 +48,7 @@ impl Registry {
     pub fn new(replica: Replica, catalogs: Catalogs, plugins: Chain, service_cidr: &str) -> Self {
         let entropy = replica.seams().entropy.clone();
         let secrets = Secrets::new(entropy.clone());
-        Self(Arc::new(Inner {
+        Self(Arc::new(Box::new(Inner {
             configured: Configured::new(secrets.sealer()),
             secrets,
             replica,
@@ -61,14 +63,14 @@ impl Registry {
             mirrors: OnceLock::new(),
             author_counts: Default::default(),
             sandbox: None,
-        }))
+        })))
     }
 
     /// A registry that admits writes over a copy of the state, by that copy's policies and time, and calls no admission webhook.
     /// Its user applies the results to the copy, and must not call `write`.
     pub fn sandbox(&self, state: tokio::sync::watch::Receiver<View>) -> Self {
         let real = &self.0;
-        Self(Arc::new(Inner {
+        Self(Arc::new(Box::new(Inner {
             replica: real.replica.clone(),
             catalogs: real.catalogs.clone(),
             plugins: real.plugins.clone(),
@@ -83,7 +85,7 @@ impl Registry {
             mirrors: real.mirrors.clone(),
             author_counts: real.author_counts.clone(),
             sandbox: Some(state),
-        }))
+        })))
     }
 
     /// The state that writes are admitted over.

@@ -11,20 +11,15 @@ use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::Origin;
 use apiserver::{Api, Extensions, Settings};
+use futures::future::BoxFuture;
 use history::HistoryRoutes;
 use history::archive;
 use history::restore::new_cluster::begin;
 use nodes::Hub;
 use raft::DiskIdentity;
-use replica::controllers::{self, Fault, FaultKind};
+use replica::controllers::{Fault, FaultKind};
 use replica::membership::moves;
-use replica::membership::reconcile;
-use replica::rebuild::{self, handover};
-use replica::retention::budget;
-use replica::{
-    METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, Tamper, compaction, disk_check, hash_check,
-    log_version,
-};
+use replica::{METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, Tamper, maintenance};
 use seams::Seams;
 use security::authority::{self, Authority, CurrentTrust, Trust};
 use security::checkpoint::CheckpointRoutes;
@@ -59,7 +54,23 @@ pub struct Parts {
 impl Parts {
     /// `root_ca_pem`: the authority that pods are told to trust; it also names a new cluster to raft. `tamper`: None but in the
     /// simulation.
-    pub async fn start(
+    pub fn start(
+        config: &Config,
+        seams: Seams,
+        root_ca_pem: String,
+        deaths: DeathRecorder,
+        tamper: Option<Tamper>,
+    ) -> BoxFuture<'_, Result<Self, RunError>> {
+        Box::pin(Self::start_unboxed(
+            config,
+            seams,
+            root_ca_pem,
+            deaths,
+            tamper,
+        ))
+    }
+
+    async fn start_unboxed(
         config: &Config,
         seams: Seams,
         root_ca_pem: String,
@@ -184,7 +195,7 @@ impl Parts {
         background.extend([
             admission.abort_handle(),
             tasks::spawn("succession", succession.run()),
-            tasks::spawn("controller-handover", controllers::run(replica.clone())),
+            tasks::spawn("reachability", reachability::run(replica.clone())),
             tokio::spawn(tasks::finite(
                 "address-changes",
                 moves::run(replica.clone(), moved),
@@ -195,7 +206,11 @@ impl Parts {
                 bootstrap::run(registry.clone(), config.clone()),
             ),
         ]);
-        background.extend(maintenance(config, &replica));
+        background.extend(maintenance::spawn(
+            &replica,
+            config.manual_upgrade,
+            config.scrub_rate,
+        ));
         background.push(tasks::spawn(
             "catalog",
             registry.catalogs().clone().follow(),
@@ -297,30 +312,6 @@ fn check_mode(config: &Config, registry: &Registry, replica: &Replica) -> Result
         return Err(RunError::Configuration(why.to_owned()));
     }
     Ok(())
-}
-
-fn maintenance(config: &Config, replica: &Replica) -> Vec<AbortHandle> {
-    vec![
-        tasks::spawn("membership", reconcile::run(replica.clone())),
-        tasks::spawn("clock", replica::clock::run(replica.clone())),
-        tasks::spawn("reachability", reachability::run(replica.clone())),
-        tasks::spawn(
-            "log-level",
-            log_version::run(replica.clone(), config.manual_upgrade),
-        ),
-        tasks::spawn("retention", compaction::run(replica.clone())),
-        tasks::spawn("namespace-budgets", budget::run(replica.clone())),
-        tasks::spawn("pruning", compaction::prune(replica.clone())),
-        tasks::spawn("packing", replica::packing::run(replica.clone())),
-        tasks::spawn("digest-check", hash_check::run(replica.clone())),
-        tasks::spawn(
-            "scrub",
-            replica::scrub::run(replica.clone(), config.scrub_rate),
-        ),
-        tasks::spawn("damage-handover", handover::run(replica.clone())),
-        tasks::spawn("rebuild", rebuild::run(replica.clone())),
-        tasks::spawn("disk-check", disk_check::run(replica.clone())),
-    ]
 }
 
 /// The authority with its key, if this server is to have it.

@@ -1,0 +1,48 @@
+//! Hot code is compiled in its own package, and so with that package's `opt-level`.
+//!
+//! rustc compiles an `async` method, and all the generic code below it, in the package that finally awaits it.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+/// A part of some functions' names, and the one library that may define them.
+const OWNERS: [(&str, &str); 6] = [
+    ("openraft::core::raft_core::RaftCore", "raft"),
+    ("Replica::start_unboxed::{{closure}}", "replica"),
+    ("Replica>::propose_unboxed::{{closure}}", "replica"),
+    ("replica::membership::reconcile::", "replica"),
+    ("server::listener::Listener::serve::{{closure}}", "server"),
+    ("hyper::proto::h2::server::Serving", "server"),
+];
+const LIBRARIES: [&str; 5] = ["raft", "replica", "apiserver", "server", "simulations"];
+
+/// The newest build of a library, beside this test's program.
+fn archive(library: &str) -> PathBuf {
+    let program = std::env::current_exe().unwrap();
+    let files = fs::read_dir(program.parent().unwrap()).unwrap().flatten();
+    let builds = files.filter(|file| {
+        let name = file.file_name().into_string().unwrap();
+        name.starts_with(&format!("lib{library}-")) && name.ends_with(".rlib")
+    });
+    let newest = builds.max_by_key(|file| file.metadata().unwrap().modified().unwrap());
+    newest.unwrap().path()
+}
+
+fn defined_symbols(archive: &Path) -> String {
+    let mut nm = Command::new("nm");
+    nm.args(["--defined-only", "--demangle", "--no-sort"]);
+    String::from_utf8(nm.arg(archive).output().unwrap().stdout).unwrap()
+}
+
+#[test]
+fn hot_functions_are_defined_only_in_their_own_package() {
+    let mut found = BTreeSet::new();
+    for library in LIBRARIES {
+        let symbols = defined_symbols(&archive(library));
+        let defined = OWNERS.iter().filter(|(part, _)| symbols.contains(part));
+        found.extend(defined.map(|(part, _)| (*part, library)));
+    }
+    assert_eq!(found, BTreeSet::from(OWNERS));
+}
