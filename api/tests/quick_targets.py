@@ -18,7 +18,7 @@ def main(wanted: str, options: list[str]) -> None:
     if not {"--lib", "--bins", "--test"} & set(options):
         for target in package["targets"]:
             flags = {"lib": ["--lib"], "bin": ["--bins"], "test": ["--test", target["name"]]}
-            selection += flags.get(target["kind"][0], [])
+            selection += flags.get(target["kind"][0], []) if target["test"] else []
     print(*selection)
 
 

@@ -88,7 +88,7 @@ async fn every_acknowledgement_follows_a_sync_on_a_majority() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_leader_that_dies_is_replaced_and_nothing_acknowledged_is_lost() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let mut acknowledged = Vec::new();
@@ -119,7 +119,7 @@ async fn a_leader_that_dies_is_replaced_and_nothing_acknowledged_is_lost() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn acknowledged_entries_survive_a_crash_of_all_servers() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     for number in 0..30 {
@@ -146,7 +146,7 @@ async fn acknowledged_entries_survive_a_crash_of_all_servers() {
 }
 
 /// A start reads the whole log, so a clean stop purges it. A crash does not.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_clean_stop_leaves_a_short_log() {
     let mut cluster = Cluster::start(3, |config| config.keep_bytes = 160_000).await;
     for number in 0..100 {
@@ -173,7 +173,7 @@ async fn a_clean_stop_leaves_a_short_log() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn leadership_moves_on_request_and_on_a_clean_stop() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     let first = cluster.leader().await;
@@ -224,7 +224,7 @@ async fn transfer_fails_and_stop_succeeds_without_followers() {
     node.stop().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_read_on_any_server_sees_what_was_acknowledged() {
     let cluster = Cluster::start(3, |_| {}).await;
     for number in 0..20 {
@@ -258,7 +258,7 @@ impl Interceptor for DelayAppends {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn reads_that_wait_share_a_round() {
     const READS: usize = 1_000;
     /// Holds on any machine: a round takes at least two messages, and a thousand reads start within a few rounds.
@@ -412,7 +412,7 @@ async fn read_falls_back_to_a_quorum_round() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_read_outlasts_an_election() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let position = cluster.append(payload(0)).await;
@@ -451,7 +451,7 @@ async fn partitioned_follower_serves_no_reads_and_causes_no_election() {
     assert_eq!(cluster.leader().await, leader);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn invalid_appends_are_refused() {
     let cluster = Cluster::start(3, slow_elections).await;
     let leader = cluster.leader().await;
@@ -489,7 +489,7 @@ async fn invalid_appends_are_refused() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_machine_that_can_not_apply_stops_its_node() {
     let cluster = Cluster::start(3, |_| {}).await;
     let leader = cluster.leader().await;
@@ -507,7 +507,7 @@ async fn a_machine_that_can_not_apply_stops_its_node() {
     cluster.append(payload(1)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn clock_is_monotonic_across_leaders() {
     let cluster = Cluster::start(3, slow_elections).await;
     let mut before = 0;

@@ -12,6 +12,7 @@ use tempfile::TempDir;
 use tokio::time::{Instant, sleep, timeout};
 
 pub mod counted;
+mod data_dir;
 pub mod intercepted;
 mod machine;
 mod paused;
@@ -25,7 +26,7 @@ type NetworkWrapper = Box<dyn Fn(Arc<dyn Network>) -> Arc<dyn Network> + Send + 
 
 pub struct Cluster {
     pub hub: MemoryHub,
-    pub folders: BTreeMap<NodeId, TempDir>,
+    pub folders: BTreeMap<NodeId, Arc<TempDir>>,
     pub nodes: BTreeMap<NodeId, Node>,
     pub probes: BTreeMap<NodeId, Probe>,
     /// Wraps each server's network.
@@ -107,10 +108,7 @@ impl Cluster {
         name: &str,
         bootstrap: Option<Vec<Peer>>,
     ) -> Result<(), StartError> {
-        let folder = self
-            .folders
-            .entry(id)
-            .or_insert_with(|| tempfile::tempdir().unwrap());
+        let folder = self.folders.entry(id).or_insert_with(data_dir::create);
         let directory = (self.wrap_directory)(Arc::new(open(folder).await));
         let probe = Probe::default();
         *probe.fail_installed.lock().unwrap() = self.fail_installed;

@@ -3,7 +3,7 @@
 use crate::cluster::slow_elections;
 use crate::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_member_joins_and_one_leaves() {
     let mut cluster = Cluster::start(3, slow_elections).await;
     cluster.append(payload(0)).await;
@@ -140,7 +140,7 @@ async fn unsafe_membership_changes_are_refused() {
     cluster.append(payload(1)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn known_id_with_an_empty_disk_is_refused() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.append(payload(0)).await;
@@ -214,7 +214,7 @@ async fn known_id_with_an_empty_disk_is_refused() {
 }
 
 /// The removed server's certificate is used by a program that claims a new id and an enormous term.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_removed_server_cannot_disturb_raft() {
     let (mut cluster, leader) = with_a_learner().await;
     cluster.node(leader).remove_member(4).await.unwrap();

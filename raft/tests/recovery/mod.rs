@@ -143,7 +143,7 @@ async fn majority_survives_a_mistaken_recovery() {
 
 /// Two initial members lose their disks while the third is down, and bootstrap a new cluster because no peer knows their old disks. The
 /// third refuses them when it returns, and the advice in that refusal restores its data.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn rebootstrapped_cluster_stops_when_an_original_member_returns() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let first = cluster.append(payload(0)).await;

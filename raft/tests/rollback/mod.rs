@@ -19,14 +19,11 @@ async fn the_mark_survives_a_restart_and_only_a_candidate_with_the_entries_wins(
     let leader = cluster.leader().await;
     let (absent, victim) = (leader % 3 + 1, (leader + 1) % 3 + 1);
     let image = tempfile::tempdir().unwrap();
-    assert!(
-        Command::new("cp")
-            .arg("-aT")
-            .args([cluster.folders[&victim].path(), image.path()])
-            .status()
-            .unwrap()
-            .success()
-    );
+    let mut copy = Command::new("cp");
+    copy.arg("-aT")
+        .args([cluster.folders[&victim].path(), image.path()]);
+    // The copy fails if the log renames its spare segment meanwhile.
+    eventually(async || copy.status().unwrap().success().then_some(())).await;
     cluster.kill(absent);
     let acknowledged = cluster.append("late").await;
     sleep(Duration::from_secs(1)).await;
@@ -37,7 +34,7 @@ async fn the_mark_survives_a_restart_and_only_a_candidate_with_the_entries_wins(
     cluster.configure = |config| config.holds_elections = true;
     cluster.run(leader, None).await.unwrap();
     cluster.configure = |_| {};
-    cluster.folders.insert(victim, image);
+    cluster.folders.insert(victim, image.into());
     cluster.run(victim, None).await.unwrap();
     assert_eq!(
         eventually(async || cluster.node(victim).rollback())

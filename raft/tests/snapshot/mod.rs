@@ -38,7 +38,7 @@ pub async fn with_lagging_follower_on(
     (cluster, leader, lagging, last)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn follower_behind_the_purged_log_installs_a_snapshot() {
     let (mut cluster, leader, lagging, last) = with_lagging_follower().await;
     cluster.run(lagging, None).await.unwrap();
@@ -251,7 +251,7 @@ async fn follower_with_a_full_disk_catches_up_when_space_is_freed() {
 }
 
 /// The state machine has already switched to the received database, so the next start needs it.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn late_installation_failure_keeps_the_received_database() {
     let (mut cluster, leader, lagging, _) = with_lagging_follower().await;
     cluster.fail_installed = true;

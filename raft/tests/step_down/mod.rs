@@ -16,7 +16,7 @@ async fn with_one_stepped_down(cluster: &Cluster) -> [u64; 3] {
     [first, stepped_down, third]
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn stepped_down_server_refuses_transfers_and_does_not_campaign() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     let [first, stepped_down, third] = with_one_stepped_down(&cluster).await;
@@ -59,7 +59,7 @@ async fn stepped_down_server_replicates_entries_that_only_it_has() {
 }
 
 /// Server 1 has the first time slot, so it would win if it campaigned.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn server_started_stepped_down_never_wins_the_first_election() {
     let mut cluster = Cluster::start(3, |_| {}).await;
     cluster.leader().await;

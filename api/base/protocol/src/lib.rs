@@ -32,8 +32,6 @@ mod retention_policy;
 pub mod routes;
 mod shell;
 mod status;
-#[cfg(test)]
-mod tests;
 mod unseen;
 mod upgrade;
 mod verify;

@@ -2,7 +2,7 @@
 
 use crate::harness::{MAPS, server};
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn discovery_succeeds_so_that_kubectl_prints_the_error_of_the_read() {
     let server = server().await;
     for (moment, expected, cause) in [

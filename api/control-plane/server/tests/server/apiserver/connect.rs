@@ -174,7 +174,7 @@ async fn invalid_requests_are_refused_with_their_cause() {
     assert_eq!(status["message"], "Upgrade request required");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn the_node_proxy_is_authorized_and_reaches_the_agent_from_any_server() {
     let servers = cluster(3).await;
     let server = &servers[0];
@@ -232,7 +232,7 @@ impl Handler for PreviousRelease {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn refusals_of_agents_and_older_members_reach_the_client() {
     const UPGRADE: &str = "runs a version without exec, attach, port-forward and proxy; upgrade it";
     let servers = cluster(3).await;

@@ -166,7 +166,7 @@ async fn services_hold_their_addresses_alone() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn watches_show_what_begins_and_ceases_to_match() {
     let server = server().await;
     let labelled = |label: &str| json!({"metadata": {"name": "w", "labels": {"on": label}}});
@@ -228,7 +228,7 @@ async fn watches_show_what_begins_and_ceases_to_match() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn what_is_deleted_is_marked_as_its_kind_goes() {
     let server = server().await;
     // path, name, object, propagation, what a watch shows of its deletion: what happened, generation, grace

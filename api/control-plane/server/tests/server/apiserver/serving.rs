@@ -9,7 +9,7 @@ use serde_json::json;
 use std::time::Duration;
 
 /// Callers may name any number.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_number_of_any_size_is_answered() {
     let server = server().await;
     let (signed, unsigned) = (i64::MAX, u64::MAX);

@@ -80,7 +80,7 @@ async fn a_job_selects_by_its_own_uid_also_after_a_restore() {
     assert_eq!(items(&restore(&server, request).await), [""; 0]);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn both_groups_serve_the_same_events() {
     let server = server().await;
     let (core, group) = (

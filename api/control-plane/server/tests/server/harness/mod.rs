@@ -2,6 +2,8 @@
 //!
 //! Futures are boxed here, so that each test does not compile them again.
 
+#[path = "../../../../../../raft/tests/cluster/data_dir.rs"]
+mod data_dir;
 pub mod entry;
 pub mod kms;
 #[path = "../../../../../../raft/tests/cluster/paused.rs"]
@@ -33,7 +35,7 @@ use std::time::Duration;
 pub(crate) struct Server {
     pub(crate) api: Api,
     pub(crate) parts: Parts,
-    directory: tempfile::TempDir,
+    directory: Arc<tempfile::TempDir>,
 }
 
 /// What may be other than usual of a server.
@@ -203,7 +205,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
 
 pub(crate) fn start(place: Place) -> BoxFuture<'static, Server> {
     Box::pin(async move {
-        let directory = tempfile::tempdir().unwrap();
+        let directory = data_dir::create();
         let config = config(place.clone(), directory.path());
         let (setup, (ca_pem, _)) = (place.setup, place.authority);
         let files = FileDirectory::open(directory.path()).unwrap();

@@ -250,7 +250,7 @@ async fn a_difference_names_its_key_and_other_rounds_are_not_comparable() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn earlier_sessions_are_rebuilt_and_pruned_inputs_are_no_failure() {
     let server = server().await;
     let epoch = append(&server, open_session("n1")).await;
@@ -369,7 +369,7 @@ fn pages_read(server: &Server, (from, to): (u64, u64)) -> usize {
     pages.get()
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn reads_do_not_grow_with_the_history_outside_the_range() {
     let server = server().await;
     let pad = async |events: usize| {

@@ -50,7 +50,7 @@ async fn until(what: &str, mut there: impl AsyncFnMut() -> bool) {
     panic!("{what}: not in time");
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn removing_is_tried_again_and_told_meanwhile() {
     const FAILURES: &str = "reckon_history_prune_failures_total ";
     const EVENTS: &str = "reckon_history_pruned_events_total ";

@@ -34,7 +34,7 @@ impl Handler for Earlier {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
     let servers = cluster(3).await;
     let (leaders, followers): (Vec<_>, Vec<_>) = servers
@@ -73,7 +73,7 @@ async fn a_leader_of_an_earlier_release_is_asked_for_each_alone() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_message_that_comes_again_is_not_read() {
     let servers = cluster(3).await;
     let (leaders, followers): (Vec<_>, Vec<_>) = servers

@@ -229,7 +229,7 @@ async fn an_agents_writes_are_admitted() {
     mock.called(2).await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_broken_webhook_keeps_no_agent_out_and_loses_no_report() {
     let server = server().await;
     drop(Agent::open(&server, "a", false, json!({})).await.unwrap());

@@ -136,7 +136,7 @@ async fn tokens_expire_and_can_be_deleted() {
     assert_eq!(server.replica().view().list("~tokens", None).count(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn user_certificates_are_not_issued_for_servers_or_nodes() {
     let folder = tempfile::tempdir().unwrap();
     let (signer, _hub, _) = signing(folder.path()).await;

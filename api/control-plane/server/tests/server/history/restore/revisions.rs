@@ -27,7 +27,7 @@ async fn a_backup_goes_on_at_the_end_of_an_event() {
 }
 
 /// What the old cluster gave out and its backup missed can't be watched from or read: whoever stands there lists anew.
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn revisions_that_were_passed_over_are_gone() {
     let server = server().await;
     let path = "/api/v1/namespaces/default/configmaps";

@@ -94,7 +94,7 @@ async fn the_failure_policy_covers_failed_calls_and_not_bad_patches() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_slow_webhook_meets_its_own_timeout_or_the_requests() {
     let server = server().await;
     let fields = with(on("CREATE", "configmaps"), "timeoutSeconds", json!(1));

@@ -18,7 +18,7 @@ async fn limit_pods(server: &Server) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_lagging_server_misses_neither_a_new_webhook_nor_its_deletion() {
     let hub = MemoryHub::default();
     let servers = cluster_on(&hub, vec![Setup::default(); 3]).await;

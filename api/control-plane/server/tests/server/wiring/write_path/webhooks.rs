@@ -181,7 +181,7 @@ async fn a_denial_reaches_clients_and_controllers() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread")]
+#[tokio::test(start_paused = true)]
 async fn a_webhook_that_hangs_on_events_costs_only_the_events() {
     let server = server().await;
     let mock = Mock::install(&server, VALIDATING, "mock", on("*", "events"), allow).await;

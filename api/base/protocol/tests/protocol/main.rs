@@ -1,7 +1,11 @@
 //! Reading the answers of other releases and deep objects, and the freshness of the committed OpenAPI document.
 
-use crate::*;
+#![allow(clippy::unwrap_used, reason = "a test, helpers included")]
+
+mod moment;
+
 use eventstore::json::{MAX_DEPTH, RESERVED_KEY};
+use protocol::*;
 use serde_json::from_str;
 
 #[test]
