@@ -16,10 +16,8 @@ MAKEFLAGS += --no-print-directory
 
 CACHE := $(or $(RECKON_CACHE),$(or $(XDG_CACHE_HOME),$(HOME)/.cache)/reckon)
 export RECKON_CACHE := $(CACHE)
-# A folder for each clone: cargo takes what another clone of the same sources built for its own, with that clone's paths in it. It is
-# shown in the clone as `target`, where one looks for it. A new one begins with others' packages from another clone's (`.ci/target`).
-export CARGO_TARGET_DIR := $(CACHE)/target/$(shell printf %s '$(CURDIR)' | cksum | cut -d' ' -f1)
-export ROCKSDB_STATIC := 1
+# Each clone has a build folder of its own in the cache, and `target` links to it. A `target` that cargo has made already is used instead.
+export CARGO_TARGET_DIR := $(shell [ -d target ] && [ ! -L target ] && echo '$(CURDIR)/target' || echo '$(CACHE)/target/'$$(printf %s '$(CURDIR)' | cksum | cut -d' ' -f1))
 # Plain cargo leaves the console out if npm is missing.
 export RECKON_CONSOLE ?= on
 # Where .ci/fetch puts the tools.
@@ -27,21 +25,20 @@ export PATH := $(CACHE)/bin:$(subst $(CACHE)/bin:,,$(PATH))
 # Each test runs in its package's folder.
 override RECKON_REFERENCE := $(abspath $(RECKON_REFERENCE))
 export RECKON_REFERENCE
-# These would override what .cargo/config.toml sets, and build everything twice.
-unexport RUSTFLAGS CC CXX
+# It would override what .cargo/config.toml sets.
+unexport RUSTFLAGS
 
-# Development builds link a prebuilt RocksDB where one can be had. Release builds compile it for the target CPU.
-WITH_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb-prebuilt) && export ROCKSDB_LIB_DIR &&
-WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR &&
+# Development builds link the RocksDB that `configure` chooses. Release builds compile it for the target CPU.
+WITH_RELEASE_ROCKSDB := ROCKSDB_LIB_DIR=$$(packaging/rocksdb) && export ROCKSDB_LIB_DIR ROCKSDB_STATIC=1 &&
 COMMA := ,
 WAIVED := $(subst $(COMMA), ,$(RECKON_SKIP))
-RELEASES := 0_3=ba7ad3fa 0_2=242065c4 0_1=b235368
+RELEASES := 0_4=e1447dfc 0_3=ba7ad3fa 0_2=242065c4 0_1=b235368
 WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); do \
 	program=$$(packaging/build-commit "$$(cut -d= -f2 <<<"$$release")") || exit; export "RECKON_RELEASED_$${release%=*}=$$program"; done &&)
 WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
 FETCH := .ci/fetch >/dev/null
 END_TO_END := .ci/tests --locked --run-ignored all --test e2e
-HUNDRED_SEEDS := test(=seeds::full_a_hundred_seeds_pass)
+SEEDS := (test(=seeds::full_a_hundred_seeds_pass) | test(/^injected_bugs::full_.*_is_caught/))
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 RELEASE := $(CARGO_TARGET_DIR)/release/reckon
@@ -52,7 +49,7 @@ ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
 .PHONY: help up demo test test-system check-tiers test-full test-seeds test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
-	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean target sudo \
+	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
 help:
@@ -61,14 +58,15 @@ help:
 	@echo "make test              run the tests that need no root and no tool, as 'cargo test' does"
 	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
 	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
-	@echo "make test-seeds        run 100 seeds of the simulation, optimised (RECKON_SEEDS=from..to: others)"
+	@echo "make test-seeds        run 100 seeds of the simulation and its injected bugs, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
 	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
 	@echo "make test-console      test the web console in Chromium"
 	@echo "make quick P=PACKAGE   build one package and run its tests (ARGS: a filter; SYSTEM=1: its system tests too)"
 	@echo "make build             build the programs, target/debug/reckon and kubectl-reckon"
-	@echo "make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or clang"
+	@echo "make configure         prepare plain cargo and rust-analyzer, without building; every build does this too"
+	@echo "make client            build only the client, target/release/kubectl-reckon; needs no RocksDB or libclang"
 	@echo "make check-platforms   type-check the client for macOS, and both programs for arm64 Linux"
 	@echo "make docs              build the manual as a book, target/book/index.html"
 	@echo "make reference         regenerate the manual's pages of commands and routes"
@@ -105,27 +103,28 @@ up:
 demo: build
 	@examples/demo $(RECKON)
 
-test: packages-build target
-	@$(WITH_ROCKSDB) .ci/tests --locked
+test: configure
+	@command -v cargo-nextest >/dev/null || $(FETCH) nextest || echo "going on with cargo test, which is slower"
+	@.ci/tests --locked
 	@echo "The tests of containers, networks, the browser and real clients need root and downloaded tools: make test-system"
 
 test-system: build-tests
-	@$(WITH_ROCKSDB) .ci/tests $(if $(BESIDE),--beside '$(BESIDE)') --locked --profile system --run-ignored only
+	@.ci/tests $(if $(BESIDE),--beside '$(BESIDE)') --locked --profile system --run-ignored only
 
-check-tiers:
-	@$(WITH_ROCKSDB) .ci/tiers
+check-tiers: configure
+	@.ci/tiers
 
 test-full: build-tests
 	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob containerd-2 python-grpc
-	@$(WITH_ROCKSDB) cargo check --locked --package reckon
-	@$(WITH_ROCKSDB) cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
-	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-benchmarks
-	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' --locked --run-ignored all --profile full -E 'not $(HUNDRED_SEEDS)'
+	@cargo check --locked --package reckon
+	@cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
+	@.ci/tests --locked --package reckon-benchmarks
+	@$(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' --locked --run-ignored all --profile full -E 'not $(SEEDS)'
 	@make test-seeds
 
-test-seeds: packages-build target
+test-seeds: configure
 	@$(FETCH) nextest
-	@$(WITH_ROCKSDB) .ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(HUNDRED_SEEDS)'
+	@.ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(SEEDS)'
 
 test-host: packages-run packages-test node-image
 	@$(FETCH) kubectl qemu
@@ -133,36 +132,36 @@ test-host: packages-run packages-test node-image
 	@for test in $(or $(ARGS),run wireguard compose); do .ci/isolated --root env PACKAGES=$(CARGO_TARGET_DIR)/packages api/tests/host/$$test $(RELEASE); done
 
 test-upgrade: build tools
-	@$(WITH_ROCKSDB) $(WITH_RELEASED) $(END_TO_END) --profile full released_upgrade::
+	@$(WITH_RELEASED) $(END_TO_END) --profile full $(or $(ARGS),released_upgrade::)
 
 test-console: build tools
 	@api/tests/console tests $(RECKON)
 
 compatibility: build tools
-	@$(WITH_ROCKSDB) $(END_TO_END) --success-output immediate compatibility::
+	@$(END_TO_END) --success-output immediate compatibility::
 
 # With the package `reckon` selected too, the dependencies have the same features as in `make test`. Its end-to-end tests run
 # kubectl-reckon, which cargo builds only for that package's own tests.
-quick: packages-build target $(if $(SYSTEM),tools build)
+quick: configure $(if $(SYSTEM),tools build)
 	@selection=$$(cargo metadata --no-deps --format-version 1 | python3 api/tests/quick_targets.py '$(P)' $(ARGS)) && \
-	$(WITH_ROCKSDB) .ci/tests --locked --package reckon $(if $(SYSTEM),--profile system --run-ignored all) $$selection $(ARGS)
+	.ci/tests --locked --package reckon $(if $(SYSTEM),--profile system --run-ignored all) $$selection $(ARGS)
 
 # --examples makes cargo resolve the features of the tests, so that `make test` compiles nothing again.
-build: packages-build target
-	@$(WITH_ROCKSDB) cargo build --bin reckon --bin kubectl-reckon --examples --locked
+build: configure
+	@cargo build --bin reckon --bin kubectl-reckon --examples --locked
 
 # The tools are downloaded during the build.
-build-tests: sudo packages-build target
+build-tests: sudo configure
 	@$(FETCH) nextest
-	@make tools & trap wait EXIT; $(WITH_ROCKSDB) cargo-nextest nextest run --locked --no-run && wait $$!
+	@make tools & trap wait EXIT; cargo-nextest nextest run --locked --no-run && wait $$!
 
-tools: sudo packages-build packages-run packages-test packages-browser
+tools: sudo configure packages-run packages-test packages-browser
 	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
 	@api/tests/console install
 
-lint: packages-build packages-test target
+lint: configure packages-test
 	@.ci/lint
-	@$(WITH_ROCKSDB) cargo clippy --all-targets --locked -- -D warnings
+	@cargo clippy --all-targets --locked -- -D warnings
 
 docs: target
 	@.ci/docs build $(CARGO_TARGET_DIR)/book
@@ -178,7 +177,9 @@ check-platforms: packages-build
 audit: packages-build
 	@$(FETCH) cargo-deny && cargo-deny --locked check advisories
 
-# A real directory of that name was made by cargo without make, and is left alone.
+configure: packages-build target
+	@.ci/configure
+
 target:
 	@.ci/target $(CARGO_TARGET_DIR); [ -d target ] && [ ! -L target ] || ln -sfn $(CARGO_TARGET_DIR) target
 
@@ -193,7 +194,7 @@ conformance: release packages-run packages-test packages-conformance sudo
 	@api/tests/conformance/run $(RELEASE)
 
 SECONDS_EACH := 300
-fuzz: packages-build target
+fuzz: configure
 	@simulations/fuzz/run $(SECONDS_EACH) $(ARGS)
 
 release: packages-build target
@@ -231,7 +232,7 @@ test-arm64: package-arm64 packages-run sudo
 test-release: PROGRAM := $(RELEASE)
 test-release-pgo: PROGRAM := $(RELEASE_PGO)
 test-release test-release-pgo: test-%: % client tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
+	@RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 bench bench-kubernetes: release kubebench packages-run packages-test sudo
@@ -253,20 +254,20 @@ bench-log: release-pgo
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools
 	@$(WITH_RELEASE_ROCKSDB) .ci/tests --release --locked --package reckon-agent-network --package reckon-agent-dns --test kernel --run-ignored all --profile bench --no-capture
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation --skip full_bench_failover
+	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture -- --skip full_bench_node --skip full_bench_recovery_ --skip full_bench_isolation --skip full_bench_failover
 
 bench-node: release tools
 	@$(FETCH) kubelet
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_node
+	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_node
 
 bench-recovery: release tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
+	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
 
 bench-failover: release tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_failover
+	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_failover
 
 bench-isolation: release tools
-	@$(WITH_ROCKSDB) RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_isolation
+	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_isolation
 
 bench-growth: release packages-run sudo
 	@$(FETCH) kubectl && .ci/isolated simulations/benchmarks/peers/churn.py $(RELEASE) $(ARGS)

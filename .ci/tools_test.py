@@ -1,4 +1,4 @@
-"""Tests `fetch` against a local folder of wheels, `tests` against a script in place of nextest, and `docs` on a small book."""
+"""Tests `fetch` against a local folder of wheels, `tests` against a script in place of nextest, the build's scripts, and `docs` on a small book."""
 
 import hashlib
 import os
@@ -96,6 +96,41 @@ class Tools(unittest.TestCase):
         ]:
             suites = {"p": {"testcases": {name: {"ignored": is_ignored}}}}
             self.assertEqual(list(faults(suites, {f"p {name}"} if has_run else set())), expected)
+
+
+class Build(unittest.TestCase):
+    def setUp(self) -> None:
+        self.root = Path(self.enterContext(tempfile.TemporaryDirectory())).resolve()
+        for name in [".ci/configure", ".cargo/config.toml", "packaging/rocksdb", "rust-toolchain.toml"]:
+            self.write(name, (HERE.parent / name).read_text())
+
+    def write(self, name: str, text: str) -> None:
+        file = self.root / name
+        file.parent.mkdir(exist_ok=True)
+        file.write_text(text)
+        file.chmod(0o755)
+
+    def call(self, *command: str, **variables: str) -> str:
+        toolchain = Path(os.environ.get("CARGO") or shutil.which("cargo") or "").parent
+        environment = {"PATH": f"{self.root}/bin:{toolchain}:{os.environ['PATH']}", "HOME": os.environ["HOME"]} | variables
+        return subprocess.check_output(command, cwd=self.root, env=environment, stderr=subprocess.STDOUT, text=True)
+
+    def test_plain_cargo_has_the_settings_of_make_and_rebuilds_nothing(self) -> None:
+        self.write("packaging/rocksdb-prebuilt", "#!/bin/sh\necho '/a \"b\"'\n")
+        self.write("Cargo.toml", 'package = { name = "probe", edition = "2024" }\n')
+        self.write("build.rs", 'fn main() { println!("cargo:rerun-if-env-changed=RECKON_CONSOLE") }')
+        self.write("src/main.rs", 'fn main() { print!(concat!(env!("ROCKSDB_LIB_DIR"), env!("ROCKSDB_STATIC"), env!("RECKON_CONSOLE"))) }')
+        make = {"CARGO_TARGET_DIR": f"{self.root}/cache", "RECKON_CONSOLE": "on"}
+        self.call(".ci/configure", **make)
+        compiled = ["Compiling" in self.call("cargo", "build", **variables) for variables in [make, {}, make]]
+        self.assertEqual(compiled, [True, False, False])
+        self.assertEqual(self.call("cache/debug/probe"), '/a "b"1on')
+
+    def test_the_build_of_rocksdb_outlasts_a_slow_download(self) -> None:
+        shutil.copy(HERE.parent / "Cargo.lock", self.root)
+        self.write("bin/cargo", "#!/bin/sh\nsleep 6; mkdir -p target/release/build; touch target/release/build/librocksdb.a\n")
+        folder = self.call("packaging/rocksdb", RECKON_CACHE=f"{self.root}/cache").splitlines()[-1]
+        self.assertTrue(Path(folder, "librocksdb.a").exists())
 
 
 @unittest.skipIf({"mdbook", "lychee"} & set(os.environ.get("RECKON_SKIP", "").split(",")), "RECKON_SKIP names mdbook or lychee")

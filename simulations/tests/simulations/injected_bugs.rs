@@ -1,4 +1,4 @@
-//! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it.
+//! Each injected bug is caught within a few seeds, by the invariant that is meant to catch it. `make test-seeds` runs the long ones.
 //! `UnfencedSession` needs a rare order of events, which `scenarios/superseded_session.rs` scripts.
 
 use simulations::{InjectedBug, Options, run};
@@ -36,8 +36,8 @@ fn check_after(steps: u64, bug: InjectedBug, seed: u64, caught_by: &str) {
 
 /// Several invariants may catch this bug first. `scenarios/outage.rs` shows that the one for acknowledged writes does.
 #[test]
-#[ignore = "system"]
-fn a_skipped_sync_is_caught() {
+#[ignore = "long"]
+fn full_a_skipped_sync_is_caught() {
     check(
         InjectedBug::SkippedSync,
         3,
@@ -55,7 +55,6 @@ fn a_skipped_sync_is_caught() {
 }
 
 #[test]
-#[ignore = "system"]
 fn an_unchecked_expectation_is_caught() {
     check(
         InjectedBug::UncheckedExpectation,
@@ -70,8 +69,8 @@ fn an_unchecked_expectation_is_caught() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_lost_increment_is_caught() {
+#[ignore = "long"]
+fn full_a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
@@ -83,14 +82,13 @@ fn full_a_proposal_applied_twice_is_caught() {
 }
 
 #[test]
-#[ignore = "system"]
 fn a_wall_clock_in_apply_is_caught() {
     check(InjectedBug::WallClock, 1, &["equal digests"]);
 }
 
 #[test]
-#[ignore = "system"]
-fn a_skipped_revision_is_caught() {
+#[ignore = "long"]
+fn full_a_skipped_revision_is_caught() {
     check(
         InjectedBug::SkippedRevision,
         1,
@@ -99,26 +97,26 @@ fn a_skipped_revision_is_caught() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_stale_read_is_caught() {
+#[ignore = "long"]
+fn full_a_stale_read_is_caught() {
     check_after(22, InjectedBug::StaleRead, 12, "linearizable");
 }
 
 #[test]
-#[ignore = "system"]
-fn a_rejection_from_stale_state_is_caught() {
+#[ignore = "long"]
+fn full_a_rejection_from_stale_state_is_caught() {
     check_after(150, InjectedBug::HastyRefusal, 21, "linearizable");
 }
 
 #[test]
-#[ignore = "system"]
-fn a_dropped_watch_event_is_caught() {
+#[ignore = "long"]
+fn full_a_dropped_watch_event_is_caught() {
     check_after(28, InjectedBug::LostEvent, 1, "watches match history");
 }
 
 #[test]
-#[ignore = "system"]
-fn an_incomplete_restore_is_caught() {
+#[ignore = "long"]
+fn full_an_incomplete_restore_is_caught() {
     check_after(
         30,
         InjectedBug::ForgetfulRestore,
@@ -129,8 +127,8 @@ fn an_incomplete_restore_is_caught() {
 
 /// Needs a cluster that starts with the previous release, as with every third seed.
 #[test]
-#[ignore = "system"]
-fn a_log_version_raised_early_is_caught() {
+#[ignore = "long"]
+fn full_a_log_version_raised_early_is_caught() {
     check(
         InjectedBug::EarlyLevel,
         3,
@@ -156,28 +154,27 @@ fn full_an_acknowledgement_before_the_sync_is_caught() {
 
 /// The servers restart and then apply correctly, so only the panic itself reveals the bug.
 #[test]
-#[ignore = "system"]
-fn a_transient_panic_is_caught() {
+#[ignore = "long"]
+fn full_a_transient_panic_is_caught() {
     check(InjectedBug::PassingPanic, 1, &["no panics"]);
 }
 
 /// Needs a cluster that prunes history, as with every fourth seed.
 #[test]
-#[ignore = "system"]
-fn pruning_past_a_hold_is_caught() {
+#[ignore = "long"]
+fn full_pruning_past_a_hold_is_caught() {
     check(InjectedBug::LooseHold, 4, &["held history is retained"]);
 }
 
 #[test]
-#[ignore = "system"]
 fn an_input_that_a_round_does_not_record_is_caught() {
     check(InjectedBug::UnrecordedClock, 1, &["rounds replay"]);
 }
 
 /// Needs a cluster that prunes history, as with every fourth seed.
 #[test]
-#[ignore = "system"]
-fn pruning_past_the_retention_is_caught() {
+#[ignore = "long"]
+fn full_pruning_past_the_retention_is_caught() {
     check(
         InjectedBug::EagerPrune,
         4,
@@ -186,8 +183,8 @@ fn pruning_past_the_retention_is_caught() {
 }
 
 #[test]
-#[ignore = "system"]
-fn a_change_of_holder_that_may_expire_is_caught() {
+#[ignore = "long"]
+fn full_a_change_of_holder_that_may_expire_is_caught() {
     check(
         InjectedBug::DisguisedHolderChange,
         1,
