@@ -1,4 +1,4 @@
-"""Opens the data directory of a mirror of 0.3, and goes on recording: released_mirror.py RECKON [--record]. Run it inside .ci/isolated.
+"""Opens the data directory of a release's mirror, and goes on recording: released_mirror.py RECKON COMMIT [--record]. Run it inside .ci/isolated.
 
 The archive has the directory as kill -9 left it, what the mirror answered, and the etcd data of its source. With --record, the program
 must be the release, and the archive is written anew.
@@ -13,7 +13,7 @@ import sys
 
 from peer import Json, Peer, start, wait_until
 
-ARCHIVE = pathlib.Path(__file__).resolve().parents[1] / "data/released/mirror/ba7ad3fa.tar.xz"
+ARCHIVE = pathlib.Path(__file__).resolve().parents[1] / f"data/released/mirror/{sys.argv[2]}.tar.xz"
 WORKLOADS = pathlib.Path(__file__).resolve().with_name("workloads.yaml")
 EXPECTED = pathlib.Path("expected.json")
 FLAGS = ("admin.kubeconfig", "--audit-log=audit.log", "--secret-values")
@@ -69,6 +69,6 @@ def check(peer: Peer) -> None:
 
 
 if __name__ == "__main__":
-    records = sys.argv[2:] == ["--record"]
+    records = sys.argv[3:] == ["--record"]
     with start(sys.argv[1], AUDIT_RULES, files=None if records else ARCHIVE) as started:
         (record if records else check)(started)

@@ -32,8 +32,14 @@ fn full_a_mirror_equals_its_source_and_undoes_a_rollout() {
 
 #[test]
 #[ignore = "system"]
+fn a_mirror_of_0_4_opens_and_goes_on_recording() {
+    run("released_mirror.py", &["e1447dfc"], &[]);
+}
+
+#[test]
+#[ignore = "system"]
 fn a_mirror_of_0_3_opens_and_goes_on_recording() {
-    run("released_mirror.py", &[], &[]);
+    run("released_mirror.py", &["ba7ad3fa"], &[]);
 }
 
 #[test]

@@ -3,6 +3,7 @@
 mod load;
 mod page;
 mod rollback;
+mod snapshots;
 
 use std::process::Command;
 
@@ -22,6 +23,7 @@ enum Release {
     V0_1,
     V0_2,
     V0_3,
+    V0_4,
 }
 
 impl Release {
@@ -36,6 +38,7 @@ impl Release {
             Self::V0_1 => "0.1",
             Self::V0_2 => "0.2",
             Self::V0_3 => "0.3.0",
+            Self::V0_4 => "0.4.0",
         }
     }
 
@@ -45,8 +48,15 @@ impl Release {
             Self::V0_1 => 2,
             Self::V0_2 => 5,
             Self::V0_3 => 7,
+            Self::V0_4 => 8,
         }
     }
+}
+
+#[test]
+#[ignore = "system"]
+fn every_field_of_the_own_api_is_as_in_0_4() {
+    passes("own_api/check.py", &["0.4", reckon()]);
 }
 
 #[test]
@@ -59,6 +69,12 @@ fn every_field_of_the_own_api_is_as_in_0_3() {
 #[ignore = "system"]
 fn every_field_of_the_own_api_is_as_in_0_2() {
     passes("own_api/check.py", &["0.2", reckon()]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_cluster_of_0_4_is_upgraded_one_process_at_a_time() {
+    upgrade(Release::V0_4);
 }
 
 #[test]
@@ -142,7 +158,7 @@ fn upgrade(release: Release) {
     let names = "--output=jsonpath={.items[*].involvedObject.name}";
     let colliding = match release {
         Release::V0_1 => "node-1 node-3",
-        Release::V0_2 | Release::V0_3 => "",
+        Release::V0_2 | Release::V0_3 | Release::V0_4 => "",
     };
     becomes("the nodes with a collision", colliding, || {
         cluster.hosts.kubectl(&[&events[..], &[names]].concat())
@@ -296,7 +312,7 @@ fn commands_work(cluster: &Networked, program: &str) {
 fn versions_become(cluster: &Networked, release: Release, upgraded: [bool; 3]) {
     let expected = upgraded.map(|is_upgraded| match (is_upgraded, release) {
         (true, _) => json!([env!("CARGO_PKG_VERSION"), true]),
-        (false, Release::V0_3) => json!([release.name(), true]),
+        (false, Release::V0_3 | Release::V0_4) => json!([release.name(), true]),
         (false, Release::V0_1 | Release::V0_2) => json!([null, false]),
     });
     for line in ["status", "member list"] {

@@ -16,20 +16,23 @@ from typing import Any
 
 import scenario
 import scenario_0_3
+import scenario_0_4
 from session import Session
 
 API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
-COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa"}
+COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa", "0.4": "e1447dfc"}
+SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4}
 # What was added since each release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
+    "0.4": set(),
 }
 # Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 4.
 NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "14 objects changed"}
 # The routes that the last release lacks, and those that only a mirror serves.
-UNCOMPARED_ROUTES = {"GET /reckon/v1/faults", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
+UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:
@@ -66,7 +69,7 @@ def main() -> None:
             archive.extractall(folder)
         with Session(arguments.program, Path(folder)) as session:
             session.start()
-            (scenario if release == "0.2" else scenario_0_3).run(session)
+            SCENARIOS[release].run(session)
             answers = session.answers()
     if arguments.record:
         recorded.write_text("".join(json.dumps(row, separators=(",", ":")) + "\n" for row in answers.items()))

@@ -2,6 +2,7 @@
 
 import json
 import subprocess
+from collections.abc import Callable
 
 import scenario
 from scenario import POD, SETTINGS, files, manifest
@@ -12,10 +13,10 @@ LEVEL = 7
 VARYING = "version commit supportedLevel history.bytes ageS growthBytesPerDay lastPassBytes"
 
 
-def run(session: Session) -> None:
-    session.varying = VARYING.split()
+def run(session: Session, *more: Callable[[Session], None]) -> None:
+    session.varying += VARYING.split()
     session.wait("GET status", lambda it: it["level"] >= LEVEL and it["scrub"]["lastPass"] and not it["scrub"]["running"])
-    scenario.run(session, investigation, undo, administration)
+    scenario.run(session, investigation, undo, *more, administration)
 
 
 def investigation(session: Session) -> None:
