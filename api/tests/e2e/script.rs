@@ -30,6 +30,7 @@ pub fn passes(script: &str, arguments: &[&str]) {
 }
 
 #[test]
+#[ignore = "system"]
 fn the_conformance_runner_passes_its_tests() {
     passes("conformance/conformance_test.py", &[]);
 }
