@@ -167,7 +167,8 @@ async fn every_metric_has_help_and_a_name_by_convention() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread")]
+/// On one thread, the queue cannot be emptied between a write and the look at it.
+#[tokio::test]
 async fn writes_move_what_they_should() {
     const WRITES: f64 = 20.0;
     /// Of each: together some MiB, for RocksDB counts its memory by whole ones.
