@@ -111,8 +111,8 @@ class Build(unittest.TestCase):
         file.chmod(0o755)
 
     def call(self, *command: str, **variables: str) -> str:
-        toolchain = Path(os.environ.get("CARGO") or shutil.which("cargo") or "").parent
-        environment = {"PATH": f"{self.root}/bin:{toolchain}:{os.environ['PATH']}", "HOME": os.environ["HOME"]} | variables
+        inherited = {name: value for name, value in os.environ.items() if name in ["HOME", "RUSTUP_HOME"]}
+        environment = inherited | {"PATH": f"{self.root}/bin:{os.environ['PATH']}"} | variables
         return subprocess.check_output(command, cwd=self.root, env=environment, stderr=subprocess.STDOUT, text=True)
 
     def test_plain_cargo_has_the_settings_of_make_and_rebuilds_nothing(self) -> None:
