@@ -39,7 +39,9 @@ impl Api {
         let pki = &cluster.pki;
         let mut roots = rustls::RootCertStore::empty();
         roots.add(CertificateDer::from_pem_slice(pki.authority.as_bytes())?)?;
-        let tls = rustls::ClientConfig::builder()
+        let provider = rustls::crypto::aws_lc_rs::default_provider();
+        let tls = rustls::ClientConfig::builder_with_provider(provider.into())
+            .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_client_auth_cert(
                 vec![CertificateDer::from_pem_slice(pki.certificate.as_bytes())?],
