@@ -77,6 +77,9 @@ pub struct StreamError {
 }
 
 impl StreamError {
+    /// The code for a server's own tunnel to a node whose agent is not connected at the moment.
+    pub const AGENT_AWAY: u16 = 425;
+
     pub fn too_many(message: String) -> Self {
         Self { code: 429, message }
     }

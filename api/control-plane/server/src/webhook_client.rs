@@ -33,7 +33,7 @@ pub(crate) struct HttpsWebhookClient {
 /// A connection is reused only where a new one would reach the same peer and check it in the same way.
 #[derive(Clone, PartialEq)]
 struct Peer {
-    via: Via,
+    endpoints: Vec<Via>,
     /// The name that its certificate is checked for.
     host: String,
     ca_bundle: Vec<u8>,
@@ -46,7 +46,7 @@ impl Peer {
         nodes: Arc<dyn NodeStreams>,
     ) -> Result<Box<dyn https::Connection>, String> {
         let connector = https::connector(&self.ca_bundle, self.identity.as_ref())?;
-        https::secure(&connector, &self.host, self.via.connect(&*nodes).await?).await
+        https::connect_any(&self.endpoints, &*nodes, &connector, &self.host).await
     }
 }
 
@@ -104,7 +104,7 @@ impl HttpsWebhookClient {
             host,
             authority,
             path,
-            via,
+            endpoints,
         } = Route::find(&self.replica, &config.address)?;
         let url = format!("https://{authority}{path}{query}");
         let (identity, authorization) = match users.and_then(|users| users.find(&authority)) {
@@ -113,7 +113,7 @@ impl HttpsWebhookClient {
         };
         let peer = Peer {
             identity,
-            via,
+            endpoints,
             host,
             ca_bundle: config.ca_bundle.clone(),
         };

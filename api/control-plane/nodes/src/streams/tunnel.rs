@@ -8,7 +8,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use agent_protocol::proto::{
-    StreamOpen, TunnelAccept, TunnelFrame, TunnelRequest, server_message::Kind, stream_open,
+    StreamOpen, TunnelAccept, TunnelFrame, TunnelPool, TunnelRequest, server_message::Kind,
+    stream_open,
 };
 use agent_protocol::tunnel::{CHUNK_BYTES, FRAME_QUEUE, Frames, IDLE_TIMEOUT, pump, until_error};
 use bytes::Bytes;
@@ -68,7 +69,9 @@ impl Hub {
         to_agent: Frames,
     ) -> Result<Frames, StreamError> {
         let node = &request.node_name;
-        let peer = self.session_holder(node)?;
+        let peer = self
+            .session_holder(node)
+            .map_err(|error| away(request.pool(), error.message))?;
         let opening = stream::iter([Bytes::from(request.encode_to_vec())]);
         let outgoing = opening.chain(to_agent.map(encode)).boxed();
         let network = &self.replica().seams().network;
@@ -81,7 +84,10 @@ impl Hub {
                 "{}, to which node {node:?} is connected,",
                 peer.name
             )),
-            other => StreamError::unavailable(format!("failed to reach node {node:?}: {other}")),
+            other => away(
+                request.pool(),
+                format!("failed to reach node {node:?}: {other}"),
+            ),
         })?;
         match timeout(PEER_TIMEOUT, chunks.next()).await {
             Ok(Some(outcome)) => unpack(outcome).map(|_| decode(chunks)),
@@ -114,8 +120,8 @@ impl Hub {
         to_agent: Frames,
     ) -> Result<Frames, StreamError> {
         let node = request.node_name.clone();
-        let disconnected =
-            || StreamError::unavailable(format!("the agent of node {node:?} is not connected"));
+        let pool = request.pool();
+        let disconnected = || away(pool, format!("the agent of node {node:?} is not connected"));
         let id = self.stream_id();
         let (outcome, accepted) = oneshot::channel();
         {
@@ -185,6 +191,16 @@ impl Drop for Withdraw<'_> {
         if let Some(held) = self.hub.sessions().get_mut(self.node) {
             held.streams.remove(&self.id);
         }
+    }
+}
+
+fn away(pool: TunnelPool, message: String) -> StreamError {
+    match pool {
+        TunnelPool::Streams => StreamError::unavailable(message),
+        TunnelPool::Webhooks | TunnelPool::Aggregation => StreamError {
+            code: StreamError::AGENT_AWAY,
+            message,
+        },
     }
 }
 

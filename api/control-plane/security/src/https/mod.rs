@@ -1,9 +1,11 @@
 //! Routes and TLS for outbound calls, shared by webhooks, aggregated APIs and the services that flags name.
 
+mod failover;
 mod route;
 mod unverified;
 mod verifier;
 
+pub use failover::connect_any;
 pub use outbound::Connection;
 pub use route::{Route, Via};
 

@@ -4,7 +4,7 @@
 
 use super::{Connection, dial};
 use agent_protocol::proto::{PodPort, TunnelPool, TunnelRequest, tunnel_request::Target};
-use apiserver::node_streams::NodeStreams;
+use apiserver::node_streams::{NodeStreams, StreamError};
 use apiserver::service_endpoints::{pod_of, ready_endpoints, service_port};
 use eventstore::Key;
 use http::Uri;
@@ -12,12 +12,16 @@ use kinds::kind::WebhookAddress;
 use replica::Replica;
 use types::json::text;
 
+/// Each call reads the pods of this many endpoints.
+const MAX_ENDPOINTS: usize = 5;
+
 pub struct Route {
     /// The name that the service's certificate must have.
     pub host: String,
     pub authority: String,
     pub path: String,
-    pub via: Via,
+    /// In the order in which they are tried. Not empty.
+    pub endpoints: Vec<Via>,
 }
 
 #[derive(Clone, PartialEq)]
@@ -38,14 +42,19 @@ impl Via {
         self
     }
 
-    pub async fn connect(self, nodes: &dyn NodeStreams) -> Result<Box<dyn Connection>, String> {
+    pub(super) async fn connect(
+        self,
+        nodes: &dyn NodeStreams,
+    ) -> Result<Box<dyn Connection>, StreamError> {
         match self {
             Self::Tunnel(request) => {
                 let tunnel = nodes.tunnel(request).await;
-                Ok(Box::new(tunnel.map_err(|error| error.message)?.io))
+                Ok(Box::new(tunnel?.io))
             }
-            Self::Url(url) => outbound::proxy::dial(&url).await,
-            Self::Tcp(host, port) => dial(&host, port).await,
+            Self::Url(url) => outbound::proxy::dial(&url)
+                .await
+                .map_err(StreamError::unavailable),
+            Self::Tcp(host, port) => dial(&host, port).await.map_err(StreamError::unavailable),
         }
     }
 }
@@ -64,7 +73,7 @@ impl Route {
             } => {
                 let host = format!("{name}.{namespace}.svc");
                 Ok(Self {
-                    via: endpoint(replica, namespace, name, *port)?,
+                    endpoints: endpoints(replica, namespace, name, *port)?,
                     authority: format!("{host}:{port}"),
                     host,
                     path: if path.is_empty() { "/" } else { path }.to_owned(),
@@ -80,7 +89,7 @@ impl Route {
             .filter(|_| url.scheme_str() == Some("https"))?;
         let host = authority.host().trim_matches(['[', ']']).to_owned();
         Some(Self {
-            via: Via::Url(format!("https://{authority}").parse().ok()?),
+            endpoints: vec![Via::Url(format!("https://{authority}").parse().ok()?)],
             host,
             authority: authority.to_string(),
             path: url.path().to_owned(),
@@ -88,22 +97,27 @@ impl Route {
     }
 }
 
-/// A random ready endpoint. One that is not a pod is outside the cluster, and is dialled directly.
-fn endpoint(replica: &Replica, namespace: &str, name: &str, port: u16) -> Result<Via, String> {
+/// The ready endpoints, from a random one on. One that is not a pod is outside the cluster, and is dialled directly.
+fn endpoints(
+    replica: &Replica,
+    namespace: &str,
+    name: &str,
+    port: u16,
+) -> Result<Vec<Via>, String> {
     let view = replica.view();
     let service = view.get(&Key::new("services", namespace, name));
     let service =
         service.ok_or_else(|| format!("service {name:?} not found in namespace {namespace:?}"))?;
     let service = service.to_value();
     if service["spec"]["type"] == "ExternalName" {
-        return Ok(Via::Tcp(
+        return Ok(vec![Via::Tcp(
             text(&service["spec"]["externalName"]).to_owned(),
             port,
-        ));
+        )]);
     }
     let port_name = service_port(&service, &port.to_string()).map_err(|error| error.message)?;
-    let mut ready = ready_endpoints(replica, namespace, name, port_name).into_iter();
-    let found = ready.find_map(|(endpoint, port)| {
+    let ready = ready_endpoints(replica, namespace, name, port_name).into_iter();
+    let found = ready.filter_map(|(endpoint, port)| {
         if endpoint["targetRef"]["kind"] != "Pod" {
             return Some(Via::Tcp(
                 text(&endpoint["addresses"][0]).to_owned(),
@@ -122,5 +136,8 @@ fn endpoint(replica: &Replica, namespace: &str, name: &str, port: u16) -> Result
             target: Some(Target::PodPort(PodPort { port, tls: false })),
         }))
     });
-    found.ok_or_else(|| format!("no endpoints available for service {name:?}"))
+    let found = Vec::from_iter(found.take(MAX_ENDPOINTS));
+    Some(found)
+        .filter(|it| !it.is_empty())
+        .ok_or_else(|| format!("no endpoints available for service {name:?}"))
 }

@@ -75,11 +75,12 @@ impl ServiceConnector for Connector {
             true => https::unverified_connector(Some(&identity))?,
             false => https::connector(&service.ca_bundle, Some(&identity))?,
         };
-        let stream = route
-            .via
-            .for_aggregation(holder)
-            .connect(&*self.nodes)
-            .await?;
-        https::secure(&connector, &route.host, stream).await
+        let endpoints = Vec::from_iter(
+            route
+                .endpoints
+                .into_iter()
+                .map(|it| it.for_aggregation(holder)),
+        );
+        https::connect_any(&endpoints, &*self.nodes, &connector, &route.host).await
     }
 }
