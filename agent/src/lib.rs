@@ -3,9 +3,12 @@
 //! `session` talks to a server, `pods` plans and runs each pod with `runtime`, `storage`, `resources` and `network`, and `node` wires them together.
 //! `simulated` speaks the same protocol without running anything. This package knows nothing of the log or the reconcilers.
 
+mod data_lock;
 mod dbus;
+mod detached;
 pub mod env;
 pub mod instruments;
+mod journal;
 pub mod network;
 pub mod node;
 pub mod pods;

@@ -64,6 +64,9 @@ hidden! {
     // What earlier recoveries have recorded.
     Lineage = "~lineage": End, Drop, Omit;
     FormerNodes = "~former-nodes": End, Drop, Omit;
+    NodeHandovers = "~node-handovers": End, Drop, Omit;
+    // Each recovery begins its own.
+    Handover = "~handover": Nowhere, Drop, Omit;
     // A manifest that was applied after the moment is not applied again, which would undo the recovery.
     Manifests = "~manifests": End, Drop, Omit;
     // A join token may have been deleted after the last event that is known.

@@ -13,7 +13,7 @@ use std::sync::Arc;
 use uuid::Uuid;
 
 /// The log's level that this program writes and the highest it can apply.
-pub const MAX_SUPPORTED_VERSION: u32 = 8;
+pub const MAX_SUPPORTED_VERSION: u32 = 9;
 
 /// From this level on, a shorter grace period is recorded even if it does not bring the deletion time forward.
 pub const VERSION_LATE_GRACE: u32 = 3;
@@ -36,6 +36,9 @@ pub const VERSION_RETENTION: u32 = 7;
 pub const VERSION_OWNERSHIP: u32 = 8;
 /// Events have facts, objects return with their uids, and a pending deletion can be cancelled.
 pub const VERSION_FACTS: u32 = 8;
+
+/// From this level on, a recovered cluster records which pods of its predecessor may still run.
+pub const VERSION_HANDOVER: u32 = 9;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -19,5 +19,5 @@ mod zone;
 mod objects;
 
 pub use host_resolver::HostResolver;
-pub use server::{Server, ServerConfig};
+pub use server::{Retirement, Server, ServerConfig};
 pub use stub_domain::StubDomain;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use agent_network::cluster::ClusterWatch;
 use nix::sys::socket::{self, AddressFamily, SockFlag, SockType, SockaddrStorage, sockopt};
-use tokio::net::{TcpListener, TcpStream, UdpSocket};
+use tokio::net::{TcpListener, TcpSocket, TcpStream, UdpSocket};
 use tokio::task::JoinSet;
 use tokio::time::{sleep, timeout};
 
@@ -30,7 +30,7 @@ const RELOAD_INTERVAL: Duration = Duration::from_secs(2);
 /// Keeps a lasting error, such as a lack of file descriptors, from becoming a busy loop.
 const SOCKET_ERROR_PAUSE: Duration = Duration::from_millis(100);
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, serde::Serialize, serde::Deserialize)]
 pub struct ServerConfig {
     /// For example `cluster.local`.
     pub domain: String,
@@ -47,12 +47,41 @@ pub struct Server {
     resolver: Resolver,
     resolv_conf: Option<PathBuf>,
     host_servers: Vec<IpAddr>,
+    retirement: Retirement,
+}
+
+/// Makes way for a successor.
+#[derive(Clone, Default)]
+pub struct Retirement(Arc<tokio::sync::Notify>);
+
+impl Retirement {
+    /// Closes the TCP listener. UDP is served until a successor binds the port, and open connections until they end.
+    pub fn begin(&self) {
+        self.0.notify_one();
+    }
 }
 
 impl Server {
     /// Listens on UDP and TCP. Fails if the address is a wildcard or unavailable, the domain is invalid, or the `resolv.conf` cannot
     /// be read.
     pub async fn bind(address: SocketAddr, config: ServerConfig) -> io::Result<Server> {
+        Self::open(address, config, false).await
+    }
+
+    /// The same beside a running server, which gets no more queries over UDP.
+    pub async fn take_over(address: SocketAddr, config: ServerConfig) -> io::Result<Server> {
+        Self::open(address, config, true).await
+    }
+
+    pub fn retirement(&self) -> Retirement {
+        self.retirement.clone()
+    }
+
+    async fn open(
+        address: SocketAddr,
+        config: ServerConfig,
+        takes_over: bool,
+    ) -> io::Result<Server> {
         let invalid = |message| io::Error::new(io::ErrorKind::InvalidInput, message);
         if address.ip().is_unspecified() {
             // It would be an open resolver on every interface, and could not tell its own address from an upstream server's.
@@ -67,7 +96,7 @@ impl Server {
             ))
         })?;
         let host_servers = read_servers(config.resolv_conf.clone()).await?;
-        let (tcp, udp) = listen(address).await.map_err(|error| {
+        let (tcp, udp) = listen(address, takes_over).map_err(|error| {
             let message = format!("failed to listen for DNS on {address}: {error}");
             io::Error::new(error.kind(), message)
         })?;
@@ -79,6 +108,7 @@ impl Server {
             resolver: Resolver::new(zone, forwarder),
             resolv_conf: config.resolv_conf,
             host_servers,
+            retirement: Retirement::default(),
         })
     }
 
@@ -95,15 +125,27 @@ impl Server {
             follow_cluster,
             follow_resolv_conf(&resolver.forwarder, self.resolv_conf, self.host_servers),
             serve_udp(self.udp, &resolver),
-            serve_tcp(self.tcp, &resolver),
+            serve_tcp(self.tcp, &resolver, self.retirement),
         );
     }
 }
 
 /// Both sockets have SO_REUSEADDR. TCP comes first, because a second UDP socket with that option would take over the queries of a
 /// running server instead of failing.
-async fn listen(address: SocketAddr) -> io::Result<(TcpListener, UdpSocket)> {
-    let tcp = TcpListener::bind(address).await?;
+fn listen(address: SocketAddr, takes_over: bool) -> io::Result<(TcpListener, UdpSocket)> {
+    if !takes_over {
+        // Unlike the listener below, this one fails beside any other.
+        std::net::TcpListener::bind(address)?;
+    }
+    let tcp = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        TcpSocket::new_v6()?
+    };
+    tcp.set_reuseaddr(true)?;
+    tcp.set_reuseport(true)?;
+    tcp.bind(address)?;
+    let tcp = tcp.listen(MAX_CONNECTIONS as u32)?;
     let family = match address {
         SocketAddr::V4(_) => AddressFamily::Inet,
         SocketAddr::V6(_) => AddressFamily::Inet6,
@@ -182,11 +224,16 @@ async fn send(socket: &UdpSocket, response: &[u8], client: SocketAddr) {
     }
 }
 
-async fn serve_tcp(listener: TcpListener, resolver: &Arc<Resolver>) {
+async fn serve_tcp(listener: TcpListener, resolver: &Arc<Resolver>, retirement: Retirement) {
     let slots = Slots::new(MAX_CONNECTIONS, MAX_CONNECTIONS_PER_CLIENT);
     let mut connections = JoinSet::new();
     loop {
-        let (stream, client) = match listener.accept().await {
+        let accepted = tokio::select! {
+            biased;
+            accepted = listener.accept() => accepted,
+            () = retirement.0.notified() => break,
+        };
+        let (stream, client) = match accepted {
             Ok(accepted) => accepted,
             Err(error) => {
                 tracing::warn!(%error, "failed to accept a DNS connection");
@@ -207,6 +254,8 @@ async fn serve_tcp(listener: TcpListener, resolver: &Arc<Resolver>) {
             drop(slot);
         });
     }
+    drop(listener);
+    while connections.join_next().await.is_some() {}
 }
 
 async fn serve_connection(

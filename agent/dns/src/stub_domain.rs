@@ -5,10 +5,25 @@ use std::str::FromStr;
 
 use hickory_proto::rr::Name;
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub struct StubDomain {
     pub(crate) name: Name,
     pub(crate) server: SocketAddr,
+}
+
+impl From<StubDomain> for String {
+    fn from(domain: StubDomain) -> Self {
+        format!("{}={}", domain.name.to_ascii(), domain.server)
+    }
+}
+
+impl TryFrom<String> for StubDomain {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
 }
 
 impl FromStr for StubDomain {

@@ -3,7 +3,10 @@
 //! [`Cluster`] is a persistent value: a clone is cheap, and [`Cluster::changed_services`] compares two versions without visiting what
 //! they share.
 
+mod delta;
 mod parse;
+
+pub use delta::ServicesDelta;
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,6 +16,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use ipnet::IpNet;
+use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
 pub const SERVICES: &str = "services";
@@ -24,7 +28,7 @@ pub const LINK_LOCAL_DNS: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(169, 254, 
 /// The newest complete version of the cluster. `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
 pub type ClusterWatch = watch::Receiver<Option<Cluster>>;
 
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ObjectName {
     pub namespace: String,
     pub name: String,
@@ -49,7 +53,9 @@ impl fmt::Display for ObjectName {
     }
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, serde::Deserialize)]
+#[derive(
+    Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize,
+)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Protocol {
     #[default]
@@ -69,7 +75,7 @@ impl Protocol {
     }
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ServiceType {
     #[default]
     #[serde(rename = "ClusterIP")]
@@ -79,14 +85,14 @@ pub enum ServiceType {
     ExternalName,
 }
 
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum TrafficPolicy {
     #[default]
     Cluster,
     Local,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Service {
     pub service_type: ServiceType,
     /// Empty for a headless or ExternalName Service.
@@ -109,7 +115,7 @@ pub struct Service {
     pub other_proxy: bool,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq, serde::Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct ServicePort {
     pub name: String,
@@ -118,7 +124,7 @@ pub struct ServicePort {
     pub node_port: Option<u16>,
 }
 
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointSlice {
     /// It has the label `service.kubernetes.io/headless`, so only DNS uses it.
     pub headless: bool,
@@ -128,7 +134,7 @@ pub struct EndpointSlice {
     pub endpoints: Vec<Endpoint>,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointPort {
     pub name: String,
     pub protocol: Protocol,
@@ -136,7 +142,7 @@ pub struct EndpointPort {
 }
 
 /// The conditions have Kubernetes' defaults applied.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Endpoint {
     pub address: IpAddr,
     pub ready: bool,
@@ -173,6 +179,8 @@ pub struct Cluster {
     slices: OrdMap<ObjectName, NamedSlices>,
     /// The Service of each slice, because a deletion names only the slice.
     slice_owners: OrdMap<ObjectName, String>,
+    /// It comes from the agent's disk, and not from a server.
+    pub is_saved: bool,
 }
 
 impl Cluster {

@@ -7,3 +7,4 @@ pub mod nft;
 pub mod pods;
 pub mod policy;
 pub mod proxy;
+pub mod rule_monitor;

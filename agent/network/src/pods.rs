@@ -15,6 +15,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use sha2::{Digest, Sha256};
 
+use crate::family::Family;
 use crate::nft;
 use netlink::{Netlink, NextHop};
 use plan::Plan;
@@ -122,6 +123,20 @@ impl PodRoutes {
         let script: String = subnets.iter().map(script).collect();
         nft::apply(&script).await?;
         self.set_peers(plan).await
+    }
+
+    /// False after `nft flush ruleset`, `flush table` or `delete table`.
+    pub async fn is_intact(&self, subnets: &[IpNet]) -> io::Result<bool> {
+        for family in subnets.iter().map(|subnet| Family::of(subnet.addr())) {
+            let table = self.config.table.clone();
+            let count = move || {
+                crate::proxy::netlink::Netlink::of(family)?.count_rules(&table, "postrouting")
+            };
+            if tokio::task::spawn_blocking(count).await?? == 0 {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// Fails, so that no pod starts, unless pods' traffic to other nodes will be encrypted.

@@ -4,6 +4,7 @@
 //! [`Policies::admit`] before it creates a sandbox or a container.
 
 mod enforcer;
+mod guard;
 mod objects;
 mod rules;
 mod table;
@@ -19,6 +20,7 @@ use tokio::time::timeout;
 
 use crate::cluster::ObjectName;
 
+pub use guard::Guard;
 pub use objects::{NAMESPACES, PODS, PolicyObjects};
 pub use table::delete as delete_table;
 
@@ -31,6 +33,8 @@ pub struct PolicyConfig {
     pub node_name: String,
     /// `None` if a CNI plugin connects the pods. Nothing is enforced then, and [`Enforcement::problem`] says so.
     pub bridge: Option<String>,
+    /// With each value, the table is checked and repaired.
+    pub checks: watch::Receiver<()>,
 }
 
 /// A pod of this node as its worker knows it, which is earlier than the pod's status shows it.
@@ -48,6 +52,7 @@ struct Inputs {
     /// `None` until the first snapshot has arrived: rules of an earlier run must stay until then.
     objects: Option<PolicyObjects>,
     server_too_old: bool,
+    has_unassigned_pods: bool,
     sandboxes: BTreeMap<ObjectName, Sandbox>,
     dns: Option<IpAddr>,
 }
@@ -90,12 +95,19 @@ impl Enforcement {
 pub struct Policies {
     inputs: watch::Sender<Inputs>,
     enforcement: watch::Sender<Enforcement>,
+    needs_guard: watch::Sender<Option<bool>>,
 }
 
 impl Policies {
     /// Never returns, and retries failures. The rules stay in force when the future is dropped: [`delete_table`] removes them.
     pub async fn run(self, config: PolicyConfig) {
-        enforcer::run(config, self.inputs.subscribe(), &self.enforcement).await;
+        enforcer::run(
+            config,
+            self.inputs.subscribe(),
+            &self.enforcement,
+            &self.needs_guard,
+        )
+        .await;
     }
 
     pub fn set_objects(&self, objects: PolicyObjects) {
@@ -115,10 +127,22 @@ impl Policies {
             .send_if_modified(|inputs| !std::mem::replace(&mut inputs.server_too_old, true));
     }
 
+    /// No policy selects a pod that a recovery has removed, but it stays isolated until it has stopped.
+    pub fn set_has_unassigned_pods(&self, has_any: bool) {
+        self.inputs.send_if_modified(|inputs| {
+            std::mem::replace(&mut inputs.has_unassigned_pods, has_any) != has_any
+        });
+    }
+
     /// The address of the agent's own DNS server.
     pub fn set_dns(&self, address: Option<IpAddr>) {
         self.inputs
             .send_if_modified(|inputs| std::mem::replace(&mut inputs.dns, address) != address);
+    }
+
+    /// Whether the node should hold a [`Guard`]. `None` until the rules are known.
+    pub fn needs_guard(&self) -> watch::Receiver<Option<bool>> {
+        self.needs_guard.subscribe()
     }
 
     pub fn enforcement(&self) -> watch::Receiver<Enforcement> {
@@ -149,7 +173,8 @@ impl Policies {
         })
     }
 
-    fn register(&self, name: ObjectName, sandbox: &Sandbox) {
+    /// Makes the rules cover the sandbox, whatever its pod's status says.
+    pub fn register(&self, name: ObjectName, sandbox: &Sandbox) {
         self.inputs.send_if_modified(|inputs| {
             if inputs.sandboxes.get(&name) == Some(sandbox) {
                 return false;

@@ -35,7 +35,7 @@ use self::table::Table;
 use crate::cluster::{Cluster, ClusterWatch, Protocol};
 use crate::family::Family;
 
-/// How often the table is checked for a flush, and the node's interfaces are read.
+/// How often the node's interfaces and listeners are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 const MIN_RETRY_DELAY: Duration = Duration::from_millis(250);
 const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
@@ -55,6 +55,8 @@ pub struct ProxyConfig {
     pub dns: watch::Receiver<Option<IpAddr>>,
     /// Answers whether the rules are current, as kube-proxy's port 10256 does.
     pub health_port: Option<u16>,
+    /// With each value, the table is checked and repaired.
+    pub checks: watch::Receiver<()>,
 }
 
 /// Runs until the sender of `cluster` is dropped, and retries failures. Nothing is written before the first snapshot. The rules stay in
@@ -88,7 +90,11 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         "conntrack",
         conntrack::run(family, receiver),
     )));
+    let removals = watch::Sender::default();
+    let sweeping = conntrack::handshakes::run(family, removals.subscribe());
+    let _sweeper = AbortOnDropHandle::new(tokio::spawn(tasks::finite("handshakes", sweeping)));
     let mut proxy = Proxy {
+        removals,
         config,
         family,
         programmed: None,
@@ -113,8 +119,13 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
             Ok(host) => {
                 health_checks.update(&snapshot, &host, proxy.config.health_port);
                 retry_delay = MIN_RETRY_DELAY;
-                let changed = timeout_at(proxy.next_check, cluster.changed()).await;
-                matches!(changed, Ok(Err(_)))
+                tokio::select! {
+                    changed = timeout_at(proxy.next_check, cluster.changed()) => matches!(changed, Ok(Err(_))),
+                    Ok(()) = proxy.config.checks.changed() => {
+                        proxy.forget_damaged_table().await;
+                        false
+                    }
+                }
             }
             Err(error) => {
                 tracing::warn!(family = family.name(), %error, "failed to write the Service rules; retrying");
@@ -140,6 +151,8 @@ struct Proxy {
     listeners: Option<Listeners>,
     next_check: Instant,
     udp_targets: watch::Sender<UdpTargets>,
+    /// Gets the pod CIDRs whenever rules have gone.
+    removals: watch::Sender<Vec<ipnet::IpNet>>,
 }
 
 impl Proxy {
@@ -189,16 +202,20 @@ impl Proxy {
         self.listeners = None;
         let node_ip = self.config.node_ip;
         self.uplink = blocking(move || host::interface_with(node_ip)).await?;
-        if let Some((ruleset, mut table)) = self.programmed.take() {
-            if table.is_intact(ruleset.host()).await? {
-                table.delete_unused_chains().await;
-                self.programmed = Some((ruleset, table));
-            } else {
-                let table = &self.config.table;
-                tracing::warn!(%table, "another program changed the Service rules; rewriting them");
-            }
+        if let Some((_, table)) = &mut self.programmed {
+            table.delete_unused_chains().await;
         }
         Ok(())
+    }
+
+    async fn forget_damaged_table(&mut self) {
+        if let Some((ruleset, table)) = &self.programmed
+            && !table.is_intact(ruleset.host()).await.unwrap_or(false)
+        {
+            let table = &self.config.table;
+            tracing::warn!(%table, "another program changed the Service rules; rewriting them");
+            self.programmed = None;
+        }
     }
 
     /// Writes only what has changed. Returns `None` if a full rewrite is needed instead.
@@ -214,6 +231,9 @@ impl Proxy {
             tracing::warn!(%error, "failed to update the Service rules; rewriting them");
             return None;
         }
+        if !change.removed.is_empty() {
+            self.removals.send_replace(host.pod_cidrs.clone());
+        }
         if change.udp_targets_changed {
             self.udp_targets.send_replace(ruleset.udp_targets().clone());
         }
@@ -227,6 +247,7 @@ impl Proxy {
         log_ignored(&change);
         let table = Table::replace(&self.config.table, host, change).await?;
         self.udp_targets.send_replace(ruleset.udp_targets().clone());
+        self.removals.send_replace(host.pod_cidrs.clone());
         let services = cluster.services.len();
         tracing::info!(family = self.family.name(), services, elapsed = ?started.elapsed(), "wrote the Service rules");
         Ok((ruleset, table))

@@ -16,6 +16,16 @@ pub mod cri {
     tonic::include_proto!("runtime.v1");
 }
 
+/// Stands for any claim of the namespace.
+pub const UNKNOWN_CLAIM: &str = "*";
+
+/// The annotation that ends a pod's wait for its predecessor. Its value is the pod's uid, so that no template can carry it.
+pub const STOP_WAITING: &str = "reckon.dev/stop-waiting";
+
+pub fn stop_waiting_command(namespace: &str, name: &str, uid: &str) -> String {
+    format!("kubectl annotate --overwrite -n {namespace} pod {name} {STOP_WAITING}={uid}")
+}
+
 /// Whether the agents of one cluster also belong to the other. A cluster that was recovered from one server's disk gets a new UUID whose
 /// first half is that of the old one.
 pub fn has_nodes_of(cluster_id: &str, other: &str) -> bool {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use agent_network::family::Family;
 use agent_network::pods::plan::{Plan, plan};
 use agent_network::pods::{self, Backend, PodRoutes};
+use agent_network::rule_monitor::Cause;
 use ipnet::IpNet;
 use tokio::time::{Instant, sleep_until};
 
@@ -13,7 +14,7 @@ use super::{LINK_LOCAL_DNS, NodeNetwork, host};
 use crate::network::cni;
 use crate::network::pod_network::Attachment;
 
-/// Everything is written again this often, which repairs what somebody removed.
+/// Everything is written again this often, which repairs links and routes.
 const RESYNC: Duration = Duration::from_secs(30);
 const RETRY: Duration = Duration::from_secs(2);
 
@@ -58,9 +59,34 @@ impl NodeNetwork {
             tokio::select! {
                 _ = cluster.wait_for(|now| now.as_ref().map(|now| &now.nodes) != nodes.as_ref()) => {}
                 _ = unsupported.changed() => {}
+                () = self.reattach.notified() => {}
                 () = sleep_until(due) => {}
             }
         }
+    }
+
+    /// Has each table checked, and written again if rules are missing.
+    pub async fn repair_rules(&self, cause: Cause) {
+        self.checks.send_replace(());
+        let Some(routes) = &self.routes else { return };
+        let subnets = self.cni.subnets();
+        if !routes.is_intact(&subnets).await.unwrap_or(true) {
+            tracing::warn!("another program changed the pod network's rules; rewriting them");
+            self.reattach.notify_one();
+        } else if cause == Cause::Change
+            && let Err(error) = self.allow_forwarding(&subnets).await
+        {
+            tracing::warn!(%error, "failed to check the firewall's exceptions for pods");
+        }
+    }
+
+    async fn allow_forwarding(&self, subnets: &[IpNet]) -> io::Result<()> {
+        for family in subnets.iter().map(|subnet| Family::of(subnet.addr())) {
+            let names = self.names.clone();
+            tokio::task::spawn_blocking(move || cni::iptables::allow_forwarding(&names, family))
+                .await?;
+        }
+        Ok(())
     }
 
     async fn attach(&self, plan: Option<&Plan>, too_old: bool) -> io::Result<()> {
@@ -119,14 +145,9 @@ impl NodeNetwork {
     ) -> io::Result<()> {
         routes.set_local(subnets, plan).await?;
         self.cni.configure(&self.names, subnets, routes.mtu())?;
-        let (names, subnets) = (self.names.clone(), subnets.to_vec());
-        let iptables = tokio::task::spawn_blocking(move || {
-            cni::iptables::remove_pod_masquerading(&names);
-            for subnet in subnets {
-                cni::iptables::allow_forwarding(&names, Family::of(subnet.addr()));
-            }
-        });
-        iptables.await.map_err(io::Error::other)
+        let names = self.names.clone();
+        tokio::task::spawn_blocking(move || cni::iptables::remove_pod_masquerading(&names)).await?;
+        self.allow_forwarding(subnets).await
     }
 
     fn publish(&self, attachment: Attachment) {

@@ -52,12 +52,19 @@ impl CniDir {
         text.trim().split(',').flat_map(str::parse).collect()
     }
 
-    /// Whether any sandbox holds an address. host-local keeps one file for each, named after it.
+    /// Whether any sandbox holds an address.
     pub fn has_pods(&self) -> bool {
+        !self.reservations().is_empty()
+    }
+
+    /// host-local keeps one file for each address, named after it. Its first line is the sandbox's id.
+    pub fn reservations(&self) -> Vec<PathBuf> {
         let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
         entries(self.path.join("addresses"))
             .flat_map(|network| entries(network.path()))
-            .any(|file| file.file_name().to_string_lossy().parse::<IpAddr>().is_ok())
+            .filter(|file| file.file_name().to_string_lossy().parse::<IpAddr>().is_ok())
+            .map(|file| file.path())
+            .collect()
     }
 
     pub fn configure(&self, names: &Names, subnets: &[IpNet], mtu: u32) -> io::Result<()> {

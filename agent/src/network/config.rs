@@ -48,6 +48,8 @@ pub struct NetworkConfig {
     pub stub_domains: Vec<StubDomain>,
     /// The longest that an upstream DNS reply is kept.
     pub dns_cache_s: u32,
+    /// The arguments with which the agent's own program calls [`super::daemon::run`]. `None`: the node has no DNS server.
+    pub daemon_arguments: Option<Vec<String>>,
 }
 
 impl Default for NetworkConfig {
@@ -66,6 +68,7 @@ impl Default for NetworkConfig {
             resolv_conf: None,
             stub_domains: Vec::new(),
             dns_cache_s: 30,
+            daemon_arguments: None,
         }
     }
 }

@@ -1,10 +1,11 @@
-//! Runs a node's network: the watch of the cluster, the pod network, the Service proxy, NetworkPolicies and the DNS server.
+//! Runs a node's network: the watch of the cluster, the pod network, the Service proxy, NetworkPolicies and the network daemon.
 //!
 //! What is written to the kernel stays there when the agent stops. Only [`NodeNetwork::remove`] takes it away.
 
 mod attach;
 pub mod cni;
 pub mod config;
+pub mod daemon;
 mod dns;
 mod host;
 pub mod pod_network;
@@ -29,6 +30,7 @@ use tokio::sync::watch::{Receiver, Sender};
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
+use crate::journal::Journal;
 use crate::network::cni::portmap::Portmap;
 use crate::network::cni::{CniDir, Names};
 use crate::network::config::{NetworkConfig, PodNetworkMode};
@@ -44,7 +46,7 @@ pub(crate) struct NodeNetwork {
     node_name: String,
     node_ip: IpAddr,
     names: Names,
-    cni: CniDir,
+    pub cni: CniDir,
     /// Empty unless the agent's own containerd runs the built-in network.
     plugin_dirs: Vec<PathBuf>,
     /// The address of the agent's DNS server.
@@ -59,17 +61,24 @@ pub(crate) struct NodeNetwork {
     /// `None` with `--no-network-policy`.
     policies: Option<Policies>,
     ports_in_use: Sender<proxy::Ports>,
+    data_dir: PathBuf,
+    /// Makes the proxy and the policies check their tables.
+    checks: Sender<()>,
+    /// Makes the pod network write its rules again.
+    reattach: tokio::sync::Notify,
 }
 
 impl NodeNetwork {
-    /// Changes nothing in the kernel yet. `dir` keeps the CNI configuration and the pods' addresses.
+    /// Changes nothing in the kernel yet.
     pub async fn open(
         config: NetworkConfig,
         node_name: &str,
         node_ip: IpAddr,
         names: Names,
-        dir: &Path,
+        data_dir: &Path,
     ) -> io::Result<Self> {
+        let dir = &data_dir.join("cni");
+
         // A file that was named and cannot be read is an error now, not at the first pod.
         HostResolver::read(config.resolv_conf.as_deref())?;
         host::raise_open_file_limit()?;
@@ -114,6 +123,9 @@ impl NodeNetwork {
             config,
             cluster: Sender::new(None),
             ports_in_use: Sender::default(),
+            data_dir: data_dir.to_owned(),
+            checks: Sender::default(),
+            reattach: Default::default(),
             unsupported: Sender::new(false),
             attachment: Sender::new(Attachment::Waiting(
                 "the node has no pod CIDR yet".to_owned(),
@@ -191,6 +203,7 @@ impl NodeNetwork {
         tasks: &mut JoinSet<()>,
         dialer: Arc<dyn Dialer>,
         sessions: Receiver<Seen>,
+        sandboxes: watch::Sandboxes,
     ) {
         let watcher = watch::Watcher {
             node_name: self.node_name.clone(),
@@ -198,8 +211,12 @@ impl NodeNetwork {
             cluster: self.cluster.clone(),
             unsupported: self.unsupported.clone(),
             policies: self.policies.clone(),
+            journal: Journal::new(crate::data_lock::view_dir(&self.data_dir).join("network")),
         };
-        tasks.spawn(tasks::finite("cluster-watch", watcher.run(sessions)));
+        tasks.spawn(tasks::finite(
+            "cluster-watch",
+            watcher.run(sessions, sandboxes),
+        ));
         let network = self.clone();
         tasks.spawn(tasks::endless("pod-network", async move {
             network.keep_attached().await
@@ -216,6 +233,7 @@ impl NodeNetwork {
                 node_ip: self.node_ip,
                 dns: self.dns.subscribe(),
                 health_port: self.config.proxy_health_port,
+                checks: self.checks.subscribe(),
             };
             tasks.spawn(tasks::endless(
                 "service-proxy",
@@ -228,6 +246,7 @@ impl NodeNetwork {
                 table,
                 node_name: self.node_name.clone(),
                 bridge: self.routes.as_ref().map(|_| self.names.bridge()),
+                checks: self.checks.subscribe(),
             }))),
             None => tasks.spawn(tasks::finite("network-policy-removal", async move {
                 if let Err(error) = policy::delete_table(&table).await {
@@ -235,18 +254,15 @@ impl NodeNetwork {
                 }
             })),
         };
-        tasks.spawn(tasks::endless(
-            "cluster-dns",
-            dns::keep(
-                self.config.clone(),
-                self.cluster.subscribe(),
-                self.dns.subscribe(),
-            ),
-        ));
+        let network = self.clone();
+        tasks.spawn(tasks::finite("network-daemon", async move {
+            network.keep_daemon().await
+        }));
     }
 
     /// Takes the links, routes and rules out of the kernel. The sandboxes must be gone, and the tasks stopped.
     pub async fn remove(&self) {
+        self.stop_daemon().await;
         let own = match &self.routes {
             Some(routes) => routes.remove().await,
             None if self.config.cluster_dns.is_empty() || self.dns.borrow().is_some() => {

@@ -46,7 +46,7 @@ pub struct PodNetwork {
     /// The server is of a release that sends no Services. Pods then start without them, as they did in that release.
     unsupported: watch::Receiver<bool>,
     attachment: watch::Receiver<Attachment>,
-    policies: Option<Policies>,
+    pub(crate) policies: Option<Policies>,
     /// See `ProxyConfig::ports_in_use`.
     pub(crate) ports_in_use: watch::Sender<Ports>,
 }
@@ -149,6 +149,12 @@ impl PodNetwork {
             Attachment::Draining { reason, .. } if !pod.spec.host_network => Err(reason.clone()),
             _ => Ok(()),
         }
+    }
+
+    /// The saved view is enough to restart a container, but not for a new sandbox.
+    pub fn is_outdated_for(&self, pod: &Pod) -> bool {
+        let is_saved = self.cluster.borrow().as_ref().is_some_and(|it| it.is_saved);
+        is_saved && !*self.unsupported.borrow() && !is_static(pod)
     }
 
     /// The pod's `/etc/resolv.conf`, by its `dnsPolicy` and `dnsConfig`.

@@ -1,22 +1,25 @@
 //! Keeps the node's copy of the cluster's Services, EndpointSlices, Nodes and NetworkPolicies up to date.
 //!
 //! The watch follows the session: it is opened on the session's server, and again with each new session. The last complete version stays
-//! published meanwhile.
+//! published meanwhile. Each version is saved before it is published, and a restarted agent begins with the saved one.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use agent_network::cluster::{Cluster, ObjectName};
-use agent_network::policy::{Policies, PolicyObjects};
+use agent_network::policy::{Policies, PolicyObjects, Sandbox};
 use futures::TryStreamExt;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use crate::proto::WatchClusterRequest;
+use crate::journal::Journal;
+use crate::proto::{Object, WatchClusterRequest};
 use crate::session::Seen;
 use crate::session::dial::{DialError, Dialer};
 
 const RETRY: Duration = Duration::from_secs(1);
+/// The resource of a record that is saved if the server has sent the NetworkPolicies.
+const HAS_POLICIES: &str = "has-policies";
 
 pub(super) struct Watcher {
     pub node_name: String,
@@ -26,7 +29,45 @@ pub(super) struct Watcher {
     pub unsupported: watch::Sender<bool>,
     /// `None` if the agent leaves NetworkPolicies to another program.
     pub policies: Option<Policies>,
+    pub journal: Journal,
 }
+
+#[derive(Default)]
+struct Version {
+    cluster: Cluster,
+    policies: PolicyObjects,
+    is_cluster_published: bool,
+    are_policies_published: bool,
+}
+
+impl Version {
+    fn apply(&mut self, objects: &[Object]) {
+        for Object {
+            resource,
+            namespace,
+            name,
+            json,
+            ..
+        } in objects
+        {
+            let key = ObjectName::new(namespace, name);
+            let stored = if PolicyObjects::holds(resource) {
+                self.are_policies_published = false;
+                self.policies.set(resource, key, json.as_deref())
+            } else {
+                self.is_cluster_published = false;
+                self.cluster.set(resource, key, json.as_deref())
+            };
+            if let Err(error) = stored {
+                tracing::warn!(resource, namespace, name, %error, "failed to parse an object; ignoring it");
+            }
+        }
+    }
+}
+
+/// Lists the ready sandboxes, which may be newer than any status in the saved view.
+pub(super) type Sandboxes =
+    futures::future::BoxFuture<'static, std::io::Result<Vec<(ObjectName, Sandbox)>>>;
 
 enum Ended {
     Closed,
@@ -35,7 +76,8 @@ enum Ended {
 
 impl Watcher {
     /// `sessions` gets a value when a session opens. Runs until its sender is dropped.
-    pub async fn run(self, mut sessions: watch::Receiver<Seen>) {
+    pub async fn run(mut self, mut sessions: watch::Receiver<Seen>, sandboxes: Sandboxes) {
+        self.resume(sandboxes).await;
         if sessions.changed().await.is_err() {
             return;
         }
@@ -55,7 +97,32 @@ impl Watcher {
         }
     }
 
-    async fn follow_session(&self, session: &Seen) {
+    async fn resume(&self, sandboxes: Sandboxes) {
+        let Some(objects) = self.journal.read() else {
+            return;
+        };
+        let mut saved = Version::default();
+        saved.apply(&objects);
+        saved.cluster.is_saved = true;
+        self.cluster.send_replace(Some(saved.cluster));
+        if let Some(policies) = &self.policies
+            && objects.iter().any(|it| it.resource == HAS_POLICIES)
+        {
+            match sandboxes.await {
+                Ok(sandboxes) => {
+                    for (name, sandbox) in sandboxes {
+                        policies.register(name, &sandbox);
+                    }
+                    policies.set_objects(saved.policies);
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "failed to list the sandboxes; the NetworkPolicy rules stay until a server answers")
+                }
+            }
+        }
+    }
+
+    async fn follow_session(&mut self, session: &Seen) {
         let mut revision = session.revision;
         loop {
             match self.follow(session, &mut revision).await {
@@ -78,7 +145,7 @@ impl Watcher {
     }
 
     /// One call, from its snapshot to its end.
-    async fn follow(&self, session: &Seen, revision: &mut u64) -> Result<Ended, DialError> {
+    async fn follow(&mut self, session: &Seen, revision: &mut u64) -> Result<Ended, DialError> {
         let request = WatchClusterRequest {
             node_name: self.node_name.clone(),
             min_revision: *revision,
@@ -88,40 +155,39 @@ impl Watcher {
         let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
             return Ok(Ended::Unsupported);
         };
-        let (mut cluster, mut policy_objects) = (Cluster::default(), PolicyObjects::default());
-        // Each is published only if it has changed. A snapshot replaces both, even if it is empty.
-        let (mut cluster_changed, mut policies_changed) = (true, true);
+        // A snapshot replaces everything, even if it is empty.
+        let mut version = Version::default();
+        let mut is_first = true;
+        self.journal.begin();
         while let Some(update) = updates.try_next().await? {
-            for object in update.objects {
-                let name = ObjectName::new(&object.namespace, &object.name);
-                let stored = if PolicyObjects::holds(&object.resource) {
-                    policies_changed = true;
-                    policy_objects.set(&object.resource, name, object.json.as_deref())
-                } else {
-                    cluster_changed = true;
-                    cluster.set(&object.resource, name, object.json.as_deref())
-                };
-                if let Err(error) = stored {
-                    let (resource, namespace, name) =
-                        (object.resource, object.namespace, object.name);
-                    tracing::warn!(resource, namespace, name, %error, "failed to parse an object; ignoring it");
-                }
+            if std::mem::take(&mut is_first) && update.network_policies {
+                self.journal.append(&[Object {
+                    resource: HAS_POLICIES.to_owned(),
+                    json: Some(Vec::new()),
+                    ..Object::default()
+                }]);
             }
+            self.journal.append(&update.objects);
+            version.apply(&update.objects);
             if !update.synced || update.partial {
                 continue;
             }
+            self.journal.commit();
             *revision = update.revision;
-            if std::mem::take(&mut cluster_changed) {
-                self.cluster.send_replace(Some(cluster.clone()));
+            if !version.is_cluster_published {
+                self.cluster.send_replace(Some(version.cluster.clone()));
             }
             self.unsupported
                 .send_if_modified(|unsupported| std::mem::replace(unsupported, false));
             match &self.policies {
                 Some(policies) if !update.network_policies => policies.set_server_too_old(),
-                Some(policies) if policies_changed => policies.set_objects(policy_objects.clone()),
+                Some(policies) if !version.are_policies_published => {
+                    policies.set_objects(version.policies.clone())
+                }
                 _ => {}
             }
-            policies_changed = false;
+            version.is_cluster_published = true;
+            version.are_policies_published = true;
         }
         Ok(Ended::Closed)
     }

@@ -213,6 +213,7 @@ impl Manager {
     async fn evict_one(&mut self, breach: &Breach) -> Option<(String, u32)> {
         let mut views = self.context.pod_views();
         let uid_of = |view: &View| view.pod.metadata.uid.clone();
+        views.retain(|view| !view.handle.is_resumed());
         views.retain(|view| !view.handle.is_terminated() && !is_critical(&view.pod));
         self.killed
             .retain(|uid| views.iter().any(|view| uid_of(view) == *uid));

@@ -1,6 +1,7 @@
 //! Starts an agent: containerd, the network and images, then the session, a worker for each pod, and the background tasks.
 //! `StopMode` decides what is left running at shutdown.
 
+mod addresses;
 mod background;
 mod configz;
 mod host_ports;
@@ -12,6 +13,7 @@ mod plugin_upkeep;
 mod policy_events;
 mod registry_hosts;
 mod resources;
+mod rule_repair;
 mod service;
 mod spawn;
 mod stop;
@@ -56,9 +58,9 @@ use crate::session::link::{self, LinkConfig};
 use crate::session::objects::Objects;
 use crate::session::outbox::Outbox;
 use crate::storage::volumes::{Ctr, ImageSupport, LocalVolumes};
-use crate::{CloudConfig, WallClock};
+use crate::{CloudConfig, WallClock, data_lock};
 pub use node_config::NodeConfig;
-use node_loop::NodeLoop;
+use node_loop::{NodeLoop, SavedPods};
 use service::{Choice, RuntimeService};
 
 /// Commands that wait for the agent: a snapshot of a full node with its objects. Past it its link, and so its server, waits.
@@ -223,10 +225,8 @@ fn open_directories(
         .canonicalize()
         .map_err(io(&config.images_dir))?;
     let data = config.data_dir.clone();
-    let lock_path = data.join("agent.lock");
-    let lock = fs::File::create(&lock_path).map_err(io(&lock_path))?;
-    lock.try_lock()
-        .map_err(|_| AgentError::InUse(data.clone()))?;
+    let lock = data_lock::acquire(&data).map_err(io(&data))?;
+    let lock = lock.ok_or_else(|| AgentError::InUse(data.clone()))?;
     for private in ["pods", "logs", "kept-logs"].map(|name| data.join(name)) {
         crate::storage::volumes::create_private_dir(&private).map_err(io(&private))?;
     }
@@ -259,7 +259,7 @@ impl Agent {
             &config.node_name,
             node_ip,
             names.clone(),
-            &data.join("cni"),
+            &data,
         )
         .await
         .map_err(AgentError::Network)?;
@@ -333,6 +333,7 @@ impl Agent {
             kept_logs_dir: data.join("kept-logs"),
             wall_clock: config.wall_clock.clone(),
             views: Mutex::default(),
+            starts: Default::default(),
         });
         let features = context.facts.features.clone();
         context.admission.add_check(Box::new(move |pod| {
@@ -367,7 +368,9 @@ impl Agent {
         dialer: Arc<dyn Dialer>,
         shutdown: impl Future<Output = StopMode> + Send,
     ) -> Result<Option<StopMode>, AgentError> {
-        let health = Arc::new(Mutex::new(background::health(&self.context).await));
+        let health = Arc::new(Mutex::new(
+            background::health(&self.context).await.flatten(),
+        ));
         let (commands, received) = mpsc::channel(COMMAND_QUEUE);
         let (streams, outgoing) = mpsc::channel(link::STREAM_QUEUE);
         let status = Arc::new(Mutex::new(Value::Null));
@@ -380,7 +383,17 @@ impl Agent {
             "plugin-upkeep",
             plugin_upkeep::run(self.context.clone()),
         ));
-        self.network.spawn(&mut tasks, dialer.clone(), sessions);
+        let runtime = self.context.runtime.clone();
+        tasks.spawn(tasks::finite(
+            "pod-addresses",
+            addresses::run(self.network.cni.clone(), runtime.clone(), sessions.clone()),
+        ));
+        self.network.spawn(
+            &mut tasks,
+            dialer.clone(),
+            sessions,
+            Box::pin(addresses::in_use(runtime)),
+        );
         self.context.tokens.connect(dialer.clone());
         let context = self.context.clone();
         tasks.spawn(tasks::endless("token-keys", async move {
@@ -413,6 +426,10 @@ impl Agent {
             status,
             streams,
             monitor,
+            SavedPods::open(
+                data_lock::view_dir(&self.config.data_dir).join("pods"),
+                &self.context.objects,
+            ),
         );
         let (listed, looks) = mpsc::channel(1);
         tasks.spawn(tasks::finite(
@@ -425,10 +442,11 @@ impl Agent {
             () = self.service.outdated(&self.context) => None,
             () = node.run(received, looks, local) => Some(StopMode::LeavePods),
         };
+
         self.context.set_aside.close();
         // From here on nothing is reported: what the servers know of the pods stays as it was.
-        tasks.shutdown().await;
         if mode == Some(StopMode::RemoveAll) {
+            tasks.shutdown().await;
             let pods = node.halt(self.config.stop_grace).await;
             stop::remove_all(
                 &self.context,
@@ -438,6 +456,9 @@ impl Agent {
                 pods,
             )
             .await?;
+        } else {
+            node.detach().await;
+            tasks.shutdown().await;
         }
         Ok(mode)
     }

@@ -14,7 +14,7 @@ use types::pod::{self, Pod};
 
 use crate::Timestamp;
 use crate::runtime::observed::{Container, Observed, Sandbox, State};
-pub use memory::{Failure, Memory, Problem, TargetState, Verdict};
+pub use memory::{Failure, Gate, Memory, Problem, TargetState, Verdict};
 pub use restart::Next;
 
 /// The wait before a container's second restart; doubles with each.
@@ -184,7 +184,13 @@ impl<'a> Input<'a> {
     fn run(&self) -> Plan {
         let mut plan = Plan::default();
         if let Some(limit) = self.pod.spec.active_deadline_seconds {
-            plan.wait_until(self.memory.start_time + TimeDelta::seconds(limit));
+            let deadline = self.memory.start_time + TimeDelta::seconds(limit);
+            // A resumed pod runs past it.
+            plan.wait_until(if deadline < self.now {
+                self.now + TimeDelta::seconds(1)
+            } else {
+                deadline
+            });
         }
         let Some(sandbox) = self.current_sandbox() else {
             self.make_sandbox(&mut plan);
@@ -239,6 +245,7 @@ impl<'a> Input<'a> {
             return;
         }
         if self.memory.unsupported.is_some()
+            || self.memory.gate != Gate::Open
             || self.wait_for(self.memory.pod_problem.as_ref(), plan)
         {
             return;

@@ -29,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 use crate::Timestamp;
 use crate::env::Downward;
 use crate::instruments::ProbeCounts;
-use crate::pods::plan::{self, Failure, Input, Memory, TargetState};
+use crate::pods::plan::{self, Failure, Gate, Input, Memory, TargetState};
 use crate::pods::probes::{self, ProbeResult};
 use crate::pods::resize::Resize;
 use crate::runtime::observed::Observed;
@@ -45,28 +45,19 @@ const RUNTIME_RETRY: Duration = Duration::from_secs(1);
 /// How often a pod that waits for the node's network checks it again.
 const NETWORK_RETRY: Duration = Duration::from_millis(250);
 
-/// Starts a pod's worker. The task ends when nothing of the pod is left.
+#[cfg(test)]
 pub fn spawn(
     context: Arc<NodeContext>,
     pod: Pod,
     revision: u64,
 ) -> (Handle, tokio::task::JoinHandle<()>) {
-    start(context, Handle::new(Arc::new(pod), revision))
-}
-
-/// Starts the worker of a pod that the node has rejected. None of its containers starts.
-pub fn spawn_failed(
-    context: Arc<NodeContext>,
-    pod: Pod,
-    revision: u64,
-    failure: Failure,
-) -> (Handle, tokio::task::JoinHandle<()>) {
     let handle = Handle::new(Arc::new(pod), revision);
-    handle.fail(failure);
+    handle.set_gate(Gate::Open);
     start(context, handle)
 }
 
-fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::JoinHandle<()>) {
+/// Starts a pod's worker. The task ends when nothing of the pod is left.
+pub fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::JoinHandle<()>) {
     let pod = handle.allocated();
     let (findings, found) = mpsc::channel(probes::VERDICT_QUEUE);
     let uid = pod.metadata.uid.clone();
@@ -107,15 +98,6 @@ fn start(context: Arc<NodeContext>, handle: Handle) -> (Handle, tokio::task::Joi
     };
     let task = tokio::spawn(worker.run());
     (handle, task)
-}
-
-/// Starts a worker for a pod that only the runtime knows, to take it down.
-pub fn spawn_orphan(
-    context: Arc<NodeContext>,
-    uid: &str,
-    held: &crate::runtime::PodSummary,
-) -> (Handle, tokio::task::JoinHandle<()>) {
-    spawn(context, actions::orphan(uid, held), 0)
 }
 
 struct Worker {
@@ -166,6 +148,7 @@ impl Worker {
                 continue;
             }
             self.take_failure();
+            self.take_gate();
             self.allocate();
             self.watch_probes();
             self.check_unsupported_fields();
@@ -227,6 +210,10 @@ impl Worker {
             // An ephemeral container may be the first to use a volume.
             self.memory.volumes_ready &=
                 self.requested.spec.volumes.len() == held.pod.spec.volumes.len();
+            // A resumed pod has its volumes, and they stay as they are until a server has assigned it.
+            if held.is_resumed || self.desired.is_resumed {
+                self.memory.volumes_ready = held.is_resumed;
+            }
             self.requested = held.pod.clone();
             self.desired = held.clone();
             self.desired.pod = held.allocated.clone();
@@ -234,7 +221,7 @@ impl Worker {
         };
         let now = self.context.now();
         self.memory.max_grace_s = self.desired.max_grace_s();
-        self.memory.free_disk = self.desired.free_disk;
+        self.memory.free_disk = self.desired.free_disk && !self.desired.is_resumed;
         match (self.desired.stop_grace_s(), &mut self.target_state) {
             (None, _) => {}
             (Some(grace_s), TargetState::Run) => {
@@ -258,7 +245,7 @@ impl Worker {
             for problem in missing.chain(&mut self.memory.pod_problem) {
                 problem.retry_at = now;
             }
-            if self.memory.volumes_ready && !self.memory.ended {
+            if self.memory.volumes_ready && !self.memory.ended && !self.desired.is_resumed {
                 self.refresh_volumes();
             }
         }
@@ -299,6 +286,17 @@ impl Worker {
         }
     }
 
+    fn take_gate(&mut self) {
+        let before = std::mem::replace(&mut self.memory.gate, self.desired.gate.clone());
+        if let Gate::Held(message) = &self.memory.gate
+            && !matches!(before, Gate::Held(_))
+            && self.should_run()
+            && !self.has_sandbox()
+        {
+            self.event("Normal", Gate::REASON, message, "");
+        }
+    }
+
     fn take_failure(&mut self) {
         if self.memory.ended {
             return;
@@ -320,7 +318,7 @@ impl Worker {
         let limit = pod
             .spec
             .active_deadline_seconds
-            .filter(|_| self.should_run())?;
+            .filter(|_| self.should_run() && !self.desired.is_resumed)?;
         Some(self.memory.start_time + chrono::TimeDelta::seconds(limit))
     }
 

@@ -10,7 +10,6 @@ mod installed;
 
 use std::fs;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
@@ -20,6 +19,7 @@ use nix::unistd::Pid;
 use thiserror::Error;
 use tokio::time::{Instant, sleep};
 
+use crate::detached::stamp;
 use crate::runtime::features;
 use crate::storage::volumes;
 pub use installed::{Installed, find_installed};
@@ -316,12 +316,6 @@ fn protect_from_oom_killer() -> bool {
         tracing::info!(%error, "failed to lower the OOM score; the agent, containerd and Guaranteed pods are not protected from the OOM killer");
     }
     written.is_ok()
-}
-
-/// Identifies a version of a file. Package managers keep a file's time of modification, but give it a new inode.
-fn stamp(path: &Path) -> String {
-    let file = fs::metadata(path).map(|it| (it.ino(), it.len(), it.mtime(), it.mtime_nsec()));
-    format!("{path:?} {:?}", file.unwrap_or_default())
 }
 
 /// Whether overlayfs can be mounted on this file system: inside many containers it can't.

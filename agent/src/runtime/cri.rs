@@ -236,26 +236,30 @@ impl ContainerRuntime for CriRuntime {
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let (sandboxes, containers) = self.listed(HashMap::new()).await?;
         let mut held: BTreeMap<String, PodSummary> = BTreeMap::new();
-        let items = sandboxes
-            .into_iter()
-            .map(|sandbox| (sandbox.labels, sandbox.id, sandbox.state));
-        let items = items.chain(
-            containers
-                .into_iter()
-                .map(|one| (one.labels, one.id, one.state + 100)),
-        );
-        for (mut labels, id, state) in items {
-            // What others run on the same runtime is no business of ours.
-            let Some(uid) = labels.remove(LABEL_POD_UID) else {
-                continue;
-            };
-            let pod = held.entry(uid).or_default();
-            pod.namespace = labels.remove(LABEL_POD_NAMESPACE).unwrap_or_default();
-            pod.name = labels.remove(LABEL_POD_NAME).unwrap_or_default();
-            pod.fingerprint.push((id, state));
+        for sandbox in sandboxes {
+            if let Some(pod) = summary(&mut held, &sandbox.labels) {
+                pod.has_ready_sandbox |= sandbox.state() == cri::PodSandboxState::SandboxReady;
+                pod.fingerprint.push((sandbox.id, sandbox.state));
+            }
+        }
+        for container in containers {
+            if let Some(pod) = summary(&mut held, &container.labels) {
+                pod.is_running |= matches!(
+                    container.state(),
+                    cri::ContainerState::ContainerRunning | cri::ContainerState::ContainerUnknown
+                );
+                pod.fingerprint.push((container.id, container.state));
+            }
         }
         held.values_mut().for_each(|pod| pod.fingerprint.sort());
         Ok(held)
+    }
+
+    async fn sandbox_ids(&self) -> Result<BTreeSet<String>, RuntimeError> {
+        let request = within(cri::ListPodSandboxRequest::default(), CALL_TIMEOUT);
+        let answer = self.runtime.clone().list_pod_sandbox(request).await;
+        let sandboxes = answer.map_err(error)?.into_inner().items;
+        Ok(sandboxes.into_iter().map(|sandbox| sandbox.id).collect())
     }
 
     async fn observe(&self, uid: &str) -> Result<Observed, RuntimeError> {
@@ -547,6 +551,17 @@ impl ContainerRuntime for CriRuntime {
             .map(drop)
             .map_err(error)
     }
+}
+
+/// The entry of the pod that the labels name. `None` for what others run on the same runtime.
+fn summary<'a>(
+    pods: &'a mut BTreeMap<String, PodSummary>,
+    labels: &HashMap<String, String>,
+) -> Option<&'a mut PodSummary> {
+    let pod = pods.entry(labels.get(LABEL_POD_UID)?.clone()).or_default();
+    pod.namespace = labels.get(LABEL_POD_NAMESPACE).cloned().unwrap_or_default();
+    pod.name = labels.get(LABEL_POD_NAME).cloned().unwrap_or_default();
+    Some(pod)
 }
 
 fn spec(reference: &str) -> cri::ImageSpec {

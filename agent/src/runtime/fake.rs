@@ -28,6 +28,9 @@ struct Inner {
     stats: Vec<ContainerStats>,
     refuses_reopen: bool,
     stored: Vec<StoredImage>,
+    /// By uid.
+    names: BTreeMap<String, PodSummary>,
+    start_time: Duration,
 }
 
 impl FakeRuntime {
@@ -55,6 +58,10 @@ impl FakeRuntime {
 
     pub fn give_images(&self) {
         self.inner.lock().unwrap().missing.clear();
+    }
+
+    pub fn starts_after(&self, time: Duration) {
+        self.inner.lock().unwrap().start_time = time;
     }
 
     pub fn obeys_after(&self, seconds: u32) {
@@ -115,10 +122,28 @@ impl ContainerRuntime for FakeRuntime {
 
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError> {
         let inner = self.inner.lock().unwrap();
+        let mut pods = BTreeMap::<_, PodSummary>::new();
+        for (uid, sandbox) in &inner.sandboxes {
+            let pod = pods
+                .entry(uid.clone())
+                .or_insert_with(|| inner.names[uid].clone());
+            pod.has_ready_sandbox |= sandbox.ready;
+        }
+        for (uid, container) in &inner.containers {
+            let pod = pods.entry(uid.clone()).or_default();
+            pod.is_running |= container.state == State::Running;
+            pod.fingerprint
+                .push((container.id.clone(), container.state as i32));
+        }
+        Ok(pods)
+    }
+
+    async fn sandbox_ids(&self) -> Result<BTreeSet<String>, RuntimeError> {
+        let inner = self.inner.lock().unwrap();
         Ok(inner
             .sandboxes
             .iter()
-            .map(|(uid, _)| (uid.clone(), PodSummary::default()))
+            .map(|(_, one)| one.id.clone())
             .collect())
     }
 
@@ -148,6 +173,16 @@ impl ContainerRuntime for FakeRuntime {
         _handler: &str,
     ) -> Result<String, RuntimeError> {
         let metadata = config.metadata.unwrap();
+        let names = PodSummary {
+            namespace: metadata.namespace,
+            name: metadata.name,
+            ..PodSummary::default()
+        };
+        self.inner
+            .lock()
+            .unwrap()
+            .names
+            .insert(metadata.uid.clone(), names);
         let mut id = format!("sandbox-{}", metadata.attempt);
         let is_other = |(uid, _): &(String, Sandbox)| *uid != metadata.uid;
         if self.inner.lock().unwrap().sandboxes.iter().any(is_other) {
@@ -236,6 +271,10 @@ impl ContainerRuntime for FakeRuntime {
     }
 
     async fn start_container(&self, id: &str) -> Result<(), RuntimeError> {
+        let time = self.inner.lock().unwrap().start_time;
+        if !time.is_zero() {
+            tokio::time::sleep(time).await;
+        }
         for (_, container) in &mut self.inner.lock().unwrap().containers {
             if container.id == id {
                 container.state = State::Running;

@@ -55,6 +55,9 @@ pub struct PodSummary {
     pub name: String,
     /// Ids and states: it differs when something has changed.
     pub fingerprint: Vec<(String, i32)>,
+    pub has_ready_sandbox: bool,
+    /// A container runs, or is in an unknown state.
+    pub is_running: bool,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -160,6 +163,8 @@ pub trait ContainerRuntime: Send + Sync {
     async fn container_stats(&self) -> Result<Vec<ContainerStats>, RuntimeError>;
     /// Every pod that has a sandbox or container here, by uid.
     async fn list(&self) -> Result<BTreeMap<String, PodSummary>, RuntimeError>;
+    /// Of all sandboxes, whatever their state and owner.
+    async fn sandbox_ids(&self) -> Result<BTreeSet<String>, RuntimeError>;
     /// All of one pod.
     async fn observe(&self, uid: &str) -> Result<Observed, RuntimeError>;
     /// `handler` is a RuntimeClass's, or empty for the default.

@@ -73,6 +73,7 @@ pub enum Command {
         object: Option<Value>,
     },
     Volume(proto::VolumeOrder),
+    Hold(proto::PodHold),
     /// All this node's pods were named: these. What else runs may go.
     Complete {
         uids: BTreeSet<String>,
@@ -213,6 +214,7 @@ impl Session {
             serves_tunnels: true,
             wants_own_node: !simulated,
             reports_needed_space: true,
+            reports_unassigned_pods: !simulated,
             lineage: Some(self.seen.lineage()),
         }
     }
@@ -238,6 +240,7 @@ impl Session {
             (_, Kind::PodRemoved(removed)) => Ok(self.removed(removed)),
             (_, Kind::Object(object)) => self.object(object),
             (_, Kind::VolumeOrder(order)) => Ok(Some(Command::Volume(order))),
+            (_, Kind::PodHold(hold)) => Ok(Some(Command::Hold(hold))),
             (Phase::Snapshot, Kind::SnapshotEnd(end)) => {
                 self.phase = Phase::Live;
                 self.advance(end.revision);
@@ -466,6 +469,7 @@ fn name_of(kind: &Kind) -> &'static str {
         Kind::PodRemoved(_) => "PodRemoved",
         Kind::Object(_) => "Object",
         Kind::VolumeOrder(_) => "VolumeOrder",
+        Kind::PodHold(_) => "PodHold",
         Kind::SnapshotEnd(_) => "SnapshotEnd",
         Kind::HeartbeatAck(_) => "HeartbeatAck",
         Kind::StreamOpen(_) => "StreamOpen",

@@ -32,6 +32,8 @@ struct Inner {
     events: VecDeque<proto::PodEvent>,
     /// Sent once: a new session soon gets a newer one.
     usage: Option<proto::Usage>,
+    /// Sent once, because it belongs to one session.
+    unassigned: Option<proto::UnassignedPods>,
 }
 
 impl Outbox {
@@ -85,6 +87,11 @@ impl Outbox {
         }
         inner.events.push_back(event);
         drop(inner);
+        self.ready.notify_one();
+    }
+
+    pub fn unassigned_pods(&self, report: proto::UnassignedPods) {
+        self.lock().unassigned = Some(report);
         self.ready.notify_one();
     }
 
@@ -146,6 +153,11 @@ impl Outbox {
                     kind: Some(Kind::NodeStatus(status)),
                 });
             }
+        }
+        if let Some(report) = inner.unassigned.take() {
+            return Some(AgentMessage {
+                kind: Some(Kind::UnassignedPods(report)),
+            });
         }
         if let Some((_, report)) = inner.volumes.pop_first() {
             return Some(AgentMessage {

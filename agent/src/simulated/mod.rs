@@ -346,6 +346,7 @@ impl SimulatedNode {
             Command::Welcomed { .. }
             | Command::Object { .. }
             | Command::Stream(_)
+            | Command::Hold(_)
             | Command::StatusRejected { .. } => {}
         }
     }

@@ -49,7 +49,7 @@ pub use mount_table::{
     enclosing_mount, is_mount_point, mounts_below, unmount_below, unmount_below_except,
 };
 pub use ownership::apply_fs_group;
-pub use prepared::{Prepared, is_prepared, prepared_dir, record_prepared};
+pub use prepared::{Prepared, has_prepared, is_prepared, prepared_dir, record_prepared};
 pub use usage::without_unused;
 
 #[derive(Debug, Error)]

@@ -92,6 +92,7 @@ impl Server {
                 }
                 state.statuses.entry(report.uid).or_default().push(status);
             }
+            Up::UnassignedPods(_) => {}
             Up::Usage(_) => panic!("this server asks for no usage"),
             Up::VolumeReport(_) => panic!("this server assigns no volumes"),
             Up::PodGone(gone) => state.gone.push(gone.uid),

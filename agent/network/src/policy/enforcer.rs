@@ -5,14 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, sleep};
 
 use super::rules::{self, Rules};
 use super::table::{self, Table};
 use super::{Enforcement, Inputs, PolicyConfig};
 
-/// How often the table is checked for a flush. A failure is retried as often.
-const CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The guard goes this long before the table does, because it drops all that the table has not seen.
+const GUARD_MARGIN: Duration = Duration::from_secs(30);
+const RETRY: Duration = Duration::from_secs(2);
 /// How long the table stays after the last selected pod has gone. A pod that was deleted by force is isolated until it stops.
 const LINGER: Duration = Duration::from_secs(300);
 
@@ -26,22 +27,24 @@ struct Enforcer {
     /// What the kernel holds: `Some(None)` for no table, and `None` if that is unknown.
     written: Option<Option<Table>>,
     needed_until: Option<Instant>,
-    next_check: Instant,
 }
 
 pub(super) async fn run(
     config: PolicyConfig,
     mut inputs: watch::Receiver<Inputs>,
     published: &watch::Sender<Enforcement>,
+    needs_guard: &watch::Sender<Option<bool>>,
 ) {
+    // A pod that the previous run isolated may still be stopping.
+    let had_table = table::exists(&config.table).await.unwrap_or(false);
     let mut enforcer = Enforcer {
         config,
         rules: None,
         written: None,
-        needed_until: None,
-        next_check: Instant::now(),
+        needed_until: had_table.then(|| Instant::now() + LINGER),
     };
     let mut changed = true;
+    let mut must_check = false;
     loop {
         let current = {
             let current = inputs.borrow_and_update();
@@ -51,7 +54,17 @@ pub(super) async fn run(
         if changed {
             enforcer.rules = compute(&enforcer.config, &current).await;
         }
-        let enforcement = enforcer.enforce(current.server_too_old).await;
+        if current.has_unassigned_pods && matches!(enforcer.written, Some(Some(_))) {
+            enforcer.needed_until = Some(Instant::now() + LINGER);
+        }
+        let enforcement = enforcer.enforce(current.server_too_old, must_check).await;
+        let has_problem = enforcement.problem.is_some();
+        if let Some(table) = &enforcer.written {
+            let stays = enforcer.needed_until > Some(Instant::now() + GUARD_MARGIN);
+            let is_needed = table.is_some() && stays;
+            needs_guard.send_if_modified(|held| held.replace(is_needed) != Some(is_needed));
+        }
+
         published.send_if_modified(|held| {
             if let Some(problem) = &enforcement.problem
                 && held.problem != enforcement.problem
@@ -62,11 +75,16 @@ pub(super) async fn run(
             *held = enforcement;
             differs
         });
-        changed = match timeout_at(enforcer.next_check, inputs.changed()).await {
-            Ok(Ok(())) => true,
-            Ok(Err(_)) => return,
-            Err(_) => false,
-        };
+        changed = false;
+        must_check = false;
+        tokio::select! {
+            outcome = inputs.changed() => match outcome {
+                Ok(()) => changed = true,
+                Err(_) => return,
+            },
+            Ok(()) = enforcer.config.checks.changed() => must_check = true,
+            () = sleep(RETRY), if has_problem => must_check = true,
+        }
     }
 }
 
@@ -79,14 +97,10 @@ async fn compute(config: &PolicyConfig, inputs: &Inputs) -> Option<Arc<Rules>> {
 }
 
 impl Enforcer {
-    async fn enforce(&mut self, server_too_old: bool) -> Enforcement {
-        let due = Instant::now() >= self.next_check;
-        if due {
-            self.next_check = Instant::now() + CHECK_INTERVAL;
-        }
+    async fn enforce(&mut self, server_too_old: bool, must_check: bool) -> Enforcement {
         let mut enforcement = Enforcement::default();
         if let Some(rules) = self.rules.clone() {
-            let written = self.write(&rules, due).await;
+            let written = self.write(&rules, must_check).await;
             enforcement.problem = written.err().map(|error| error.to_string());
             enforcement.selected = rules.selected.clone();
             enforcement.over_limit = rules.over_limit.clone();

@@ -11,6 +11,7 @@ use std::{fs, io};
 
 use netlink_packet_netfilter::NetfilterProtoFamily;
 
+use super::guard::mark_chains;
 use super::rules::{Rules, Set, name_after};
 use crate::nft;
 use crate::proxy::netlink::{Inventory, Netlink};
@@ -67,6 +68,7 @@ impl Table {
             ];
             chains.insert(name.to_owned(), lines.map(str::to_owned).into());
         }
+        chains.extend(mark_chains().map(|chain| (chain.name, vec![chain.rule])));
         Self {
             chains,
             sets: rules.sets.by_name.clone(),
@@ -97,8 +99,14 @@ impl Table {
             .filter(|(chain, rules)| known.chains.get(*chain) != Some(rules));
         for (chain, _) in changed.clone() {
             let base = BASE_CHAINS.iter().find(|(base, ..)| base == chain);
-            let hook = base.map(|(_, hook, ..)| {
-                format!("{{ type filter hook {hook} priority 0; policy accept; }}")
+            let marking = || {
+                mark_chains()
+                    .find(|it| it.name == *chain)
+                    .map(|it| (it.hook, it.priority))
+            };
+            let place = base.map(|(_, hook, ..)| (*hook, 0)).or_else(marking);
+            let hook = place.map(|(hook, priority)| {
+                format!("{{ type filter hook {hook} priority {priority}; policy accept; }}")
             });
             line("add chain", format!("{chain} {}", hook.unwrap_or_default()));
             line("flush chain", chain.clone());

@@ -3,6 +3,8 @@
 //! Only a flow's first packet passes the NAT rules. A UDP client that keeps sending from one port would otherwise stay with a deleted
 //! endpoint, or with no endpoint if it started before the Service existed.
 
+pub mod handshakes;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -62,12 +64,16 @@ fn delete_stale(family: Family, before: &UdpTargets, now: &UdpTargets) -> io::Re
     let local = local.map(|(address, _)| address).collect();
     let mut netlink = Netlink::of(family)?;
     let mut stale = Vec::new();
-    netlink.dump(list_udp_flows(), |reply| {
-        let flow = Flow::parse(&reply);
+    netlink.dump(list_flows(conntrack::Protocol::Udp, Vec::new()), |reply| {
+        let flow = Flow::parse(&reply, conntrack::Protocol::Udp);
         stale
             .extend(flow.filter(|flow| is_stale(flow.destination, flow.peer, before, now, &local)));
     })?;
-    for flow in stale {
+    delete(&mut netlink, stale)
+}
+
+fn delete(netlink: &mut Netlink, flows: Vec<Flow>) -> io::Result<()> {
+    for flow in flows {
         match netlink.request(ConntrackMessage::Delete(flow.identity)) {
             // It has expired in the meantime.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
@@ -104,25 +110,28 @@ pub fn is_stale(
 }
 
 /// Linux before 5.8 ignores the filter and lists all protocols.
-fn list_udp_flows() -> ConntrackMessage {
+fn list_flows(protocol: conntrack::Protocol, mut attributes: Vec<DefaultNla>) -> ConntrackMessage {
     // The crate has no attribute for the filter, and `ConntrackAttribute::Other` drops the flag that the kernel requires on it.
     fn nested(kind: u16, inner: impl Emitable) -> DefaultNla {
         let mut value = vec![0; inner.buffer_len()];
         inner.emit(&mut value);
         DefaultNla::new(kind | NLA_F_NESTED, value)
     }
-    let udp = Tuple::Proto(vec![ProtoTuple::Protocol(conntrack::Protocol::Udp)]);
+    let tuple = Tuple::Proto(vec![ProtoTuple::Protocol(protocol)]);
     let flags = DefaultNla::new(
         CTA_FILTER_ORIG_FLAGS,
         FILTER_BY_PROTOCOL.to_ne_bytes().to_vec(),
     );
+    attributes.extend([nested(CTA_TUPLE_ORIG, tuple), nested(CTA_FILTER, flags)]);
     ConntrackMessage::Other {
         message_type: ConntrackMessageType::Get.into(),
-        attributes: vec![nested(CTA_TUPLE_ORIG, udp), nested(CTA_FILTER, flags)],
+        attributes,
     }
 }
 
 struct Flow {
+    client: SocketAddr,
+    is_answered: bool,
     /// What the client sent to.
     destination: SocketAddr,
     /// Where replies come from.
@@ -132,28 +141,37 @@ struct Flow {
 }
 
 impl Flow {
-    /// `None` for anything but a UDP flow.
-    fn parse(reply: &Reply) -> Option<Self> {
+    /// `None` for a flow of another protocol.
+    fn parse(reply: &Reply, protocol: conntrack::Protocol) -> Option<Self> {
         let message = NetfilterMessage::parse_with_param(&reply.payload[..], reply.message_type);
         let NetfilterMessageInner::Conntrack(ConntrackMessage::New(mut attributes)) =
             message.ok()?.inner
         else {
             return None;
         };
-        let (mut destination, mut peer) = (None, None);
+        let mut original = None;
+        let mut peer = None;
+        let mut is_answered = true;
         attributes.retain(|attribute| match attribute {
             ConntrackAttribute::CtaTupleOrig(tuple) => {
-                destination = udp_addresses(tuple).map(|(_, destination)| destination);
+                original = ends(tuple, protocol);
                 true
             }
             ConntrackAttribute::CtaTupleReply(tuple) => {
-                peer = udp_addresses(tuple).map(|(source, _)| source);
+                peer = ends(tuple, protocol).map(|(source, _)| source);
+                false
+            }
+            ConntrackAttribute::CtaStatus(status) => {
+                is_answered = status.contains(conntrack::Status::SeenReply);
                 false
             }
             other => [CTA_ID, CTA_ZONE].contains(&other.kind()),
         });
+        let (client, destination) = original?;
         Some(Self {
-            destination: destination?,
+            client,
+            is_answered,
+            destination,
             peer: peer?,
             identity: attributes,
         })
@@ -161,8 +179,8 @@ impl Flow {
 }
 
 /// The source and the destination.
-fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
-    let (mut addresses, mut ports, mut udp) = ([None; 2], [None; 2], false);
+fn ends(tuple: &[Tuple], protocol: conntrack::Protocol) -> Option<(SocketAddr, SocketAddr)> {
+    let (mut addresses, mut ports, mut matches) = ([None; 2], [None; 2], false);
     for part in tuple {
         match part {
             Tuple::Ip(fields) => {
@@ -177,7 +195,7 @@ fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
             Tuple::Proto(fields) => {
                 for field in fields {
                     match field {
-                        ProtoTuple::Protocol(conntrack::Protocol::Udp) => udp = true,
+                        ProtoTuple::Protocol(own) => matches = *own == protocol,
                         ProtoTuple::SourcePort(port) => ports[0] = Some(*port),
                         ProtoTuple::DestinationPort(port) => ports[1] = Some(*port),
                         _ => {}
@@ -188,5 +206,5 @@ fn udp_addresses(tuple: &[Tuple]) -> Option<(SocketAddr, SocketAddr)> {
         }
     }
     let side = |side: usize| Some(SocketAddr::new(addresses[side]?, ports[side]?));
-    side(0).zip(side(1)).filter(|_| udp)
+    side(0).zip(side(1)).filter(|_| matches)
 }

@@ -48,6 +48,7 @@ fn host(cluster: &Cluster) -> Host {
 
 fn host_of(family: Family, cluster: &Cluster) -> Host {
     let config = ProxyConfig {
+        checks: tokio::sync::watch::channel(()).1,
         dns: tokio::sync::watch::channel(None).1,
         health_port: None,
         ports_in_use: Default::default(),

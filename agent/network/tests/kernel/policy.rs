@@ -26,7 +26,9 @@ pub struct Enforcer<'a> {
 
 impl<'a> Enforcer<'a> {
     pub fn start(host: &'a Namespace, bridge: Option<&str>) -> Self {
+        let checks = tokio::sync::watch::Sender::new(());
         let config = PolicyConfig {
+            checks: checks.subscribe(),
             table: "reckon-policy".to_owned(),
             node_name: "a".to_owned(),
             bridge: bridge.map(str::to_owned),
@@ -39,6 +41,7 @@ impl<'a> Enforcer<'a> {
             runtime.enable_all().build().unwrap().block_on(async {
                 tokio::select! {
                     () = running.run(config) => {}
+                    () = crate::testbed::request_checks(checks) => {}
                     _ = stopped => {}
                 }
             });
@@ -299,6 +302,24 @@ fn rules_outlive_the_enforcer_and_are_repaired() {
     net.a.nft("delete table inet reckon-policy");
     eventually("a node without rules starts pods", || {
         a.admit("shop/a2", &[]).is_ok()
+    });
+}
+
+#[test]
+#[ignore = "system"]
+fn the_guard_isolates_pods_while_their_rules_are_flushed() {
+    let net = Network::new();
+    let mut a = enforcer(&net);
+    a.policy("a1", "ingress", json!([]));
+    assert_eq!(*a.policies.needs_guard().borrow(), Some(true));
+    a.stop();
+    let guard = net.a.block_on(agent_network::policy::Guard::hold("pods1"));
+    assert!(net.a1.tcp("10.244.1.12:8080").starts_with("a2"));
+    net.a.nft("flush ruleset");
+    check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
+    drop(guard);
+    eventually("the guard is gone", || {
+        net.a2.tcp("10.244.1.11:8080").starts_with("a1")
     });
 }
 

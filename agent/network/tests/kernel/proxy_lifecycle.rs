@@ -260,3 +260,21 @@ fn udp_flows_leave_endpoints_that_are_gone() {
     });
     assert_eq!(steady_answers(), before);
 }
+
+#[test]
+#[ignore = "system"]
+fn a_reused_port_does_not_follow_an_unanswered_connection() {
+    let net = Network::new();
+    let mut objects = Objects::new();
+    let a = Proxy::start(&net.a, "a", A);
+    net.a1.sysctl("ipv4/ip_local_port_range", "40000 40000");
+    net.a2.nft("add table ip off; add chain ip off input { type filter hook input priority 0; policy drop; }");
+    objects.service("web", "10.96.0.1", json!({}), &[A2]);
+    objects.publish(&[&a]);
+    assert_eq!(net.a1.tcp(WEB), "dropped");
+    objects.endpoints("web", vec![ready(B1)]);
+    objects.publish(&[&a]);
+    eventually("the new endpoint answers", || {
+        server(&net.a1.tcp(WEB)) == "b1"
+    });
+}

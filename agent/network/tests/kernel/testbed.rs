@@ -122,7 +122,9 @@ pub struct Proxy<'a> {
 impl<'a> Proxy<'a> {
     pub fn start(host: &'a Namespace, node_name: &str, node_ip: &str) -> Self {
         let table = format!("services-{node_name}");
+        let checks = watch::Sender::new(());
         let config = ProxyConfig {
+            checks: checks.subscribe(),
             dns: tokio::sync::watch::channel(None).1,
             health_port: None,
             ports_in_use: Default::default(),
@@ -135,6 +137,7 @@ impl<'a> Proxy<'a> {
         let thread = host.spawn(move || {
             let mut runtime = tokio::runtime::Builder::new_current_thread();
             let runtime = runtime.enable_all().build().unwrap();
+            runtime.spawn(request_checks(checks));
             runtime.block_on(proxy::run(config, receiver));
         });
         Self {
@@ -250,4 +253,13 @@ pub fn check(rows: &[(&Namespace, &str, &str)]) {
         }
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+}
+
+/// As the agent does.
+pub async fn request_checks(checks: watch::Sender<()>) {
+    let mut monitor = agent_network::rule_monitor::RuleMonitor::open();
+    loop {
+        monitor.next().await;
+        checks.send_replace(());
+    }
 }

@@ -32,17 +32,17 @@ async fn look(context: &NodeContext, service: &RuntimeService) -> RuntimeSnapsho
         .list()
         .await
         .map_err(|error| error.to_string())?;
-    Ok((held, health(context).await))
+    Ok((held, health(context).await?))
 }
 
-/// The node is ready only while the runtime reports itself and its network as ready.
-pub(super) async fn health(context: &NodeContext) -> Health {
+/// The node is ready only while the runtime reports itself and its network as ready. The outer error: it does not answer.
+pub(super) async fn health(context: &NodeContext) -> Result<Health, String> {
     let status = context
         .runtime
         .status()
         .await
         .map_err(|error| error.to_string())?;
-    status.not_ready.map_or(Ok(()), Err)
+    Ok(status.not_ready.map_or(Ok(()), Err))
 }
 
 /// Until nobody looks any more.

@@ -1,83 +1,68 @@
 //! Writes the rules of pods' host ports again after a flush of the firewall. The runtime calls the plugin only for a new sandbox.
 
-use std::sync::Arc;
-use std::time::Duration;
-
 use crate::network::cni::portmap::{Mapping, Portmap, Rules};
 use crate::pods::worker::NodeContext;
 use crate::runtime::configs::port_mappings;
 
-const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-
-/// Returns at once unless the pod network is the built-in one, which has a `portmap`, and the runtime is containerd. CRI-O maps host
+/// Does nothing unless the pod network is the built-in one, which has a `portmap`, and the runtime is containerd. CRI-O maps host
 /// ports itself, and would leave the rules of the plugin behind when their pod ends.
-pub(super) async fn run(context: Arc<NodeContext>, portmap: Option<Portmap>) {
-    let Some(portmap) = portmap.filter(|_| context.runtime_name == "containerd") else {
+pub(super) async fn repair(context: &NodeContext, portmap: Option<&Portmap>) {
+    let Some(portmap) = portmap.filter(|_| uses_portmap(&context.runtime_name)) else {
         return;
     };
-    loop {
-        tokio::time::sleep(CHECK_INTERVAL).await;
-        let mut rules = Rules::default();
-        for view in context.pod_views() {
-            let ports = port_mappings(&view.pod);
-            let sandbox = view.observed.sandboxes.iter().find(|it| it.ready);
-            let Some(sandbox) =
-                sandbox.filter(|_| !ports.is_empty() && !view.pod.spec.host_network)
-            else {
-                continue;
-            };
-            let mapping = Mapping {
-                sandbox: &sandbox.id,
-                ips: &sandbox.ips,
-                ports,
-            };
-            // None if the runtime does not answer.
-            let is_ready = || async {
-                let observed = context.runtime.observe(&view.pod.metadata.uid).await.ok()?;
-                Some(
-                    observed
-                        .sandboxes
-                        .iter()
-                        .any(|it| it.ready && it.id == sandbox.id),
-                )
-            };
-            if rules.cover(&mapping).await || is_ready().await != Some(true) {
-                continue;
-            }
-            tracing::warn!(
-                pod = view.pod.path(),
-                "another program removed the rules of a host port; rewriting them"
-            );
-            let mut outcome = portmap.call("ADD", &mapping).await;
-            // Rules that outlived their sandbox would take the port from the next pod.
-            if is_ready().await == Some(false) {
-                outcome = portmap.call("DEL", &mapping).await;
-            }
-            if let Err(error) = outcome {
-                tracing::warn!(pod = view.pod.path(), %error, "failed to write the rules of a host port");
-            }
+
+    let mut rules = Rules::default();
+    for view in context.pod_views() {
+        let ports = port_mappings(&view.pod);
+        let sandbox = view.observed.sandboxes.iter().find(|it| it.ready);
+        let Some(sandbox) = sandbox.filter(|_| !ports.is_empty() && !view.pod.spec.host_network)
+        else {
+            continue;
+        };
+        let mapping = Mapping {
+            sandbox: &sandbox.id,
+            ips: &sandbox.ips,
+            ports,
+        };
+        // None if the runtime does not answer.
+        let is_ready = || async {
+            let observed = context.runtime.observe(&view.pod.metadata.uid).await.ok()?;
+            Some(
+                observed
+                    .sandboxes
+                    .iter()
+                    .any(|it| it.ready && it.id == sandbox.id),
+            )
+        };
+        if rules.cover(&mapping).await || is_ready().await != Some(true) {
+            continue;
+        }
+        tracing::warn!(
+            pod = view.pod.path(),
+            "another program removed the rules of a host port; rewriting them"
+        );
+        let mut outcome = portmap.call("ADD", &mapping).await;
+        // Rules that outlived their sandbox would take the port from the next pod.
+        if is_ready().await == Some(false) {
+            outcome = portmap.call("DEL", &mapping).await;
+        }
+        if let Err(error) = outcome {
+            tracing::warn!(pod = view.pod.path(), %error, "failed to write the rules of a host port");
         }
     }
 }
 
+fn uses_portmap(runtime: &str) -> bool {
+    runtime == "containerd"
+}
+
 #[cfg(test)]
 mod tests {
-    use super::*;
-    use crate::runtime::fake::FakeRuntime;
-
-    #[tokio::test(start_paused = true)]
-    async fn host_ports_are_repaired_only_for_containerd() {
-        let dir = tempfile::tempdir().unwrap();
-        for (runtime, keeps_checking) in [("containerd", true), ("cri-o", false)] {
-            let mut context = NodeContext::for_tests(Arc::new(FakeRuntime::default()), dir.path());
-            context.runtime_name = runtime.into();
-            let portmap = Portmap {
-                bin_dir: dir.path().into(),
-                network: "test".into(),
-            };
-            let task = run(Arc::new(context), Some(portmap));
-            let ended = tokio::time::timeout(2 * CHECK_INTERVAL, task).await;
-            assert_eq!(ended.is_err(), keeps_checking, "{runtime}");
-        }
+    #[test]
+    fn host_ports_are_repaired_only_for_containerd() {
+        assert_eq!(
+            ["containerd", "cri-o"].map(super::uses_portmap),
+            [true, false]
+        );
     }
 }

@@ -1,8 +1,11 @@
 //! The agent's main loop: hands the session's commands to the pod workers, reacts to changes in the runtime, and reports the node's
 //! status. Slow work belongs to a worker or a background task, so the loop never waits for the runtime.
 
+mod gate;
 mod intake;
 mod local;
+mod orphans;
+mod saved;
 #[cfg(test)]
 mod tests;
 
@@ -12,7 +15,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 use tokio::sync::mpsc;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use types::json::text;
 use types::pod::Pod;
 
@@ -21,7 +24,7 @@ use super::background::RuntimeSnapshot;
 use crate::node::monitoring::Monitor;
 use crate::node::status::{Health, Machine, without_heartbeat};
 use crate::node::streaming::Streams;
-use crate::pods::worker::{self, NodeContext};
+use crate::pods::worker::{self, Handle, NodeContext};
 use crate::proto;
 use crate::resources::admission::is_static_uid;
 use crate::runtime::PodSummary;
@@ -29,10 +32,15 @@ use crate::runtime::images;
 use crate::session::{Command, ObjectKey};
 use crate::storage::volumes::{Orders, without_unused};
 use local::LocalEvent;
+pub(super) use saved::SavedPods;
 
 const NODE_STATUS_INTERVAL: Duration = Duration::from_secs(10);
 /// An unchanged node status is repeated this often (the kubelet's nodeStatusReportFrequency).
 const NODE_STATUS_REPEAT: Duration = Duration::from_secs(300);
+/// The node is not ready once the runtime's last answer is this old, as with the kubelet.
+const RUNTIME_SILENCE: Duration = Duration::from_secs(30);
+/// How long a stop waits for the sandboxes and containers that are being started.
+const STOP_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// ConfigMaps and Secrets that are held. Past it those that no pod refers to are dropped; a snapshot drops them in any case.
 const MAX_OBJECTS: usize = 8_192;
@@ -65,6 +73,13 @@ pub(super) struct NodeLoop {
     waiting: BTreeMap<String, intake::Waiting>,
     statics: local::StaticPods,
     is_shutting_down: bool,
+    /// When the runtime was last listed.
+    listed_at: Instant,
+    /// Of the last session.
+    cluster_id: String,
+    epoch: u64,
+    saved: SavedPods,
+    gates: gate::Gates,
 }
 
 /// An agent that is dropped acts no more: its pods run on without it.
@@ -82,6 +97,7 @@ impl NodeLoop {
         status: Arc<Mutex<Value>>,
         streams: mpsc::Sender<proto::StreamData>,
         monitor: Arc<Monitor>,
+        saved: SavedPods,
     ) -> Self {
         let streams = Streams::new(context.clone(), monitor.clone(), streams);
         NodeLoop {
@@ -104,6 +120,11 @@ impl NodeLoop {
             waiting: BTreeMap::new(),
             statics: local::StaticPods::default(),
             is_shutting_down: false,
+            listed_at: Instant::now(),
+            cluster_id: String::new(),
+            epoch: 0,
+            saved,
+            gates: gate::Gates::default(),
         }
     }
 
@@ -133,6 +154,7 @@ impl NodeLoop {
                 Some(look) = looks.recv() => self.looked(look),
                 _ = report.tick() => {
                     super::watchdog::ready();
+                    self.check_runtime("the container runtime is not responding");
                     self.report();
                 }
                 () = context.plugins.changed() => self.report(),
@@ -157,16 +179,27 @@ impl NodeLoop {
                 self.volume_orders = Orders::default();
                 self.context.local_volumes.kept.clear();
                 self.in_snapshot = true;
+                self.cluster_id = cluster_id;
+                self.epoch = epoch;
+                self.saved.begin_session();
+                self.gates.of_server.clear();
+                self.gates.reported = None;
+                self.update_gates();
                 // A server of an earlier release would never update it.
                 self.context.admission.set_node(None);
             }
             Command::Assign { pod, revision } => self.assign(&pod, revision),
+            Command::Hold(hold) if hold.reason.is_empty() => {
+                drop(self.gates.of_server.remove(&hold.uid))
+            }
+            Command::Hold(hold) => drop(self.gates.of_server.insert(hold.uid, hold.reason)),
             Command::Remove { uid, .. } => {
                 self.remove(&uid);
                 self.sync_mirrors();
             }
             Command::Object { key, object } if key.resource == "nodes" => self.take_node(object),
             Command::Object { key, object } => {
+                self.saved.set_object(&key, object.as_ref());
                 if self.context.objects.set(key.clone(), object.as_ref()) > MAX_OBJECTS {
                     self.drop_objects(Some(&key));
                 }
@@ -197,6 +230,7 @@ impl NodeLoop {
                 unnamed.iter().for_each(|uid| self.remove(uid));
                 self.complete = true;
                 self.in_snapshot = false;
+                self.sweep();
                 self.admit_waiting();
                 self.sync_mirrors();
                 // Not with each pod that goes: an object may come before the pod that names it.
@@ -213,7 +247,7 @@ impl NodeLoop {
     }
 
     /// Forgets the objects that no pod refers to.
-    fn drop_objects(&self, but: Option<&ObjectKey>) {
+    fn drop_objects(&mut self, but: Option<&ObjectKey>) {
         let wanted: BTreeSet<_> = self
             .pods
             .values()
@@ -224,9 +258,9 @@ impl NodeLoop {
                     .flat_map(|one| self.context.objects.needed_by(&one.pod)),
             )
             .collect();
-        self.context
-            .objects
-            .retain(|key| wanted.contains(key) || Some(key) == but);
+        let is_wanted = |key: &ObjectKey| wanted.contains(key) || Some(key) == but;
+        self.context.objects.retain(is_wanted);
+        self.saved.retain_objects(is_wanted);
     }
 
     fn assign(&mut self, object: &Value, revision: u64) {
@@ -243,6 +277,7 @@ impl NodeLoop {
             return;
         }
         let uid = pod.metadata.uid.clone();
+        self.saved.assign(&uid, object, revision, &self.cluster_id);
         if self.gone.contains(&uid) {
             if pod.is_deleted() {
                 // It was said already, and is said again in each session.
@@ -260,6 +295,11 @@ impl NodeLoop {
             {
                 self.revived.insert(uid, (pod, revision));
             }
+            Some((handle, _)) if handle.is_resumed() => {
+                self.context.admission.adopt((*handle.allocated()).clone());
+                handle.changed(pod, revision);
+                handle.set_resumed(false);
+            }
             Some((handle, task)) if !task.is_finished() => handle.changed(pod, revision),
             _ => self.take_in(
                 pod,
@@ -275,18 +315,33 @@ impl NodeLoop {
         self.revived.remove(uid);
         self.waiting.remove(uid);
         self.statics.mirrors.remove(uid);
+        self.gates.of_server.remove(uid);
+        self.saved.remove(uid);
         if let Some((handle, _)) = self.pods.get(uid) {
-            handle.removed();
+            handle.removed(self.max_grace_s(uid));
         }
+    }
+
+    fn start_worker(&mut self, handle: Handle) {
+        let uid = handle.pod().metadata.uid.clone();
+        self.gates.passed.remove(&uid);
+        self.pods
+            .insert(uid, worker::start(self.context.clone(), handle));
+    }
+
+    fn knows_assignments(&self) -> bool {
+        self.complete && !self.in_snapshot
     }
 
     /// Takes in what the runtime shows: wakes the workers whose pods look different, and takes down what nobody assigned.
     fn looked(&mut self, look: RuntimeSnapshot) {
-        let health = look.and_then(|(held, health)| {
-            self.compare(held);
-            health
-        });
-        self.set_health(health);
+        match look {
+            Ok((held, health)) => {
+                self.compare(held);
+                self.set_health(health);
+            }
+            Err(cause) => self.check_runtime(&cause),
+        }
         let finished: Vec<String> = self
             .pods
             .iter()
@@ -297,6 +352,11 @@ impl NodeLoop {
             let Some((handle, _)) = self.pods.remove(&uid) else {
                 continue;
             };
+            self.gates.passed.remove(&uid);
+            // The list may be older than the worker's end.
+            if handle.is_terminated() {
+                self.held.remove(&uid);
+            }
             if let Some((pod, revision)) = self.revived.remove(&uid) {
                 self.context.outbox.forget(&uid);
                 self.take_in(pod, revision, "");
@@ -316,6 +376,18 @@ impl NodeLoop {
         }
         self.admit_waiting();
         self.sync_mirrors();
+        if self.complete && self.is_listed {
+            self.saved
+                .retain_pods(|uid| self.pods.contains_key(uid) || self.waiting.contains_key(uid));
+        }
+    }
+
+    /// Pods go on serving while the runtime restarts, so a failed call alone does not count.
+    fn check_runtime(&mut self, cause: &str) {
+        let is_ready = self.health.lock().is_ok_and(|health| health.is_ok());
+        if is_ready && self.listed_at.elapsed() > RUNTIME_SILENCE {
+            self.set_health(Err(cause.to_owned()));
+        }
     }
 
     fn set_health(&mut self, health: Health) {
@@ -346,29 +418,15 @@ impl NodeLoop {
             }
         }
         self.held = held;
-        self.is_listed = true;
-        self.remove_orphans();
-    }
-
-    fn remove_orphans(&mut self) {
-        for (uid, orphan) in &self.held {
-            let is_unwanted = match (is_static_uid(uid), &self.statics.wanted) {
-                (true, Some(wanted)) => wanted.iter().all(|pod| pod.uid != *uid),
-                (true, None) => false,
-                (false, _) => self.complete && !self.waiting.contains_key(uid),
-            };
-            // What a worker has just removed may still be in this look: then the next worker finds nothing.
-            if is_unwanted && !self.pods.contains_key(uid) && !self.gone.contains(uid) {
-                tracing::info!(
-                    pod = orphan.name,
-                    uid,
-                    "removing a pod that is not assigned to this node"
-                );
-                let (handle, task) = worker::spawn_orphan(self.context.clone(), uid, orphan);
-                handle.removed();
-                self.pods.insert(uid.clone(), (handle, task));
-            }
+        self.listed_at = Instant::now();
+        if self.is_listed {
+            return self.remove_orphans();
         }
+        self.is_listed = true;
+        if !self.complete {
+            self.resume();
+        }
+        self.sweep();
     }
 
     fn report(&mut self) {
@@ -394,6 +452,16 @@ impl NodeLoop {
             self.status_sent = Some(Instant::now());
         }
         *held = status;
+    }
+
+    /// Ends the workers and leaves their pods running.
+    pub async fn detach(self) {
+        let context = self.context.clone();
+        let last_start = timeout(STOP_TIMEOUT, context.starts.write()).await;
+        if last_start.is_err() {
+            tracing::warn!("stopping while a container is still being started");
+        }
+        drop(self);
     }
 
     /// Stops all pods without a word about them, each within `grace`. Gives the workers to wait for.

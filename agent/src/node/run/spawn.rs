@@ -5,7 +5,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::{
-    Agent, AgentError, background, configz, host_ports, kernel, policy_events, registry_hosts,
+    Agent, AgentError, background, configz, kernel, policy_events, registry_hosts, rule_repair,
 };
 use crate::node::monitoring::{self, Monitor, listener, pod_resources};
 use crate::runtime::containerd;
@@ -46,9 +46,9 @@ impl Agent {
     }
 
     pub(super) fn spawn_upkeep(&self, tasks: &mut JoinSet<()>) -> Result<(), AgentError> {
-        tasks.spawn(tasks::finite(
-            "host-ports",
-            host_ports::run(self.context.clone(), self.network.portmap()),
+        tasks.spawn(tasks::endless(
+            "rule-repair",
+            rule_repair::run(self.context.clone(), self.network.clone()),
         ));
         tasks.spawn(tasks::finite(
             "policy-events",

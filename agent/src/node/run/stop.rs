@@ -36,6 +36,10 @@ pub(super) async fn remove_all(
         containerd.stop().await?;
     }
     network.remove().await;
+    if let Err(error) = crate::data_lock::abandon(data_dir) {
+        tracing::warn!(%error, "failed to delete the saved view");
+    }
+
     let (cgroups, data_dir) = (context.facts.resources.cgroups.clone(), data_dir.to_owned());
     // A disk at `volumes/` is the administrator's. Without it, the next start would report every volume as lost.
     let disk = context.local_volumes.root.canonicalize().ok();

@@ -90,7 +90,11 @@ async fn connect(context: &NodeContext, request: TunnelRequest) -> Result<Backen
     let pod = &request.pod;
     let view = view(context, &request.uid)
         .ok_or_else(|| StreamError::new(404, format!("pod {pod:?} not found on this node")))?;
-    let observed = context.runtime.observe(&request.uid).await;
+    let observed = match context.runtime.observe(&request.uid).await {
+        // A pod serves its port while the runtime restarts.
+        Err(_) if matches!(request.target, Some(Target::PodPort(_))) => Ok(view.observed.clone()),
+        observed => observed,
+    };
     let observed = observed.map_err(|error| StreamError::new(500, error.to_string()))?;
     let (service, stream) = match request.target {
         Some(Target::Exec(options)) => (

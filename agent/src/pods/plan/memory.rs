@@ -77,6 +77,23 @@ pub struct Memory {
     pub free_disk: bool,
     /// Names the restricting fields that this node cannot enforce. The pod gets no new sandbox.
     pub unsupported: Option<String>,
+    pub gate: Gate,
+}
+
+/// Whether a pod may get a new sandbox.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Gate {
+    #[default]
+    Open,
+    /// The node does not know yet what runs, or what is assigned to it.
+    Undecided,
+    /// Says which pod it waits for, and how to end the wait.
+    Held(String),
+}
+
+impl Gate {
+    /// Of a held pod's Event and container statuses.
+    pub const REASON: &str = "WaitingForPredecessor";
 }
 
 /// Why the node ends a pod: an eviction, a deadline, a rejection or a shutdown.

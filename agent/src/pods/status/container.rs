@@ -5,7 +5,7 @@ use types::json::items;
 use types::pod;
 
 use super::Report;
-use crate::pods::plan::{Next, Role};
+use crate::pods::plan::{Gate, Next, Role};
 use crate::pods::resize;
 use crate::runtime::observed::{Container, State};
 use crate::{Timestamp, rfc3339};
@@ -88,6 +88,12 @@ impl Report<'_> {
             && let Some(message) = &input.memory.unsupported
         {
             return waiting("CreateContainerConfigError", message);
+        }
+        if will_start
+            && input.current_sandbox().is_none()
+            && let Gate::Held(message) = &input.memory.gate
+        {
+            return waiting(Gate::REASON, message);
         }
         let problem = input.memory.problems.get(&spec.name);
         let problem =

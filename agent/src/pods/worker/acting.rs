@@ -7,7 +7,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::actions::{ActionRunner, Outcome};
 use super::{Worker, sleep_until};
-use crate::pods::plan::{Action, TargetState};
+use crate::pods::plan::{Action, Gate, TargetState};
 
 impl Worker {
     pub(super) async fn act(&mut self, actions: Vec<Action>) -> Outcome {
@@ -25,6 +25,7 @@ impl Worker {
             ips: self.ips(),
             tokens: self.tokens.subscribe(),
             had_sandbox: self.has_sandbox(),
+            containers: self.observed.containers.clone(),
             memory: self.memory.clone(),
             interrupt: interrupt.clone(),
             silent: self.desired.silent,
@@ -95,6 +96,13 @@ impl Worker {
             (TargetState::Run, Some(_)) => true,
             (TargetState::Stop { grace_s, .. }, Some(newest)) => newest < grace_s,
         };
-        deleted || (fails && self.should_run()) || desired.max_grace_s() != self.memory.max_grace_s
+        let is_held = desired.gate != self.memory.gate
+            && self.should_run()
+            && !self.has_sandbox()
+            && matches!(desired.gate, Gate::Held(_));
+        deleted
+            || is_held
+            || (fails && self.should_run())
+            || desired.max_grace_s() != self.memory.max_grace_s
     }
 }

@@ -23,7 +23,8 @@ use super::{NodeContext, pod_cgroup};
 use crate::pods::plan::{Action, BACKOFF_FIRST_S, BACKOFF_LONGEST_S, Memory, Problem};
 use crate::runtime::isolation::Isolation;
 use crate::runtime::logs;
-use crate::runtime::{PodSummary, RuntimeError, configs};
+use crate::runtime::observed::Container;
+use crate::runtime::{RuntimeError, configs};
 use crate::session::tokens::{PodTokens, TokenSource};
 use crate::storage::setup_error::SetupError;
 use crate::storage::volumes::{self, PodDirs};
@@ -57,6 +58,8 @@ pub(super) struct ActionRunner {
     pub tokens: watch::Receiver<PodTokens>,
     /// A sandbox was ready when the actions were planned.
     pub had_sandbox: bool,
+    /// The containers at that time.
+    pub containers: Vec<Container>,
     pub memory: Memory,
     pub interrupt: CancellationToken,
     /// The node stops: no events.
@@ -247,6 +250,7 @@ impl ActionRunner {
             .map_err(|error| RuntimeError::Failed(format!("{}: {error}", marker.display())))?;
         let cgroup = pod_cgroup::create(&self.context, &self.pod).await;
         cgroup.map_err(RuntimeError::Failed)?;
+        let _start = self.context.starts.read().await;
         self.context
             .runtime
             .run_sandbox(config, &isolation.handler)
@@ -344,13 +348,4 @@ impl ActionRunner {
             backoff_s,
         }
     }
-}
-
-/// A pod that only the runtime knows: just enough of it to be taken down.
-pub fn orphan(uid: &str, held: &PodSummary) -> Pod {
-    let mut pod = Pod::default();
-    pod.metadata.uid = uid.to_owned();
-    pod.metadata.namespace = held.namespace.clone();
-    pod.metadata.name = held.name.clone();
-    pod
 }

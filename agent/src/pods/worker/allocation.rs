@@ -13,6 +13,9 @@ const DEFERRED: &str = "Deferred";
 
 impl Worker {
     pub(super) fn allocate(&mut self) {
+        if self.desired.is_resumed {
+            return;
+        }
         let requested = self.requested.clone();
         if !self.should_run() || resize::same_resources(&requested, &self.desired.pod) {
             self.memory.resize.pending = None;

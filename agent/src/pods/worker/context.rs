@@ -54,6 +54,8 @@ pub struct NodeContext {
     /// The logs of removed containers.
     pub kept_logs_dir: PathBuf,
     pub wall_clock: WallClock,
+    /// Is read while a sandbox or a container is being started, because an interrupted start fails. The agent writes it before it stops.
+    pub starts: tokio::sync::RwLock<()>,
     /// What log readers ask: by pod uid.
     pub views: Mutex<BTreeMap<String, Arc<View>>>,
 }
@@ -156,6 +158,7 @@ impl NodeContext {
                 Timestamp::UNIX_EPOCH + chrono::TimeDelta::from_std(begin.elapsed()).unwrap()
             }),
             views: Mutex::default(),
+            starts: Default::default(),
         }
     }
 }

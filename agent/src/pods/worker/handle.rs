@@ -5,12 +5,9 @@ use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::Notify;
 use types::pod::Pod;
 
-use super::{NodeContext, spawn};
-use crate::pods::plan::Failure;
+use super::{NodeContext, start};
+use crate::pods::plan::{Failure, Gate};
 use crate::pods::resize;
-
-/// A pod whose object was removed without having been deleted (by force, or while the agent was away) gets at most this grace.
-const REMOVED_GRACE_S: u32 = 30;
 
 /// What is wanted of a pod, as its worker finds it when it looks.
 #[derive(Clone)]
@@ -33,6 +30,9 @@ pub(super) struct Desired {
     pub terminated: bool,
     /// The node needs the disk space of the pod once it has ended.
     pub free_disk: bool,
+    pub gate: Gate,
+    /// Only the saved view has the pod. Its containers are probed and restarted, and nothing of it is changed or removed.
+    pub is_resumed: bool,
 }
 
 impl Desired {
@@ -64,7 +64,7 @@ pub struct Handle {
 }
 
 impl Handle {
-    pub(super) fn new(pod: Arc<Pod>, revision: u64) -> Self {
+    pub fn new(pod: Arc<Pod>, revision: u64) -> Self {
         let desired = Desired {
             allocated: Arc::new(resize::allocated_from_status(&pod)),
             free_disk: false,
@@ -76,6 +76,8 @@ impl Handle {
             silent: false,
             refresh: false,
             eviction: None,
+            gate: Gate::Undecided,
+            is_resumed: false,
         };
         Handle {
             desired: Arc::new(Mutex::new(desired)),
@@ -94,19 +96,35 @@ impl Handle {
         self.wake();
     }
 
-    /// The object is gone.
-    pub fn removed(&self) {
+    /// The object is gone. A later call can only shorten the grace period.
+    pub fn removed(&self, max_grace_s: u32) {
         let mut desired = self.lock();
-        let grace_s = desired.pod.grace_s().min(REMOVED_GRACE_S);
-        desired.removed.get_or_insert(grace_s);
+        let grace_s = desired.removed.unwrap_or(desired.pod.grace_s());
+        desired.removed = Some(grace_s.min(max_grace_s));
         drop(desired);
         self.wake();
     }
 
     /// A new worker in the place of one that has died.
     pub fn again(&self, context: Arc<NodeContext>) -> (Handle, tokio::task::JoinHandle<()>) {
-        let desired = self.lock().clone();
-        spawn(context, (*desired.pod).clone(), desired.revision)
+        start(context, self.clone())
+    }
+
+    pub fn set_gate(&self, gate: Gate) {
+        let mut desired = self.lock();
+        if desired.gate != gate {
+            desired.gate = gate;
+            self.wake();
+        }
+    }
+
+    pub fn set_resumed(&self, is_resumed: bool) {
+        self.lock().is_resumed = is_resumed;
+        self.wake();
+    }
+
+    pub fn is_resumed(&self) -> bool {
+        self.lock().is_resumed
     }
 
     pub fn is_removed(&self) -> bool {

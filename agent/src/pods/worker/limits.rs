@@ -44,6 +44,7 @@ impl Worker {
             self.event("Warning", "Evicted", message.as_str(), "");
             self.memory.failure = Some(Failure::evicted(message));
         } else if self.storage_watch.is_none()
+            && !self.desired.is_resumed
             && eviction::has_limits(&self.desired.pod)
             && self.dirs.limits_marker().exists()
         {

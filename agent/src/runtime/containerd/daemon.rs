@@ -1,11 +1,8 @@
 //! containerd's process: starting it, finding it again, replacing one that hangs, and its log.
-//!
-//! Under the agent's systemd unit it gets a scope of its own and logs to the journal. Otherwise it logs to a file.
 
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::process::{Command, Stdio};
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -16,6 +13,7 @@ use procfs::process::Process;
 use tokio::time::{Instant, sleep};
 
 use super::{Containerd, ContainerdError};
+use crate::detached;
 use crate::runtime::ContainerRuntime;
 use crate::runtime::cri::CriRuntime;
 
@@ -23,23 +21,12 @@ use crate::runtime::cri::CriRuntime;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(60);
 const MAX_DOUBLINGS: u32 = 4;
 const STOP_TIMEOUT: Duration = Duration::from_secs(15);
-/// One older file is kept.
-const MAX_LOG_BYTES: u64 = 16 << 20;
 const QUOTED_LINES: usize = 5;
-const JOURNAL_TAG: &str = "reckon-containerd";
-/// containerd and runc would take these for their own.
-const NOTIFY_VARIABLES: [&str; 3] = ["NOTIFY_SOCKET", "WATCHDOG_USEC", "WATCHDOG_PID"];
-
-fn is_under_systemd() -> bool {
-    std::env::var_os(NOTIFY_VARIABLES[0]).is_some() && sd_notify::booted().unwrap_or(false)
-}
 
 impl Containerd {
     /// Starts it if it has died, and kills it if it hangs. Containers survive both, because their shims do.
     pub async fn ensure_running(&self) -> Result<(), ContainerdError> {
-        if let Err(error) = self.rotate_log() {
-            tracing::debug!(%error, "failed to rotate containerd's log");
-        }
+        detached::rotate_log(&self.log());
         if self.pid().is_none() {
             self.spawn().map_err(|error| ContainerdError::Io {
                 path: self.dir.clone(),
@@ -67,41 +54,11 @@ impl Containerd {
     }
 
     fn spawn(&self) -> io::Result<()> {
-        let log = fs::OpenOptions::new()
-            .create(true)
-            .append(true)
-            .open(self.log())?;
-        // Neither a Ctrl-C at the agent's terminal nor the agent's end may reach it. Each wrapper executes the next in its own process.
-        let mut command = Command::new("setsid");
-        if is_under_systemd() {
-            command.args([
-                "systemd-run",
-                "--scope",
-                "--quiet",
-                "--collect",
-                "--description=Reckon's containerd",
-            ]);
-            // A shutdown must not stop the shims before their containers.
-            let properties = [
-                "DefaultDependencies=no",
-                "Delegate=yes",
-                "TasksMax=infinity",
-            ];
-            command.args(properties.map(|it| format!("--property={it}")));
-            command.args(["systemd-cat", "--identifier", JOURNAL_TAG]);
-        }
+        let mut command = detached::command("containerd", &self.log())?;
         command
             .arg(&self.installed.containerd)
             .arg("--config")
             .arg(self.config_file());
-        command
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .current_dir("/");
-        for name in NOTIFY_VARIABLES {
-            command.env_remove(name);
-        }
         // The agent runs without transparent huge pages. containerd and every container would inherit that.
         let huge_pages_off = prctl::get_thp_disable().unwrap_or(false);
         let _ = prctl::set_thp_disable(false);
@@ -118,20 +75,10 @@ impl Containerd {
         self.dir.join("containerd.log")
     }
 
-    /// By copying, because containerd keeps the file open.
-    fn rotate_log(&self) -> io::Result<()> {
-        let path = self.log();
-        if fs::metadata(&path).is_ok_and(|log| log.len() > MAX_LOG_BYTES) {
-            let copied = fs::copy(&path, path.with_extension("log.old"));
-            fs::File::create(&path).and(copied)?;
-        }
-        Ok(())
-    }
-
     fn log_hint(&self) -> String {
-        if is_under_systemd() {
+        if detached::is_under_systemd() {
             return format!(
-                "see 'journalctl -t {JOURNAL_TAG}' and {}",
+                "see 'journalctl -t reckon-containerd' and {}",
                 self.log().display()
             );
         }

@@ -93,7 +93,7 @@ pub fn remove(logs: &Path, kept_dir: &Path, pod: &Meta) {
     warn_of(&dir, fs::remove_dir_all(&dir));
 }
 
-pub(super) fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
+pub(crate) fn entries(dir: &Path) -> impl Iterator<Item = fs::DirEntry> + use<> {
     fs::read_dir(dir).into_iter().flatten().flatten()
 }
 

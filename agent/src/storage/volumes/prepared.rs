@@ -50,6 +50,11 @@ pub fn prepared_dir(dirs: &PodDirs, volume_name: &str) -> Option<PathBuf> {
     (!prepared.is_block).then_some(prepared.path)
 }
 
+/// Whether any such volume was prepared for the pod.
+pub fn has_prepared(dirs: &PodDirs) -> bool {
+    file(dirs, "").exists()
+}
+
 pub fn is_prepared(dirs: &PodDirs, volume_name: &str) -> bool {
     read(dirs, volume_name).is_some()
 }

@@ -6,6 +6,7 @@
 
 mod access;
 mod cluster_watch;
+mod handover;
 mod identity;
 mod kubelets;
 mod outbound;
@@ -44,7 +45,7 @@ use apiserver::registry::Registry;
 use apiserver::service_accounts::ServiceAccounts;
 use replica::Replica;
 use std::collections::BTreeMap;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -76,6 +77,7 @@ struct Inner {
     router: mpsc::Sender<route::Follow>,
     liveness: Mutex<session_liveness::Liveness>,
     next_stream: AtomicU64,
+    has_old_agent: AtomicBool,
     /// A permit for each tunnel of this server's own clients.
     stream_pools: StreamPools,
     write_slots: write_slots::WriteSlots,
@@ -111,6 +113,7 @@ impl Hub {
             router,
             liveness: Mutex::default(),
             next_stream: AtomicU64::new(1),
+            has_old_agent: AtomicBool::new(false),
             stream_pools: StreamPools::of_server(),
             write_slots: Default::default(),
             tasks: Mutex::default(),
@@ -122,6 +125,7 @@ impl Hub {
             ))
             .abort_handle(),
             tasks::spawn("session-liveness", session_liveness::run(hub.clone())),
+            apiserver::control_loop::spawn(hub.replica(), handover::Upkeep(hub.clone())),
         ];
         *hub.0.tasks.lock().unwrap_or_else(PoisonError::into_inner) = tasks;
         hub

@@ -2,6 +2,7 @@
 //!
 //! One task follows the fold for all sessions of this server, so a thousand nodes cost one reading of each event and not a thousand.
 
+use super::handover::holds::Holds;
 use super::outbound::message;
 use super::own_node::{self, NODES};
 use super::pods::{PODS, referable, references};
@@ -28,6 +29,7 @@ pub(super) const FOLLOWS_MAX: usize = 8_192;
 /// Events taken at once.
 const BATCH_MAX: usize = 256;
 const FOLLOW_AGAIN: Duration = Duration::from_millis(500);
+const HOLD_INTERVAL: Duration = Duration::from_millis(500);
 
 /// A session that is to be sent what is its node's.
 pub(super) struct Follow {
@@ -68,6 +70,7 @@ struct Router {
     retry_at: Option<Instant>,
     /// How many sessions of each node were closed because this server lacks a key.
     closed_for_key: BTreeMap<String, usize>,
+    holds: Holds,
 }
 
 pub async fn run(
@@ -81,6 +84,7 @@ pub async fn run(
         ..Router::default()
     };
     let mut events = from_now(&replica).await;
+    let mut review_at = Instant::now();
     loop {
         tokio::select! {
             biased;
@@ -89,6 +93,12 @@ pub async fn run(
                 None => return,
             },
             () = sleep_until(router.retry_at.unwrap_or_else(Instant::now)), if router.retry_at.is_some() => router.retry_secrets(&replica),
+            () = sleep_until(review_at), if router.holds.is_active() => {
+                for (node, hold) in router.holds.review(&replica.view(), replica.now()) {
+                    router.send(&node, Kind::PodHold(hold));
+                }
+                review_at = Instant::now() + HOLD_INTERVAL;
+            }
             batch = events.next_batch(BATCH_MAX) => match batch {
                 Ok(batch) => {
                     for event in batch {
@@ -224,6 +234,9 @@ impl Router {
 
     fn assign(&mut self, view: &View, node: &str, pod: &Object) {
         self.refer(view, node, pod.key.clone(), references(pod));
+        if let Some(hold) = self.holds.assign(view, pod) {
+            self.send(node, Kind::PodHold(hold));
+        }
         self.send(
             node,
             Kind::PodAssigned(PodAssigned {

@@ -1,5 +1,6 @@
 //! The server's half of one session, from Hello to its end.
 
+use super::handover::Report;
 use super::identity::AgentIdentity;
 use super::outbound::message;
 use super::route::Follow;
@@ -234,6 +235,18 @@ impl Hub {
         if registers_later {
             reports.register(hello);
         }
+        let cluster_id = replica.view().cluster.to_string();
+        let has_moved = !hello.cluster_id.is_empty() && hello.cluster_id != cluster_id;
+        let unassigned = watch::Sender::new(if hello.reports_unassigned_pods {
+            Report::Awaited
+        } else {
+            Report::Unsupported
+        });
+        let recording =
+            self.clone()
+                .record_reports(node.to_owned(), has_moved, unassigned.subscribe());
+        let _recording =
+            AbortOnDropHandle::new(tokio::spawn(tasks::finite("unassigned-pods", recording)));
         // Ends with the session, however that ends.
         let mut worker = AbortOnDropHandle::new(tokio::spawn(worker)).fuse();
         loop {
@@ -280,6 +293,11 @@ impl Hub {
                     reports.pod_event(event);
                 }
                 agent_message::Kind::VolumeReport(report) => reports.volume(report),
+                agent_message::Kind::UnassignedPods(report) => {
+                    if report.epoch == epoch && report.cluster_id == cluster_id {
+                        unassigned.send_replace(Report::Pods(report.pods));
+                    }
+                }
             }
             if let Some(reason) = reports.fenced() {
                 let fenced = Fenced {

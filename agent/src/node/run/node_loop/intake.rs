@@ -3,12 +3,14 @@
 //! A pod that an earlier run of the agent admitted is adopted without a check, so that a restart disturbs nothing. New pods wait for the
 //! end of a snapshot, because all adopted ones must be counted first.
 
+use std::sync::Arc;
+
 use serde_json::Value;
 use types::pod::{Pod, PodPhase};
 
 use super::NodeLoop;
 use crate::pods::plan::Failure;
-use crate::pods::worker::{self, Handle};
+use crate::pods::worker::Handle;
 use crate::resources::admission::{Rejection, is_static};
 
 const PREEMPTED: &str = "Preempted in order to admit critical pod";
@@ -30,6 +32,7 @@ impl NodeLoop {
         let before = self.waiting.remove(&uid);
         if has_ended(&pod) || pod.is_deleted() || !pod.raw_status["startTime"].is_null() {
             self.adopt(pod, revision);
+            self.update_gates();
         } else {
             let waiting = Waiting {
                 pod,
@@ -65,18 +68,15 @@ impl NodeLoop {
                 self.decide(waiting);
             }
         }
+        self.update_gates();
     }
 
     fn is_due(&self, waiting: &Waiting) -> bool {
         let pod = &waiting.pod;
         match &waiting.victims {
             Some(victims) => victims.iter().all(|uid| self.has_stopped(uid)),
-            // The pod of the manifest's earlier version must be gone, because both may use the same ports and files.
-            None if is_static(pod) => {
-                let mut others = self.pods.values().map(|(handle, _)| handle.pod());
-                self.is_listed
-                    && !others.any(|other| is_static(&other) && other.path() == pod.path())
-            }
+            // After a cancelled shutdown, the worker of its last run may still be there.
+            None if is_static(pod) => self.is_listed && !self.pods.contains_key(&pod.metadata.uid),
             None => !self.in_snapshot,
         }
     }
@@ -117,9 +117,7 @@ impl NodeLoop {
     }
 
     fn start(&mut self, pod: Pod, revision: u64) {
-        let uid = pod.metadata.uid.clone();
-        let worker = worker::spawn(self.context.clone(), pod, revision);
-        self.pods.insert(uid, worker);
+        self.start_worker(Handle::new(Arc::new(pod), revision));
     }
 
     fn reject(&mut self, waiting: Waiting, rejection: Rejection) {
@@ -131,9 +129,9 @@ impl NodeLoop {
             message: format!("Pod was rejected: {message}"),
             ..Failure::default()
         };
-        let uid = pod.metadata.uid.clone();
-        let worker = worker::spawn_failed(self.context.clone(), pod, waiting.revision, failure);
-        self.pods.insert(uid, worker);
+        let handle = Handle::new(Arc::new(pod), waiting.revision);
+        handle.fail(failure);
+        self.start_worker(handle);
     }
 
     fn preempt(&mut self, victim: &Pod) {
@@ -168,6 +166,6 @@ impl NodeLoop {
     }
 }
 
-fn has_ended(pod: &Pod) -> bool {
+pub(super) fn has_ended(pod: &Pod) -> bool {
     matches!(pod.status.phase, PodPhase::Succeeded | PodPhase::Failed)
 }

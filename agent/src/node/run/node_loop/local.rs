@@ -103,7 +103,7 @@ impl NodeLoop {
         self.stop_static_pods(&pods);
         let before = self.statics.wanted.replace(pods.clone());
         // What an earlier run left of other manifests must be known before its successor may start.
-        self.remove_orphans();
+        self.sweep();
         let scheduled = json!({"type": "PodScheduled", "status": "True", "lastTransitionTime": rfc3339(self.context.now())});
         for new in pods {
             if before.iter().flatten().any(|old| old.uid == new.uid) {
@@ -143,10 +143,13 @@ impl NodeLoop {
     }
 
     pub(super) fn sync_mirrors(&self) {
-        let is_known = self.complete && !self.in_snapshot;
+        let is_known = self.knows_assignments();
         let wanted = self.statics.wanted.as_deref().filter(|_| is_known);
         let phase = |uid: &str| {
-            self.pods.get(uid).filter(|_| is_static_uid(uid))?;
+            let (handle, _) = self.pods.get(uid).filter(|_| is_static_uid(uid))?;
+            if !self.gates.passed.contains(uid) && !handle.is_terminated() && !handle.is_removed() {
+                return None;
+            }
             let views = self.context.views.lock();
             let view = views
                 .unwrap_or_else(PoisonError::into_inner)

@@ -1,5 +1,7 @@
 //! Admission, static pods and shutdown through the node loop, with the fake runtime on a paused clock.
 
+mod continuity;
+
 use serde_json::json;
 use tokio::sync::oneshot;
 use tokio::time::sleep;
@@ -19,30 +21,46 @@ struct Bench {
     runtime: Arc<FakeRuntime>,
     /// The last reported, by uid.
     statuses: BTreeMap<String, Value>,
-    _dir: tempfile::TempDir,
+    /// The names in the last report.
+    unassigned: Option<Vec<String>>,
+    cluster_id: &'static str,
+    dir: tempfile::TempDir,
 }
 
 impl Bench {
     /// A node for so many pods.
     fn new(pods: u32) -> Self {
-        let dir = tempfile::tempdir().unwrap();
-        let runtime = Arc::new(FakeRuntime::default());
+        Self::on(tempfile::tempdir().unwrap(), Arc::default(), pods)
+    }
+
+    fn on(dir: tempfile::TempDir, runtime: Arc<FakeRuntime>, pods: u32) -> Self {
         let context = Arc::new(NodeContext::for_tests(runtime.clone(), dir.path()));
         let machine = Machine::look("n1", Default::default(), "127.0.0.1".parse().ok(), pods);
         let (health, streams) = (Arc::new(Mutex::new(Ok(()))), mpsc::channel(1).0);
         let monitor = Monitor::new(context.clone(), "n1", Value::Null, Default::default());
-        let mut node = NodeLoop::new(context, machine, health, Arc::default(), streams, monitor);
+        let saved = SavedPods::open(dir.path().join("view"), &context.objects);
+        let mut node = NodeLoop::new(
+            context,
+            machine,
+            health,
+            Arc::default(),
+            streams,
+            monitor,
+            saved,
+        );
         node.report();
         Self {
             node,
             runtime,
             statuses: BTreeMap::new(),
-            _dir: dir,
+            unassigned: None,
+            cluster_id: "first",
+            dir,
         }
     }
 
     fn snapshot(&mut self, pods: &[Value]) {
-        let cluster_id = String::new();
+        let cluster_id = self.cluster_id.to_owned();
         self.node.handle(Command::Welcomed {
             epoch: 1,
             cluster_id,
@@ -64,6 +82,9 @@ impl Bench {
             sleep(Duration::from_secs(1)).await;
         }
         while let Some(message) = self.node.context.outbox.take() {
+            if let Some(Kind::UnassignedPods(report)) = &message.kind {
+                self.unassigned = Some(report.pods.iter().map(|it| it.name.clone()).collect());
+            }
             if let Some(Kind::PodStatus(report)) = message.kind {
                 let status = serde_json::from_slice(&report.status).unwrap();
                 self.statuses.insert(report.uid, status);

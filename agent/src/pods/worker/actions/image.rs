@@ -6,12 +6,16 @@ use types::pod::Container;
 use super::ActionRunner;
 use super::start::Failure;
 use crate::runtime::images::credentials::Keyring;
+use crate::runtime::observed::spec_hash;
 use crate::runtime::{Image, RuntimeError, images};
 use crate::session::objects::{Missing, Source};
 
 impl ActionRunner {
     /// The image, pulled if its policy asks for it.
     pub(super) async fn image(&self, spec: &Container) -> Result<Image, Failure> {
+        if let Some(image) = self.image_of_last_attempt(spec).await {
+            return Ok(image);
+        }
         let reference = &spec.image;
         let look = |error: RuntimeError| {
             (
@@ -115,6 +119,31 @@ impl ActionRunner {
                 "image \"{reference}\" not found after it was pulled"
             ))
         })
+    }
+
+    /// Until a server has sent the pull secrets, a container restarts from the image that it has run.
+    async fn image_of_last_attempt(&self, spec: &Container) -> Option<Image> {
+        let mut secrets = self
+            .pod
+            .spec
+            .image_pull_secrets
+            .iter()
+            .filter(|it| !it.name.is_empty());
+        let namespace = &self.pod.metadata.namespace;
+        secrets.find(|it| {
+            matches!(
+                self.context
+                    .objects
+                    .get(Source::Secret, namespace, &it.name),
+                Err(Missing::NotYet(..))
+            )
+        })?;
+        let attempts = self
+            .containers
+            .iter()
+            .filter(|it| it.spec_hash == spec_hash(spec));
+        let last = attempts.max_by_key(|it| it.attempt)?;
+        self.context.runtime.image(&last.image_id).await.ok()?
     }
 
     /// Somebody may have removed it, and no registry has it.

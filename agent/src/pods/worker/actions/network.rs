@@ -18,6 +18,11 @@ impl ActionRunner {
             _ => &self.ips,
         };
         let ready = match network.ready(pod) {
+            Ok(())
+                if matches!(action, Action::RunSandbox { .. }) && network.is_outdated_for(pod) =>
+            {
+                Err("the node has only its saved view of the cluster".to_owned())
+            }
             Ok(()) => network.admit(pod, ips).await,
             waiting => waiting,
         };

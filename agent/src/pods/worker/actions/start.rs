@@ -87,6 +87,7 @@ impl ActionRunner {
         config
             .cdi_devices
             .extend(claimed.into_iter().map(|name| cri::CdiDevice { name }));
+        let _start = self.context.starts.read().await;
         let runtime = &self.context.runtime;
         let id = runtime
             .create_container(sandbox_id, config, self.sandbox_config(0))

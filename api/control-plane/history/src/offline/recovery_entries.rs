@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use super::{OfflineError, RecoveryOptions};
 use crate::archive::lineage::{self, Predecessor};
 use crate::local_proposal::{new_id, operator_actor, random};
-use crate::restore::new_cluster::plan;
+use crate::restore::new_cluster::{handover, plan};
 use crate::secret_keys::SecretKeys;
 use apiserver::secrets::{SECRETS, records};
 use bytes::Bytes;
@@ -88,7 +88,10 @@ pub(super) fn recovery_entries(
     let planned = plan::from_disk(writer.state.view());
     let (changes, notes) = planned.map_err(|error| OfflineError::Refused(error.to_string()))?;
     // One each, because an object may be large.
-    for change in changes {
+    for change in changes
+        .into_iter()
+        .chain(handover::records(&before, writer.state.view(), false))
+    {
         writer.take(Intent::Restore { at }, Command::Objects(vec![change]))?;
     }
     let (now, mut lineage) = (writer.state.view(), lineage::read(&before));

@@ -8,6 +8,7 @@ mod finished_work;
 mod hidden;
 mod locks;
 
+mod running;
 pub mod timers;
 mod volume_data;
 mod workloads;
@@ -62,13 +63,22 @@ pub struct Notes {
     /// Why the administrators' declarations of live state were not used.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub ignored: Vec<String>,
+    /// The workloads that lose ready pods before others are ready.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub interrupted: Vec<Note<String>>,
+    /// The workloads whose kept pods their controllers will not replace.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_rolling: Vec<Note<String>>,
+    /// The format level is too low for pods to wait for their predecessors on other nodes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub may_run_twice: bool,
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub struct Note {
+pub struct Note<Text = &'static str> {
     /// `RESOURCE/NAMESPACE/NAME`
     pub object: String,
-    pub what: &'static str,
+    pub what: Text,
 }
 
 /// One change of the old cluster's last state.
@@ -82,6 +92,19 @@ pub enum Step {
 pub type PastObjects = std::collections::BTreeMap<Key, Arc<Object>>;
 /// Makes the plan's Secrets fit the keys of the given state.
 pub type FitSecrets<'a> = &'a dyn Fn(&mut Plan, &View) -> Result<(), StatusError>;
+
+/// A Secret with its data. None if it cannot be decrypted.
+pub type OpenSecret<'a> = &'a dyn Fn(&Arc<Object>) -> Option<Value>;
+
+/// Which pods of controllers the new cluster has.
+#[derive(Clone, Copy)]
+pub enum Pods<'a> {
+    /// It has no Nodes either.
+    None,
+    OfMoment,
+    /// Those that are ready at the end of the backup, where that is possible.
+    Running(OpenSecret<'a>),
+}
 
 pub struct Plan<'a> {
     /// The new cluster's objects.
@@ -97,14 +120,14 @@ pub fn from_backup(
     at: u64,
     then: PastObjects,
     latest: &View,
-    keep_workloads: bool,
+    pods: Pods,
     secrets: FitSecrets,
 ) -> Result<(Vec<Step>, Notes), StatusError> {
     let end = store.view();
     let mut plan = Plan::new(then, &end);
     hidden::select(&mut plan, latest, hidden::Servers::New);
-    plan.keep_what_cannot_go_back(store, at, latest, secrets)?;
-    if !keep_workloads {
+    plan.keep_what_cannot_go_back(store, at, latest, pods, secrets)?;
+    if matches!(pods, Pods::None) {
         workloads::remove(&mut plan)?;
     }
     plan.finish()
@@ -124,7 +147,7 @@ pub fn from_own_past(
         .filter(|it| end.retention.horizon_of(&it.key.resource) > at)
         .for_each(|it| plan.put(it));
     hidden::select(&mut plan, &end, hidden::Servers::Surviving);
-    plan.keep_what_cannot_go_back(store, at, &end, secrets)?;
+    plan.keep_what_cannot_go_back(store, at, &end, Pods::OfMoment, secrets)?;
     plan.finish()
 }
 
@@ -168,6 +191,7 @@ impl<'a> Plan<'a> {
         store: &Arc<dyn History>,
         at: u64,
         latest: &View,
+        pods: Pods,
         secrets: FitSecrets,
     ) -> Result<(), StatusError> {
         let writers = &Writers::new(store);
@@ -177,6 +201,7 @@ impl<'a> Plan<'a> {
             LiveState::builtin()
         });
         finished_work::keep(self, writers, at)?;
+        running::plan(self, pods)?;
         locks::keep(self, writers, &table, at)?;
         disks::keep(self, writers)?;
         attachments::keep(self)?;
@@ -211,6 +236,13 @@ impl<'a> Plan<'a> {
     pub fn list(&self, resource: &str) -> Vec<Arc<Object>> {
         let from = self.objects.range(Key::new(resource, "", "")..);
         let within = from.take_while(|(key, _)| key.resource == resource);
+        within.map(|(_, object)| object.clone()).collect()
+    }
+
+    fn list_in(&self, resource: &str, namespace: &str) -> Vec<Arc<Object>> {
+        let from = self.objects.range(Key::new(resource, namespace, "")..);
+        let within =
+            from.take_while(|(key, _)| key.resource == resource && key.namespace == namespace);
         within.map(|(_, object)| object.clone()).collect()
     }
 

@@ -63,7 +63,7 @@ fn template(kind: &str) -> Value {
     );
     let mut workload = json!({"selector": {"matchLabels": {"a": "b"}}, "template": {"metadata": {"labels": {"a": "b"}}, "spec": pod}});
     json!({"spec": match kind {
-    "Pod" => pod, "PersistentVolumeClaim" => claim, "Service" => yaml("{ports: [{port: 80}]}"), "Deployment" => workload,
+    "Pod" => pod, "PersistentVolumeClaim" => claim, "Service" => yaml("{ports: [{port: 80}]}"), "Deployment" | "ReplicaSet" | "DaemonSet" => workload,
     "StatefulSet" => { workload["volumeClaimTemplates"] = json!([{"metadata": {"name": "data"}, "spec": claim}]); workload }
     _ => return json!({}),
     }})
@@ -209,8 +209,21 @@ impl Cluster {
             "meanwhile" => self.meanwhile.push(rest.to_owned()),
             "define" => self.define(second, third, tail),
             "bind" => self.bind(second, third, yaml(tail)),
+            "ready" => {
+                let mut pod = json!({"spec": {"nodeName": "n"}});
+                merge(&mut pod, yaml(word(rest).1));
+                self.write("controller", "create", second, pod);
+                self.write(
+                    "node:n",
+                    "status",
+                    second,
+                    yaml("{status: {phase: Running, conditions: [{type: Ready, status: 'True'}]}}"),
+                );
+                let uid = self.get(second)["metadata"]["uid"].to_string();
+                self.variables.insert("$uid".to_owned(), uid);
+            }
             "show" => return vec![self.show(second, word(rest).1)],
-            "recover" => return self.recover(rest.parse().unwrap()),
+            "recover" => return self.recover(second.parse().unwrap(), third == "running", tail),
             "run" => {
                 let mut request = json!({"namespace": "default"});
                 merge(&mut request, yaml(rest));

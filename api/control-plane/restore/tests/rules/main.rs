@@ -8,7 +8,8 @@
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
 //! | `run YAML`, `yes`, `no`, `cure` | a request for the namespace `default`; the last result's first answer, or its cures |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
-//! | `recover REVISION` | a recovery's notes and changes |
+//! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
+//! | `ready pods/NAME [YAML]` | a ready pod on the node `n`, whose uid becomes `$uid` |
 //! | `show KIND/NAME POINTER…` | which of the name's uids the object has, and these fields |
 //! | `> TEXT` | the result of the line before |
 //!
@@ -72,5 +73,6 @@ scripts!(
     cleanup,
     claims,
     snapshots,
-    irreversible
+    irreversible,
+    keep_running
 );

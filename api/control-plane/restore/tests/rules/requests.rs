@@ -187,7 +187,8 @@ impl Cluster {
         }
     }
 
-    pub fn recover(&self, at: u64) -> Vec<String> {
+    pub fn recover(&self, at: u64, keeps_running: bool, pointers: &str) -> Vec<String> {
+        let open = |secret: &Arc<eventstore::Object>| Some(secret.to_value());
         let then = self
             .history
             .view_at(at)
@@ -199,12 +200,21 @@ impl Cluster {
             at,
             then,
             &self.history.view(),
-            true,
+            if keeps_running {
+                recovery::Pods::Running(&open)
+            } else {
+                recovery::Pods::OfMoment
+            },
             &|_, _| Ok(()),
         )
         .unwrap();
         let steps = steps.iter().map(|step| match step {
-            recovery::Step::Put(it) => format!("put {}", it.key),
+            recovery::Step::Put(it) => {
+                let fields = pointers
+                    .split_whitespace()
+                    .filter_map(|pointer| Some(format!(" {}", it.to_value().pointer(pointer)?)));
+                format!("put {}{}", it.key, String::from_iter(fields))
+            }
             recovery::Step::Remove(it) => format!("remove {}", it.key),
         });
         steps

@@ -230,7 +230,9 @@ async fn real(args: Args) -> Result<ExitCode> {
         stop_grace: STOP_GRACE,
         registries_dir: args.registries,
         logs: args.logs.into_config(),
-        network: args.network.into_config(args.node_ip, defaults),
+        network: args
+            .network
+            .into_config(args.node_ip, defaults, &args.logging),
         security: args.security.into_config(),
     };
     let shutdown = async move {

@@ -14,6 +14,7 @@ mod fork;
 mod import;
 mod join;
 mod mirror;
+mod network_daemon;
 mod offline;
 mod parent;
 mod passphrase;
@@ -92,6 +93,9 @@ enum Command {
     Simulate(simulate::Args),
     /// Build a small web server image, for a first deployment without a registry
     DemoImage(demo_image::Args),
+    /// Serve DNS for an agent's pods
+    #[command(hide = true)]
+    NetworkDaemon(network_daemon::Args),
     #[command(flatten)]
     Shared(Box<Shared>),
 }
@@ -121,6 +125,7 @@ pub fn run(cli: Cli) -> Result<ExitCode> {
         Command::RecoveryKey(args) => block_on(recovery_key::run(args)),
         Command::Simulate(args) => simulate::run(args),
         Command::DemoImage(args) => demo_image::run(args),
+        Command::NetworkDaemon(args) => network_daemon::run(args),
         Command::Shared(command) => run_shared(*command),
     }
 }
@@ -230,7 +235,12 @@ mod tests {
         let program = Cli::command();
         let mut grouped =
             Vec::from_iter(help::GROUPS.iter().flat_map(|(_, names)| names.split(' ')));
-        let mut all = Vec::from_iter(program.get_subcommands().map(Command::get_name));
+        let mut all = Vec::from_iter(
+            program
+                .get_subcommands()
+                .filter(|it| !it.is_hide_set())
+                .map(Command::get_name),
+        );
         grouped.sort_unstable();
         all.sort_unstable();
         assert_eq!(grouped, all);

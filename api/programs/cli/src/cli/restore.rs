@@ -44,6 +44,7 @@ async fn new_cluster(url: &str, args: &Args) -> Result<ExitCode> {
         data_dir: flags.data_dir.clone(),
         revision_gap: flags.revision_gap,
         keep_workloads: flags.keep_workloads,
+        keep_running: false,
         full_history: flags.full_history,
         passphrase_file: flags.passphrase_file.clone(),
         keys: keys(flags),

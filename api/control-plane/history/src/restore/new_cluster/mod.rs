@@ -6,6 +6,7 @@
 
 mod first_start;
 pub mod fork;
+pub mod handover;
 pub mod import;
 
 mod past;
@@ -53,6 +54,8 @@ pub struct RestoreOptions {
     pub user: String,
     /// Keep Nodes and pods, so that the old cluster's agents adopt their running containers.
     pub keep_workloads: bool,
+    /// With that, also keep the workloads' newest ready pods.
+    pub keep_running: bool,
     /// Also load the history before the newest base.
     pub full_history: bool,
     pub secrets: SecretKeys,
@@ -217,6 +220,9 @@ async fn restore_from_chains(
         records.push(former_nodes::record(nodes, store.view().time()));
     }
     writer.objects(records)?;
+    if !asked.is_drill {
+        writer.hand_over(&before, !asked.keep_workloads)?;
+    }
     store.flush().map_err(failed)?;
     let now = store.view();
     let installed = asked.secrets.install(&now, &**directory, outside.entropy);

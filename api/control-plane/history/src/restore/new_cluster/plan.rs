@@ -7,10 +7,11 @@ use crate::restore::stored_history;
 use crate::secret_keys::{SecretKeys, names};
 use apiserver::secrets::{SEALED, SECRETS};
 use eventstore::Change;
-use eventstore::View;
+use eventstore::{Object, View};
 use eventstore_disk::Store;
-use restore_rules::recovery::{self, PastObjects, Plan};
+use restore_rules::recovery::{self, PastObjects, Plan, Pods};
 pub use restore_rules::recovery::{Note, Notes, Step, never_goes_back, timers};
+use std::sync::Arc;
 use types::error::StatusError;
 
 pub(super) fn from_backup(
@@ -21,15 +22,15 @@ pub(super) fn from_backup(
     asked: &RestoreOptions,
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
     let secrets = |plan: &mut Plan, end: &View| make_readable(plan, end, &asked.secrets);
-    recovery::from_backup(
-        &stored_history::of(store),
-        at,
-        then,
-        latest,
-        asked.keep_workloads,
-        &secrets,
-    )
-    .map_err(|error| failed(error.message))
+    let keys = asked.secrets.secrets(latest);
+    let open = |secret: &Arc<Object>| Some(keys.open(secret).ok()?.to_value());
+    let pods = match (asked.keep_workloads, asked.keep_running) {
+        (false, _) => Pods::None,
+        (true, false) => Pods::OfMoment,
+        (true, true) => Pods::Running(&open),
+    };
+    recovery::from_backup(&stored_history::of(store), at, then, latest, pods, &secrets)
+        .map_err(|error| failed(error.message))
 }
 
 pub(super) fn from_own_past(

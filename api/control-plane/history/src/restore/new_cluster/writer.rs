@@ -8,7 +8,7 @@ use crate::local_proposal::{new_id, operator_actor, random};
 use crate::secret_keys::SecretKeys;
 use eventstore::{
     Archived, Calendar, Cause, Change, ChangeRecord, Command, Digest, Entry, Envelope, EventKind,
-    Intent, Outcome, Position, Proposal, ProposalId, Salt, Time, encode,
+    Intent, Outcome, Position, Proposal, ProposalId, Salt, Time, View, encode,
 };
 use eventstore_disk::Store;
 use std::mem::discriminant;
@@ -41,6 +41,13 @@ impl Writer<'_> {
     pub fn objects(&mut self, changes: Vec<Change>) -> Result<(), ArchiveError> {
         let intent = Intent::Restore { at: self.at };
         self.take(intent, Command::Objects(changes)).map(drop)
+    }
+
+    /// One event for each node, because a record may be large.
+    pub fn hand_over(&mut self, end: &View, are_nodes_lost: bool) -> Result<(), ArchiveError> {
+        let mut records =
+            super::handover::records(end, &self.store.view(), are_nodes_lost).into_iter();
+        records.try_for_each(|record| self.objects(vec![record]))
     }
 
     /// Writes a plan in as many events as it takes. Removals get events of their own, so that no event changes a key twice.
@@ -197,5 +204,7 @@ pub(crate) fn roll_back(
         before: end.revision,
         not_before: end.time(),
     };
-    writer.steps(steps).map(|()| notes)
+    writer.steps(steps)?;
+    writer.hand_over(&end, false)?;
+    Ok(notes)
 }

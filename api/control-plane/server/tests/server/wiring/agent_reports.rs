@@ -1,5 +1,6 @@
 //! What a session may write, and for which nodes a certificate may open one. The tests play the agents.
 
+mod handover;
 mod kept_volumes;
 mod mirror_pods;
 mod unreadable_secrets;
@@ -53,6 +54,7 @@ impl Agent {
             node_name: node.to_owned(),
             node: object.to_string().into_bytes(),
             simulated,
+            reports_unassigned_pods: node != "released",
             ..Hello::default()
         }));
         let opened = agent.receive(|message| match message {

@@ -101,7 +101,12 @@ impl Flags {
         matches!(self.pod_network, Mode::Cloud)
     }
 
-    pub fn into_config(self, node_ips: Option<NodeIps>, defaults: Defaults) -> NetworkConfig {
+    pub fn into_config(
+        self,
+        node_ips: Option<NodeIps>,
+        defaults: Defaults,
+        logging: &crate::logging::LogArgs,
+    ) -> NetworkConfig {
         let own_dir = self
             .cni_config_dir
             .clone()
@@ -124,6 +129,7 @@ impl Flags {
                 },
             },
             mtu: self.mtu,
+            daemon_arguments: Some(crate::cli::network_daemon::arguments(logging)),
             service_proxy: !self.no_service_proxy,
             network_policy: !self.no_network_policy,
             secondary_node_ip: node_ips.and_then(|ips| ips.secondary),

@@ -13,7 +13,13 @@ use crate::cli::join::node;
 /// The new identity is made here, so a refused join changes nothing, and a repeated one shows the same key.
 const STAGING: &str = "rejoin";
 /// The rest of the old identity, beside `pki/`.
-const OF_OLD_CLUSTER: [&str; 3] = ["session.json", "serving.pem", "cni/wireguard.key"];
+const OF_OLD_CLUSTER: [&str; 5] = [
+    "view/pods",
+    "view/network",
+    "session.json",
+    "serving.pem",
+    "cni/wireguard.key",
+];
 
 pub async fn run(args: &Args) -> Result<ExitCode> {
     let (data_dir, staging) = (&args.data_dir, args.data_dir.join(STAGING));

@@ -135,6 +135,7 @@ async fn try_recovery(args: &Args, cluster: Uuid) -> Option<Result<()>> {
         data_dir: None,
         revision_gap: REVISION_GAP,
         keep_workloads: true,
+        keep_running: false,
         full_history: false,
         passphrase_file: None,
         keys: Some(args.keys.clone()).filter(BackupKeyArgs::is_given)?,

@@ -66,6 +66,7 @@ async fn prepare(request: &Request) -> Result<(RestoreOptions, Keys)> {
             .map(|it| (it.settings.name.clone(), it.settings.advertise.clone()))
             .collect(),
         keep_workloads: request.keep_workloads,
+        keep_running: request.keep_running,
         full_history: request.full_history,
         secrets: keys.secrets.keys.clone(),
     };

@@ -21,7 +21,7 @@ use client::output::Format;
 #[command(after_help = "\
 Examples:
   reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key --dry-run
-  reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key
+  reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key --keep-running
   reckon recover --backup s3://backups/reckon --recovery-key-file recovery.key --at 10m
 
 Every object comes back as it was at that moment, with its uid, creation time and status. What must not go back is taken from the end \
@@ -57,6 +57,9 @@ pub struct Args {
     /// If the key of the backup's Secrets is lost, recover everything else
     #[arg(long)]
     without_secrets: bool,
+    /// Keep each workload's newest ready pods, and let its controller roll to the recovered spec. Do not use it after a break-in
+    #[arg(long, conflicts_with = "without_nodes")]
+    keep_running: bool,
     /// If the nodes are lost too: leave out the Nodes and the pods of controllers
     #[arg(long)]
     without_nodes: bool,
@@ -84,6 +87,7 @@ pub struct Request {
     pub data_dir: Option<PathBuf>,
     pub revision_gap: u64,
     pub keep_workloads: bool,
+    pub keep_running: bool,
     pub full_history: bool,
     pub passphrase_file: Option<PathBuf>,
     pub keys: BackupKeyArgs,
@@ -116,6 +120,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         data_dir: (!is_trial).then_some(args.data_dir),
         revision_gap: args.revision_gap,
         keep_workloads: !args.without_nodes,
+        keep_running: args.keep_running,
         full_history: args.full_history,
         passphrase_file: args.passphrase_file,
         keys: args.keys,

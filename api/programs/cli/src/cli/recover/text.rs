@@ -4,6 +4,8 @@ use history::restore::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, 
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;
+const MAY_RUN_TWICE: &str = "\nWarning: below format level 9, a pod may start while its successor still runs on another node. Stop the newer pods \
+    of databases before you start the server.";
 
 pub(super) fn summary(restored: &Restored) -> String {
     let ends = match (restored.before_revision, restored.archive_revision) {
@@ -51,7 +53,10 @@ pub fn exceptions(notes: &Notes) -> String {
         line(missing, &notes.missing_secrets),
         line(pruned, &notes.missing_resources),
         list(kept, &notes.not_rolled_back, MAX_NAMED),
-        list("Warning: these disks and snapshots changed after that moment, and their data is not rolled back", &notes.changed_disks, usize::MAX), line("Warning: only the built-in declarations of live state were used", &notes.ignored), list(revived, &notes.credentials, usize::MAX),
+        list("Warning: these disks and snapshots changed after that moment, and their data is not rolled back", &notes.changed_disks, usize::MAX), line("Warning: only the built-in declarations of live state were used", &notes.ignored), list("Warning: these workloads will be interrupted", &notes.interrupted, usize::MAX),
+        list("Warning: these workloads keep newer pods, and will not roll by themselves", &notes.not_rolling, usize::MAX),
+        if notes.may_run_twice { MAY_RUN_TWICE } else { "" }.to_owned(),
+        list(revived, &notes.credentials, usize::MAX),
     ]
     .concat()
 }
@@ -69,7 +74,7 @@ fn line(heading: &str, names: &[String]) -> String {
     }
 }
 
-fn list(heading: &str, notes: &[Note], limit: usize) -> String {
+fn list(heading: &str, notes: &[Note<impl std::fmt::Display>], limit: usize) -> String {
     if notes.is_empty() {
         return String::new();
     }

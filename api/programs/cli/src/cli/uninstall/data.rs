@@ -12,7 +12,7 @@ const OF_SERVER: &str = "access-unwritten admin.kubeconfig agent-token ballast d
     manifests moves node pki received-* received-snapshot-* recovery-bundles restored scrub secret-keyring server-token settings snapshot \
     snapshot-* snapshot-copy-* state state.current superseded token-signing.key";
 const OF_AGENT: &str = "agent.lock claims.json cluster-name.json cni containerd containerd.d csi.json defaults.json devices.json images \
-    imported.json kept-logs kubelet logs pause.tar pki pods private-images.json registries rejoin seccomp serving.pem session.json set-aside.json setting-up volumes";
+    imported.json kept-logs kubelet logs network-daemon pause.tar pki pods private-images.json registries rejoin seccomp serving.pem session.json set-aside.json setting-up view volumes";
 
 fn is_own(role: Role, name: &str) -> bool {
     let known = match role {

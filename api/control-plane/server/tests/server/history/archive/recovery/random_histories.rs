@@ -23,6 +23,9 @@ const PREFIXES: [&str; 13] = [
     "~tokens ",
 ];
 
+/// What a recovery records about itself.
+const OWN_RECORDS: [&str; 2] = ["~lineage", "~node-handovers"];
+
 type Objects = BTreeMap<Key, Value>;
 
 struct Dice(Digest);
@@ -64,7 +67,9 @@ fn act(history: &History, dice: &mut Dice) {
 
 fn read_at(history: &History, revision: u64) -> Objects {
     let view = history.view();
-    let resources = view.resources().filter(|resource| *resource != "~lineage");
+    let resources = view
+        .resources()
+        .filter(|resource| !OWN_RECORDS.contains(&resource.as_str()));
     let pages = resources.map(|it| history.store.list_at(it, None, revision, .., usize::MAX));
     let objects = pages.flat_map(|page| page.unwrap().objects);
     objects.map(|it| (it.key.clone(), served(&it))).collect()
@@ -102,7 +107,7 @@ fn expected(then: &Objects, end: &Objects) -> Objects {
 fn watched(history: &History, from: u64, mut objects: Objects) -> Objects {
     let events = history.store.events(from + 1..=u64::MAX, 100).unwrap();
     let changes = events.iter().flat_map(|event| &event.objects);
-    for change in changes.filter(|change| change.key.resource != "~lineage") {
+    for change in changes.filter(|change| !OWN_RECORDS.contains(&change.key.resource.as_str())) {
         assert_eq!(
             objects.remove(&change.key),
             change.before.as_deref().map(served)

@@ -1,0 +1,120 @@
+//! After a recovery, a pod with a claim waits for what other nodes run.
+
+use agent_protocol::proto::{UnassignedPod, UnassignedPods};
+use eventstore::{Command, Intent};
+use history::restore::new_cluster::handover::{ExclusivePod, NodeHandover};
+
+use super::*;
+
+/// Returns the agent of the pod `db`, whose successor the backup shows on `other_node`.
+async fn recovered(server: &Server, other_node: &str) -> Agent {
+    let replica = server.hub().replica();
+    let successor = ExclusivePod {
+        namespace: "default".into(),
+        name: "newer".into(),
+        claims: vec!["data".into()],
+        grace_s: 30,
+    };
+    let record = NodeHandover {
+        pods: vec![successor],
+        ..NodeHandover::default()
+    };
+    let draft = replica::Draft {
+        intent: Intent::Create,
+        expectations: Vec::new(),
+        command: Command::Objects(vec![record.change(other_node)]),
+    };
+    let mut request = apiserver::server_write::request(replica);
+    replica
+        .propose(&mut request, draft, tokio::time::Instant::now() + PATIENCE)
+        .await
+        .unwrap();
+    let mut database = pod("db", "own");
+    database["spec"]["volumes"] =
+        json!([{"name": "v", "persistentVolumeClaim": {"claimName": "data"}}]);
+    assert_eq!(server.json("POST", PODS, database).await.0, 201);
+    create_pod(server, "stateless", "own").await;
+    let mut agent = Agent::open(server, "own", false, json!({})).await.unwrap();
+    let first = agent
+        .receive(|it| matches!(it, Down::PodHold(_) | Down::PodAssigned(_)).then_some(it))
+        .await;
+    assert!(
+        matches!(&first, Down::PodHold(hold) if hold.reason.contains("the backup shows the pod newer")),
+        "{first:?}"
+    );
+    agent
+}
+
+async fn next_hold(agent: &mut Agent) -> String {
+    agent
+        .receive(|it| {
+            if let Down::PodHold(hold) = it {
+                Some(hold.reason)
+            } else {
+                None
+            }
+        })
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_report_of_the_current_session_ends_the_wait() {
+    let server = server().await;
+    let mut own = recovered(&server, "other").await;
+    let other = Agent::open(&server, "other", false, json!({}))
+        .await
+        .unwrap();
+    let view = server.hub().replica().view();
+    let empty = UnassignedPods {
+        cluster_id: view.cluster.to_string(),
+        epoch: view.session("other").unwrap().epoch,
+        pods: Vec::new(),
+    };
+    let pods = vec![UnassignedPod {
+        namespace: "default".into(),
+        name: "db".into(),
+        claims: Vec::new(),
+    }];
+    other.send(Up::UnassignedPods(UnassignedPods {
+        pods,
+        ..empty.clone()
+    }));
+    other.send(Up::UnassignedPods(UnassignedPods {
+        epoch: 1,
+        ..empty.clone()
+    }));
+    assert!(
+        next_hold(&mut own)
+            .await
+            .contains("the pod db is still stopping on node other")
+    );
+    other.send(Up::UnassignedPods(empty));
+    assert_eq!(next_hold(&mut own).await, "");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_older_agent_limits_the_wait_and_an_operator_ends_it_for_good() {
+    let server = server().await;
+    let mut own = recovered(&server, "released").await;
+    let _released = Agent::open(&server, "released", false, json!({}))
+        .await
+        .unwrap();
+    let reason = next_hold(&mut own).await;
+    assert!(
+        reason.contains("cannot report") && reason.contains("waits until"),
+        "{reason}"
+    );
+    let (annotation, uid) = reason.rsplit(' ').next().unwrap().split_once('=').unwrap();
+    let path = format!("{PODS}/db");
+    let (_, mut pod) = server.get(&path).await;
+    pod["metadata"]["annotations"][annotation] = json!(uid);
+    assert_eq!(server.json("PUT", &path, pod).await.0, 200);
+    assert_eq!(next_hold(&mut own).await, "");
+    wait_for(&server, &path, |_| {
+        NodeHandover::read(&server.hub().replica().view(), "released")
+            .unwrap()
+            .pods
+            .is_empty()
+    })
+    .await;
+}
