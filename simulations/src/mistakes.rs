@@ -264,6 +264,12 @@ impl Mistakes {
         let mut old = Vec::from_iter(cluster.members().map(|(index, _)| index));
         old.iter().for_each(|index| cluster.crash(*index));
         old.retain(|index| cluster.servers[*index].name != successor.servers[0].name);
+        // A drill takes over neither an address nor the archive.
+        let is_spare = successor.servers[0].name == "spare";
+        let is_drill = is_spare && self.rng.below(2) == 0;
+        if is_spare && !is_drill {
+            successor.archive = Some(Archive::in_store(URL, Arc::new(self.files.fork())));
+        }
         successor.start_with_retries(0).await;
         sleep(30 * SECOND).await;
         cluster.is_local = false;
@@ -274,7 +280,13 @@ impl Mistakes {
                 cluster.start_with_retries(*index).await;
             }
             sleep(15 * SECOND).await;
-            if let Some(index) = cluster.leader() {
+            if is_drill && cluster.leader().is_none() {
+                return Err(Violation::new(
+                    "a drill stops nothing",
+                    "the cluster has no leader".to_owned(),
+                ));
+            }
+            if let Some(index) = cluster.leader().filter(|_| !is_drill) {
                 return Err(Violation::new(
                     "old servers stay out",
                     format!(
@@ -285,7 +297,9 @@ impl Mistakes {
             }
             successor.crash(0);
         }
-        self.counts.old_servers += old.len() as u64;
+        if !is_drill {
+            self.counts.old_servers += old.len() as u64;
+        }
         Ok(())
     }
 }

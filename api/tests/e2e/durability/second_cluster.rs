@@ -62,10 +62,12 @@ fn old_servers_stay_out(lab: &Lab) {
 fn full_old_servers_stay_out_also_while_the_recovered_server_reboots() {
     let virtual_ip = format!("--virtual-ip {VIRTUAL_IP}");
     // They ask an old address, they ask the virtual IP, or they are told.
-    for (machine, flags) in [(1, ""), (4, &*virtual_ip), (4, "")] {
-        let lab = recovered_on(machine, flags);
-        if (machine, flags) == (4, "") {
+    for (machine, flags) in [(1, ""), (4, &*virtual_ip), (4, ARCHIVE)] {
+        let mut lab = recovered_on(machine, flags);
+        if flags == ARCHIVE {
             lab.sh("sleep 20");
+            // They cannot read its marker.
+            lab.flags.clear();
         }
         old_servers_stay_out(&lab);
         lab.stop(machine);
@@ -170,4 +172,32 @@ fn full_a_drill_changes_nothing_and_an_undeclared_one_demands_a_choice() {
     lab.sh("reckon backup verify $BACKUP --live");
     lab.recover(&format!("--cluster {}", lab.status(1)["cluster"]));
     assert_eq!(lab.count(1, "later"), 40);
+}
+
+/// The manual of 0.3 says to rehearse at other addresses, and without the archive.
+#[test]
+#[ignore = "system"]
+fn a_drill_only_warns_until_it_takes_an_agent() {
+    let lab = Lab::new(2, "").form(1);
+    lab.write(1, "app", 1);
+    lab.sh("sleep 3; reckon backup create --to $URL; reckon recover $BACKUP --data-dir s2/data");
+    lab.start_with(2, "--init");
+    lab.eventually("reckon status", "that was recovered from this one");
+    let reboot = || {
+        lab.kill(1);
+        lab.sh("sleep 22");
+        lab.start(1);
+    };
+    reboot();
+    lab.write(1, "during", 1);
+
+    lab.sh("openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -subj /CN=nodes/O=system:simulated-nodes \
+        -CA s1/data/pki/ca.crt -CAkey s1/data/pki/ca.key -addext basicConstraints=CA:FALSE -keyout node.key -out node.crt");
+    lab.stop(2);
+    lab.spawn(1, "agent", "exec reckon agent --simulated 1 --server https://198.51.100.1:6443,https://198.51.100.2:6443 \
+        --ca s1/data/pki/ca.crt --cert node.crt --key node.key");
+    lab.eventually("kubectl get nodes", " Ready");
+    lab.start_with(2, "--init");
+    reboot();
+    lab.wait_for_exit(1, REPLACED);
 }

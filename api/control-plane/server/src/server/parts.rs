@@ -184,7 +184,7 @@ impl Parts {
             background.push(tasks::spawn("manifests", task));
         }
         let reconcilers = controller_loop::reconciler_config(config, root_ca_pem);
-        let succession = Succession::new(&replica, config);
+        let succession = Succession::new(&hub, config);
         let admission = tokio::spawn(succession.clone().admit(has_run));
         if config.no_controllers {
             replica.controllers().set(Some(Fault {

@@ -22,6 +22,9 @@ pub(crate) struct Greeting {
     pub is_serving: bool,
     /// Empty unless it is serving.
     pub replaces: Vec<Uuid>,
+    /// In place of those, if it has taken nothing over from them, and may be a drill.
+    #[serde(default)]
+    copies: Vec<Uuid>,
 }
 
 impl Greeting {
@@ -45,7 +48,19 @@ impl Greeting {
             server: replica.name().to_owned(),
             is_serving,
             replaces,
+            copies: Vec::new(),
         }
+    }
+
+    /// A greeting that only warns.
+    pub(super) fn of_copy(replica: &Replica) -> Self {
+        let mut greeting = Self::of(replica);
+        greeting.copies = std::mem::take(&mut greeting.replaces);
+        greeting
+    }
+
+    pub(super) fn is_copy_of(&self, other: &Self) -> bool {
+        self.group != other.group && self.copies.contains(&other.cluster)
     }
 
     pub fn supersedes(&self, other: &Self) -> bool {
@@ -72,12 +87,13 @@ pub(crate) fn holder_of(address: SocketAddr) -> Peer {
 
 pub(crate) async fn exchange(
     replica: &Replica,
+    own: &Greeting,
     peer: &Peer,
     deadline: Duration,
 ) -> Result<Greeting, NetworkError> {
     let json = replica
         .node()
-        .call(peer, METHOD, Greeting::of(replica).encode(), deadline)
+        .call(peer, METHOD, own.encode(), deadline)
         .await?;
     serde_json::from_slice(&json).map_err(|error| NetworkError::Unreachable {
         peer: peer.to_string(),

@@ -2,6 +2,7 @@
 //!
 //! It has the form of a checkpoint at revision 0, whose digest names the predecessor. No history has such a digest.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use eventstore::{Digest, Time, VERSION_OWNERSHIP};
@@ -78,7 +79,7 @@ impl<'a> Markers<'a> {
     }
 
     /// Never returns.
-    pub async fn run(mut self) {
+    pub async fn run(mut self, has_old_archive: &AtomicBool) {
         loop {
             sleep(POLL_INTERVAL).await;
             if !self.replica.node().status().leads()
@@ -89,7 +90,7 @@ impl<'a> Markers<'a> {
             let own = Greeting::of(self.replica);
             if own.is_serving {
                 if !own.replaces.is_empty()
-                    && let Err(error) = self.renew(&own).await
+                    && let Err(error) = self.renew(&own, has_old_archive).await
                 {
                     tracing::warn!(%error, "failed to mark the predecessor's archive; retrying");
                 }
@@ -99,10 +100,15 @@ impl<'a> Markers<'a> {
         }
     }
 
-    async fn renew(&mut self, own: &Greeting) -> Result<(), ArchiveError> {
+    async fn renew(
+        &mut self,
+        own: &Greeting,
+        has_old_archive: &AtomicBool,
+    ) -> Result<(), ArchiveError> {
         let archive = self.opener.archive().await?;
         let mut replaced = archive.clusters().await?;
         replaced.retain(|cluster| own.replaces.contains(cluster));
+        has_old_archive.store(!replaced.is_empty(), Ordering::Relaxed);
         for cluster in replaced {
             let signed = security::checkpoint::sign(
                 &self.files,

@@ -2,15 +2,20 @@
 //!
 //! The successor's leader tells the old addresses, answers whoever asks, and renews a signed `marker` in the archive. A starting server
 //! helps to elect no leader until it has looked for these. A cluster that already has a leader only warns, so nothing here stops one.
+//!
+//! Only a successor that has taken something over keeps them out. Old servers ask only at their members' addresses and their virtual
+//! IP, so an answer proves that. A successor's own call counts once it has an old address, the archive or an old agent.
 
 pub(crate) mod greeting;
 mod marker;
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::future::join_all;
 use history::archive::lineage;
+use nodes::Hub;
 use replica::peer_calls::serve_peers;
 use replica::{Replica, Topic};
 use seams::Peer;
@@ -49,14 +54,20 @@ pub(crate) struct Succession {
     config: Config,
     /// The first cluster that has said that it replaces this one.
     successor: OnceLock<Uuid>,
+    hub: Hub,
+    /// The archive has a replaced cluster's history.
+    has_old_archive: AtomicBool,
 }
 
 impl Succession {
-    pub fn new(replica: &Replica, config: &Config) -> Arc<Self> {
+    pub fn new(hub: &Hub, config: &Config) -> Arc<Self> {
+        let replica = hub.replica();
         let this = Arc::new(Self {
             replica: replica.clone(),
             config: config.clone(),
             successor: OnceLock::new(),
+            hub: hub.clone(),
+            has_old_archive: AtomicBool::new(false),
         });
         serve_peers(replica, METHOD, &this, |this, json| {
             if let Ok(theirs) = serde_json::from_slice(json) {
@@ -75,8 +86,10 @@ impl Succession {
                 cluster, server, ..
             },
         ) = (Greeting::of(&self.replica), theirs);
-        let (topic, what) = if theirs.supersedes(&own) {
+        if theirs.supersedes(&own) {
             self.successor.get_or_init(|| *cluster);
+        }
+        let (topic, what) = if theirs.supersedes(&own) || theirs.is_copy_of(&own) {
             (Topic::Successor, "that was recovered from this one")
         } else if own.supersedes(theirs) && theirs.is_serving {
             (Topic::Predecessor, "from which this one was recovered")
@@ -91,11 +104,37 @@ impl Succession {
             .raise(topic, warning, WARNING_LIFETIME);
     }
 
+    fn has_taken_over(&self) -> bool {
+        let Some(old) = lineage::read(&self.replica.view()).predecessor else {
+            return false;
+        };
+        // A recovery from a disk continues one of the old members.
+        let is_old_member =
+            agent_protocol::has_nodes_of(&old.cluster.to_string(), &old.successor.to_string());
+        let members = self.replica.node().status().members;
+        let has_old_address = members.iter().any(|member| {
+            old.servers
+                .values()
+                .any(|address| *address == member.peer.address)
+        });
+        is_old_member
+            || has_old_address
+            || self.has_old_archive.load(Ordering::Relaxed)
+            || self.hub.has_old_agent()
+    }
+
     async fn greet(&self, peers: &[Peer], deadline: Duration) {
+        if peers.is_empty() {
+            return;
+        }
+        let own = match self.has_taken_over() {
+            true => Greeting::of(&self.replica),
+            false => Greeting::of_copy(&self.replica),
+        };
         let answers = join_all(
             peers
                 .iter()
-                .map(|peer| greeting::exchange(&self.replica, peer, deadline)),
+                .map(|peer| greeting::exchange(&self.replica, &own, peer, deadline)),
         )
         .await;
         answers
@@ -150,8 +189,8 @@ impl Succession {
             return Ok(());
         };
         Err(format!(
-            "its cluster was recovered as {successor}, so its former members cannot rejoin; add each again with 'reckon member add NAME HOST:PORT' and an \
-             empty directory. If the recovery was a mistake or a drill, stop that cluster and start the former members once with --ignore-other-cluster"
+            "its cluster was recovered as {successor}, so its former members cannot rejoin. If the recovery was a mistake or a drill, stop that cluster \
+             and start the former members once with --ignore-other-cluster. Otherwise add each again with 'reckon member add NAME HOST:PORT' and an empty directory"
         ))
     }
 
@@ -197,7 +236,7 @@ impl Succession {
             }
         };
         match Markers::of(&self.replica, &self.config) {
-            Some(markers) => tokio::join!(biased; telling, markers.run()).0,
+            Some(markers) => tokio::join!(biased; telling, markers.run(&self.has_old_archive)).0,
             None => telling.await,
         }
     }

@@ -97,18 +97,22 @@ impl Occupant {
 
     /// None: no server of this CA has answered.
     async fn is_own(&self) -> Option<bool> {
-        let is_own =
-            match greeting::exchange(&self.replica, &greeting::holder_of(self.address), TIMEOUT)
-                .await
-            {
-                Ok(theirs) => theirs.is_same_cluster(&Greeting::of(&self.replica)),
-                // An earlier release says so only to a member.
-                Err(NetworkError::Refused {
-                    code: RefusalCode::UnknownMethod,
-                    ..
-                }) => true,
-                Err(_) => return None,
-            };
+        let is_own = match greeting::exchange(
+            &self.replica,
+            &Greeting::of(&self.replica),
+            &greeting::holder_of(self.address),
+            TIMEOUT,
+        )
+        .await
+        {
+            Ok(theirs) => theirs.is_same_cluster(&Greeting::of(&self.replica)),
+            // An earlier release says so only to a member.
+            Err(NetworkError::Refused {
+                code: RefusalCode::UnknownMethod,
+                ..
+            }) => true,
+            Err(_) => return None,
+        };
         *self.own.lock().unwrap_or_else(PoisonError::into_inner) = is_own.then(Instant::now);
         Some(is_own)
     }
