@@ -17,9 +17,9 @@ fn full_bench_agent_memory() {
     cluster.start_server("server-1", reckon());
     cluster.start_agent("node-1", reckon(), &[]);
     cluster.wait_for_node("node-1");
-    let pid = fs::read_to_string(cluster.hosts.host("node-1").path("reckon.pid")).unwrap();
-    let memory = || {
-        let status = fs::read_to_string(format!("/proc/{}/status", pid.trim())).unwrap();
+    let pids = cluster.agent_pids("node-1");
+    let of_process = |pid: u32| {
+        let status = fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
         let mib = |field: &str| {
             let line = status.lines().find_map(|line| line.strip_prefix(field));
             let kib = line.unwrap().trim().trim_end_matches(" kB");
@@ -28,6 +28,7 @@ fn full_bench_agent_memory() {
         let (resident, anonymous, peak) = (mib("VmRSS:"), mib("RssAnon:"), mib("VmHWM:"));
         format!("{resident:.1} MiB resident ({anonymous:.1} anonymous), {peak:.1} at the peak")
     };
+    let memory = || pids.map(of_process).join("; its network daemon: ");
     println!("agent without pods: {}", memory());
 
     let mut template = pod("web", "node-1");

@@ -64,6 +64,7 @@ mod no_majority;
 mod node_benchmark;
 mod node_lease;
 mod node_lost;
+mod outages;
 mod packed;
 mod past;
 mod pod_lifecycle;

@@ -37,8 +37,7 @@ fn full_bench_node() {
     cluster.start_server("server-1", reckon());
     cluster.start_agent("agent", reckon(), &[]);
     cluster.wait_for_node("agent");
-    let pid = fs::read_to_string(hosts.host("agent").path("reckon.pid")).unwrap();
-    let agent = measure(&cluster, "agent", &[pid.trim().parse().unwrap()]);
+    let agent = measure(&cluster, "agent", &cluster.agent_pids("agent"));
 
     let Some(kubelet) = prerequisites::program("kubelet") else {
         return;

@@ -146,6 +146,22 @@ impl Networked {
         })
     }
 
+    /// Of an agent and its network daemon.
+    pub fn agent_pids(&self, name: &str) -> [u32; 2] {
+        let host = self.hosts.host(name);
+        let agent = fs::read_to_string(host.path("reckon.pid")).unwrap();
+        let daemon = wait::until("the network daemon", 30, || {
+            let mut files = fs::read_dir(host.path("data/network-daemon"))
+                .into_iter()
+                .flatten()
+                .flatten();
+            files
+                .find_map(|it| it.path().file_stem()?.to_str()?.parse().ok())
+                .ok_or("no socket")
+        });
+        [agent.trim().parse().unwrap(), daemon]
+    }
+
     pub fn wait_for_node(&self, name: &str) {
         self.eventually(&[
             "wait",

@@ -161,7 +161,8 @@ fn only_a_reaches_b() -> Value {
     })
 }
 
-/// The old pods keep their network, their policy and their Secret's updates, and a new pod, named after the stage, starts.
+/// The old pods keep their network, their policy and their Secret's updates, and a new pod, named after the stage, starts. Its new Service
+/// has a name, so the running agent has the DNS server.
 fn pods_work(cluster: &Networked, stage: &str, a: &str, b: &str) {
     let patch = format!(r#"--patch={{"stringData":{{"password":"{stage}"}}}}"#);
     cluster.eventually(&["patch", "secret", "login", &patch]);
@@ -170,6 +171,10 @@ fn pods_work(cluster: &Networked, stage: &str, a: &str, b: &str) {
     });
     let new = cluster.run_pod(&pod(stage, "node-1"));
     let new = new.as_str();
+    cluster.eventually(&["expose", "pod", stage, "--port=8080"]);
+    becomes("the new Service", "1", || {
+        cluster.get_from_pod("node-1", a, &format!("{stage}:8080/version"))
+    });
     for (from, to, expected) in [(a, b, a), (new, a, new), (new, b, "")] {
         becomes(&format!("{from} as {to} sees it"), expected, || {
             cluster.get_from_pod("node-1", from, &format!("{to}:8080/cgi-bin/peer"))
