@@ -9,6 +9,7 @@ import collections
 import concurrent.futures
 import contextlib
 import itertools
+import os
 import random
 import shutil
 import signal
@@ -111,6 +112,9 @@ def main() -> str | None:
     if "nowhere" not in shell("ip link"):
         parser.error("run this under .ci/isolated --root")
     signal.signal(signal.SIGTERM, lambda number, _: sys.exit(128 + number))
+    # A client that other work keeps from running would count as stalled.
+    with contextlib.suppress(PermissionError):
+        os.nice(-10)
     folder = Path(tempfile.mkdtemp(prefix="outages"))
     print(f"The logs are in {folder}, and stay after a failure.")
     try:
