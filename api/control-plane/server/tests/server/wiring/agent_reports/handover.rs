@@ -118,3 +118,26 @@ async fn an_older_agent_limits_the_wait_and_an_operator_ends_it_for_good() {
     })
     .await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_stock_kubelet_limits_the_wait_only_when_it_renews_its_lease() {
+    const LEASES: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
+    let server = server().await;
+    let lease = json!({"metadata": {"name": "stock"}, "spec": {"holderIdentity": "stock"}});
+    let (code, mut lease) = server.json("POST", LEASES, lease).await;
+    assert_eq!(code, 201, "{lease}");
+    let mut own = recovered(&server, "stock").await;
+
+    // A Lease from before the recovery does not show that the node is connected.
+    let early = timeout(Duration::from_secs(5), next_hold(&mut own)).await;
+    assert!(early.is_err(), "{early:?}");
+
+    lease["spec"]["renewTime"] = json!("2027-01-01T00:00:00.000000Z");
+    let path = format!("{LEASES}/stock");
+    assert_eq!(server.json("PUT", &path, lease).await.0, 200);
+    let reason = next_hold(&mut own).await;
+    assert!(
+        reason.contains("node stock cannot report") && reason.contains("waits until"),
+        "{reason}"
+    );
+}
