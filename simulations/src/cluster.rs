@@ -9,7 +9,7 @@ use crate::invariants::durable::FollowerAck;
 use crate::invariants::leaks::Incarnations;
 use apiserver::Api;
 use apiserver::secrets::KeyFile;
-use history::archive::Archive;
+use archive::Archive;
 use http::Method;
 use nodes::Hub;
 use replica::Tamper;

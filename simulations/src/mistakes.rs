@@ -5,8 +5,8 @@ pub(crate) mod proved;
 use std::sync::Arc;
 use std::time::Duration;
 
+use archive::Archive;
 use futures::TryStreamExt;
-use history::archive::Archive;
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{ObjectStore, ObjectStoreExt};
@@ -249,7 +249,7 @@ impl Mistakes {
         }
         let statuses = cluster
             .alive()
-            .filter_map(|(.., it)| history::archive::status(&it.replica, &it.archiving));
+            .filter_map(|(.., it)| archive::status(&it.replica, &it.archiving));
         let reasons = Vec::from_iter(statuses.map(|it| (it.proof(), it.error)));
         Err(proved::violation(format!(
             "revision {revision} is not recoverable {REPAIR_MINUTES} minutes after the faults: {reasons:?}"

@@ -26,13 +26,13 @@ use crate::workload::informer::Informer;
 use crate::workload::leases::Candidate;
 use crate::workload::policies::Policies;
 use crate::workload::{ClientLog, prepare};
+use archive::Archive;
 use ending::{
     check_history, check_restores, converge, finish_membership_change, wait_for_informers,
     wait_for_pruning,
 };
 use eventstore::{Key, View};
-use history::archive::Archive;
-use history::replay::Rounds;
+use replay::Rounds;
 use replica::config::Retain;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;

@@ -3,12 +3,12 @@
 use std::process::Command;
 use std::sync::Arc;
 
+use archive::{Archive, SEGMENT_BYTES, StoreSource, write};
 use eventstore::{
     Actor, Body, Cause, Change, DecisionRecord, Digest, Entry, Intent, Key, Mutation, Position,
     Proposal, ProposalId, Round, RoundDigest, Salt, Time,
 };
 use eventstore_disk::{Store, StoreConfig};
-use history::archive::{Archive, SEGMENT_BYTES, StoreSource, write};
 use raft_storage::FileDirectory;
 use serde_json::{Value, json};
 use uuid::Uuid;

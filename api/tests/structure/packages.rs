@@ -45,8 +45,32 @@ const LAYERS: &[(&str, &str)] = &[
         "admission eventstore kinds protocol restore-rules types",
     ),
     (
+        "archive",
+        "apiserver eventstore eventstore-disk outbound protocol raft-storage replica seams types",
+    ),
+    (
+        "audit",
+        "admission apiserver encoding eventstore eventstore-disk kinds protocol reconcilers replica restore-rules schema seams types",
+    ),
+    (
+        "replay",
+        "apiserver archive audit eventstore eventstore-disk kinds protocol raft-storage reconcilers restore-rules seams shares types",
+    ),
+    (
+        "restore",
+        "admission apiserver archive audit encoding eventstore eventstore-disk kinds protocol raft-storage replica restore-rules schema seams types",
+    ),
+    (
+        "why",
+        "apiserver audit diagnosis eventstore eventstore-disk kinds protocol reconcilers replay replica restore-rules seams shares types",
+    ),
+    (
+        "recovery",
+        "admission apiserver archive eventstore eventstore-disk outbound raft raft-storage reconcilers replica restore restore-rules seams types",
+    ),
+    (
         "history",
-        "admission apiserver diagnosis encoding eventstore eventstore-disk kinds outbound protocol raft raft-storage reconcilers replica restore-rules schema seams shares types",
+        "apiserver archive audit eventstore eventstore-disk kinds protocol reconcilers replay replica restore seams types why",
     ),
     (
         "security",
@@ -54,15 +78,15 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "nodes",
-        "admission agent-protocol agent-streaming apiserver encoding eventstore eventstore-disk history kinds protocol reconcilers replica schema seams security shares tasks types",
+        "admission agent-protocol agent-streaming apiserver encoding eventstore eventstore-disk kinds protocol reconcilers recovery replica schema seams security shares tasks types",
     ),
     (
         "server",
-        "admission agent-protocol apiserver checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers replica seams security shares tasks types",
+        "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks types why",
     ),
     (
         "simulations",
-        "agent apiserver eventstore eventstore-disk history nodes raft replica seams security server types",
+        "agent apiserver archive eventstore eventstore-disk nodes raft recovery replay replica seams security server types",
     ),
     ("benchmarks", ""),
     (
@@ -82,7 +106,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("kubectl-reckon", "client types"),
     (
         "reckon",
-        "adoption agent apiserver atomic-file checkpoint client eventstore eventstore-disk history nodes outbound protocol replica seams security server simulations tasks types web",
+        "adoption agent apiserver archive atomic-file audit checkpoint client eventstore eventstore-disk nodes outbound protocol recovery replay replica restore seams security server simulations tasks types web",
     ),
 ];
 
@@ -90,7 +114,7 @@ const LAYERS: &[(&str, &str)] = &[
 const CONFINED: &[(&str, &str)] = &[
     ("rocksdb", "raft-storage"),
     ("openraft", "raft"),
-    ("object_store", "history simulations"),
+    ("object_store", "archive simulations"),
     (
         "tonic",
         "raft-grpc agent-protocol agent-streaming agent security nodes server adoption simulations benchmarks",
@@ -158,6 +182,8 @@ fn the_folders_of_api_are_layers() {
         let folders = [
             "base/",
             "kubernetes/",
+            "engine/",
+            "history/",
             "control-plane/",
             "programs/",
             "tests/",

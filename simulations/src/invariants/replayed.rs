@@ -2,7 +2,7 @@
 
 use super::Violation;
 use eventstore_disk::Store;
-use history::replay::{Reason, Rounds, Source, Verdict};
+use replay::{Reason, Rounds, Source, Verdict};
 
 const INVARIANT: &str = "rounds replay";
 

@@ -8,11 +8,11 @@ use super::complete::without_times;
 use crate::fakes::{SimClock, SimDisks, SimRng};
 use crate::objects::{AUTOSCALED, DEFINITIONS, WIDGETS};
 use apiserver::secrets::Secrets;
+use archive::secret_keys::SecretKeys;
+use archive::{Archive, StoreSource, merge, write};
 use eventstore::{Key, LEASES, Object};
 use eventstore_disk::{Store, StoreConfig};
-use history::archive::{Archive, StoreSource, merge, write};
-use history::restore::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
-use history::secret_keys::SecretKeys;
+use recovery::new_cluster::{Notes, RestoreOptions, RestoreSeams, Restored, restore_in};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 

@@ -1,8 +1,8 @@
 //! A recovery point that the leader reports as proved can be recovered, unless the archive was damaged since.
 
-use history::archive::{self, Archive};
-use history::restore::new_cluster::{RestoreOptions, RestoreSeams, restore_in};
-use history::secret_keys::SecretKeys;
+use archive::Archive;
+use archive::secret_keys::SecretKeys;
+use recovery::new_cluster::{RestoreOptions, RestoreSeams, restore_in};
 
 use crate::cluster::{SimCluster, SimServer};
 use crate::fakes::SimRng;

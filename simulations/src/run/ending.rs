@@ -9,8 +9,8 @@ use crate::invariants::{Violation, converged, linearizable, pruned, restored, wa
 use crate::members::Operator;
 use crate::objects::CONFIG_MAPS;
 use crate::workload::{Answer, ClientLog, call};
+use archive::Archive;
 use eventstore::View;
-use history::archive::Archive;
 use http::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;

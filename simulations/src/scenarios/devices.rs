@@ -4,7 +4,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use history::archive::Archive;
+use archive::Archive;
 use http::Method;
 use object_store::memory::InMemory;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@
 //! | seed | bug | test |
 //! |---|---|---|
 //! | 1 | a newly opened session was treated as unreported, and stayed lost | `nodes::session_liveness` |
-//! | 10 | a restore wrote an object that was terminating at the restored revision over a newer one of the same name | `history::restore::what_was_being_deleted_is_not_wanted_back` |
+//! | 10 | a restore wrote an object that was terminating at the restored revision over a newer one of the same name | `restore::what_was_being_deleted_is_not_wanted_back` |
 //! | 77 | a duplicate of a snapshot transfer's first message deleted the installed database | `raft::snapshot::duplicate_begin_does_not_restart_a_transfer` |
 //! | 78 | a duplicated batch of forwarded proposals was processed twice | `replica::forward::a_message_that_comes_again_is_not_read` |
 //! | 96 | a Raft failure that a request discovered was not published | `raft::node::publisher::raft_failure_during_a_request_is_published` |

@@ -12,7 +12,7 @@ use apiserver::control_loop::{ControlLoop, RESYNC_INTERVAL, RunsOn, Schedule, Tr
 use apiserver::server_write;
 use async_trait::async_trait;
 use eventstore::{Change, Command, Intent, Key, LEASES, PODS, VERSION_HANDOVER, View};
-use history::restore::new_cluster::handover::{ExclusivePod, Handover, NodeHandover};
+use recovery::new_cluster::handover::{ExclusivePod, Handover, NodeHandover};
 use replica::membership::stored;
 use replica::{Draft, Replica};
 use tokio::sync::watch;

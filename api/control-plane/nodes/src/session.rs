@@ -13,7 +13,7 @@ use agent_protocol::{has_nodes_of, replaces};
 use eventstore::{Actor, Cause, Command, Intent, Rejection, View};
 use futures::FutureExt;
 use futures::{Stream, StreamExt};
-use history::restore::new_cluster::{fork, lineage};
+use recovery::new_cluster::{fork, lineage};
 use replica::{Draft, ProposeError, Replica, Topic};
 use std::collections::BTreeMap;
 use std::time::Duration;

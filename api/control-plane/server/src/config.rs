@@ -2,7 +2,7 @@
 
 use apiserver::Routes;
 use apiserver::registry::Registry;
-use history::recovery_key::ServerSettings;
+use archive::recovery_key::ServerSettings;
 use raft::{DiskIdentity, NodeConfig, Timings};
 use replica::QueueLimits;
 use replica::config::{DiskReserve, HistoryRetention};
@@ -57,7 +57,7 @@ pub struct Config {
     /// Where the leader writes history away as it is made: a URL.
     pub archive: Option<String>,
     /// Replaces the store that this URL names, in the simulation.
-    pub archive_store: Option<history::archive::Archive>,
+    pub archive_store: Option<archive::Archive>,
     /// Start, and take the virtual IP, although another cluster may have taken this one's place.
     pub ignore_other_cluster: bool,
     pub no_controllers: bool,

@@ -17,7 +17,7 @@ mod metrics;
 pub mod peers;
 mod plan;
 mod readiness;
-mod recovery;
+mod recoverability;
 pub mod server;
 mod succession;
 mod virtual_ip;

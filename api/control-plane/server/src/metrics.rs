@@ -4,8 +4,8 @@ mod page;
 
 use crate::controller_loop::BrokenDecisions;
 use apiserver::catalogs::Catalogs;
+use archive::Recoverability;
 use eventstore::Time;
-use history::{Recoverability, archive};
 use page::Page;
 use prometheus_client::collector::Collector;
 use prometheus_client::encoding::{DescriptorEncoder, NoLabelSet};

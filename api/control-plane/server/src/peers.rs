@@ -3,9 +3,9 @@
 
 use crate::members::builds::{self, METHOD_BUILD};
 use crate::members::reachability::{self, METHOD_CALL_BACK};
+use archive::METHOD_ARCHIVED;
 use async_trait::async_trait;
 use bytes::Bytes;
-use history::archive::{self, METHOD_ARCHIVED};
 use nodes::{Hub, METHOD_LOGS, METHOD_SESSION_LIVENESS, METHOD_TUNNEL, METHOD_USAGE, WeakHub};
 use replica::clock::{self, METHOD_WALL_CLOCKS};
 use replica::disk_check::{self, METHOD_DISK_USAGE};

@@ -14,7 +14,6 @@ use crate::virtual_ip::Holder;
 use crate::webhook_client::HttpsWebhookClient;
 use crate::{Config, aggregation};
 use futures::future::{BoxFuture, OptionFuture};
-use history::archive;
 use nodes::Kubelets;
 use raft_grpc::TonicNetwork;
 use raft_storage::FileDirectory;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
-use history::archive::{self, Archive, Opened, keyring};
+use archive::{Archive, Opened, keyring};
 use uuid::Uuid;
 
 use crate::recovery_key;

@@ -5,7 +5,7 @@ use std::os::unix::fs::{MetadataExt, chown};
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow};
-use history::recovery_key::RecoveryKey;
+use archive::recovery_key::RecoveryKey;
 
 use crate::files;
 

@@ -6,8 +6,8 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Error, Result, bail};
 use apiserver::secrets::{KeyFile, KeyringHeader, Provider};
+use archive::secret_keys::{SecretKeys, unlock};
 use bytes::Bytes;
-use history::secret_keys::{SecretKeys, unlock};
 use seams::SystemEntropy;
 use security::config::EncryptionConfig;
 

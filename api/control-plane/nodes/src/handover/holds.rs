@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use agent_protocol::proto::PodHold;
 use agent_protocol::{STOP_WAITING, UNKNOWN_CLAIM, stop_waiting_command};
 use eventstore::{Hidden, Key, Object, Text, Time, View};
-use history::restore::new_cluster::handover::{ExclusivePod, Handover, NodeHandover};
+use recovery::new_cluster::handover::{ExclusivePod, Handover, NodeHandover};
 use serde_json::Value;
 
 /// What only one pod of a namespace may have.

@@ -7,7 +7,7 @@ use super::{ReportError, Writer, labels, validate};
 use agent_protocol::proto::{Hello, NodeStatus};
 use cloud::{Cloud, merge_status};
 use eventstore::{Expectation, Expected, Intent, Key, View};
-use history::restore::new_cluster::fork;
+use recovery::new_cluster::fork;
 use serde_json::{Map, Value, json};
 use types::WIREGUARD_KEY;
 use types::events::{InvolvedObject, Severity};

@@ -52,7 +52,7 @@ pub enum LeaderError {
     Hung(thread::Hang),
 }
 
-/// The requests of `history::Worlds`.
+/// The requests of `why::Worlds`.
 type Borrowers = tokio::sync::mpsc::Receiver<tokio::sync::oneshot::Sender<World>>;
 
 struct ControllerLoop {

@@ -18,7 +18,6 @@ use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
-use history::audit;
 use protocol::{
     Authority, Change, HistoryPage, Member, MemberList, MemberRequest, MemberRole, NewMember,
     ServerList, TransferRequest, Voter,

@@ -3,11 +3,12 @@
 use std::collections::BTreeSet;
 
 use apiserver::request::RequestContext;
+use audit::Viewer;
 use diagnosis::resources::{NETWORK_POLICIES, SERVICES};
 use diagnosis::{Reader, Scene, forecast};
-use history::{Records, Viewer};
 use protocol::{Consequence, Plan};
 use types::error::StatusError;
+use why::Records;
 
 use super::report::item;
 use super::sandbox::Sandbox;

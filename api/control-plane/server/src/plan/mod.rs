@@ -17,9 +17,9 @@ use apiserver::filters::authorization::authorize_confirmed;
 use apiserver::filters::own_routes::{HISTORY, own};
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+use audit::Viewer;
 use eventstore::{Key, View};
 use futures::future::BoxFuture;
-use history::{Viewer, Worlds};
 use protocol::{Plan, PlanRequest};
 use reconcilers::World;
 use sandbox::Sandbox;
@@ -27,6 +27,7 @@ use seams::blocking;
 use shares::Pool;
 use std::time::Duration;
 use types::error::StatusError;
+use why::Worlds;
 
 /// Each takes a core, and memory for what it changes.
 const MAX_PLANS: usize = 2;
@@ -73,8 +74,8 @@ impl PlanRoutes {
             &own("get", HISTORY, call.query.text("namespace")),
         )
         .await?;
-        let revision = history::moment_or_now(call, at).await?.revision();
-        let (view, world) = blocking(|| history::replay::state_at(store, revision, call.deadline))?;
+        let revision = audit::moment_or_now(call, at).await?.revision();
+        let (view, world) = blocking(|| replay::state_at(store, revision, call.deadline))?;
         Ok((revision, view, world))
     }
 
@@ -107,7 +108,7 @@ impl PlanRoutes {
             }
             loop {
                 let plan =
-                    history::policy_check::run(call, &viewer, sandbox.view(), &keys, since).await;
+                    audit::policy_check::run(call, &viewer, sandbox.view(), &keys, since).await;
                 if !viewer.confirm().await {
                     return plan;
                 }

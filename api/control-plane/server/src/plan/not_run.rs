@@ -2,7 +2,7 @@
 
 use super::report::workload;
 use super::sandbox::Sandbox;
-use history::Viewer;
+use audit::Viewer;
 use kinds::catalog::Catalog;
 use reconcilers::{World, autoscaler, scheduler};
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 
 use super::nodes::{VOLUMES, is_ready};
 use super::sandbox::{Sandbox, has_ready_address};
+use audit::Viewer;
 use eventstore::Key;
-use history::Viewer;
 use protocol::{Consequence, Plan, PlanItem};
 use reconcilers::{CachedObject, World};
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,6 +1,6 @@
 //! Why a server did not start or cannot continue.
 
-use history::restore::new_cluster::FirstStartError;
+use recovery::new_cluster::FirstStartError;
 use replica::StartError;
 use replica::damage::recovery_advice;
 use seams::DiskError;

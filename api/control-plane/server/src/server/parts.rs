@@ -6,17 +6,16 @@ use crate::members::{self, MemberRoutes, reachability};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::succession::Succession;
-use crate::{Config, bootstrap, recovery};
+use crate::{Config, bootstrap, recoverability};
 use apiserver::catalogs::Catalogs;
 use apiserver::registry::Registry;
 use apiserver::registry::mirror::Origin;
 use apiserver::{Api, Extensions, Settings};
 use futures::future::BoxFuture;
 use history::HistoryRoutes;
-use history::archive;
-use history::restore::new_cluster::begin;
 use nodes::Hub;
 use raft::DiskIdentity;
+use recovery::new_cluster::begin;
 use replica::controllers::{Fault, FaultKind};
 use replica::membership::moves;
 use replica::{METHOD_REPLICATION_STATUS, Replica, ReplicaConfig, Tamper, maintenance};
@@ -118,8 +117,8 @@ impl Parts {
             virtual_address: config.virtual_address(),
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
-        let recovery = recovery::start(config, &replica, &trust, &archiving, &mut background);
-        let (worlds, borrowers) = history::Worlds::channel(crate::plan::trial::sandbox);
+        let recovery = recoverability::start(config, &replica, &trust, &archiving, &mut background);
+        let (worlds, borrowers) = why::Worlds::channel(crate::plan::trial::sandbox);
         let history = HistoryRoutes {
             worlds: worlds.clone(),
             recovery: recovery.clone(),

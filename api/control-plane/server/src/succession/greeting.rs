@@ -3,8 +3,8 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
+use archive::lineage;
 use bytes::Bytes;
-use history::archive::lineage;
 use replica::Replica;
 use seams::{NetworkError, Peer};
 use serde::{Deserialize, Serialize};

@@ -5,10 +5,10 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use archive::ArchiveError;
+use archive::markers::Marker;
+use archive::opener::Opener;
 use eventstore::{Digest, Time, VERSION_OWNERSHIP};
-use history::archive::ArchiveError;
-use history::archive::markers::Marker;
-use history::archive::opener::Opener;
 use protocol::Checkpoint;
 use replica::{Replica, Topic};
 use security::tls::IdentityFiles;

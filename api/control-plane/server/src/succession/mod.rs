@@ -13,8 +13,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use archive::lineage;
 use futures::future::join_all;
-use history::archive::lineage;
 use nodes::Hub;
 use replica::peer_calls::serve_peers;
 use replica::{Replica, Topic};

@@ -18,7 +18,7 @@ use client::connection::Connection;
 use client::input::duration;
 use client::kubeconfig::ADMIN_FILE;
 use client::output::{self, eprint_line, shell_quote};
-use history::restore::new_cluster::{Stage, stage};
+use recovery::new_cluster::{Stage, stage};
 use serde_json::json;
 use tokio::sync::oneshot;
 
@@ -84,7 +84,7 @@ pub struct Args {
     #[arg(long)]
     secret_values: bool,
     /// How much history to keep: a duration (90d), a number of revisions, or 'forever' [default: the policy of 'reckon retention']
-    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = history::retention::syntax::parse)]
+    #[arg(long, value_name = "DURATION|REVISIONS", value_parser = audit::retention_syntax::parse)]
     history_retention: Option<eventstore::Retain>,
     /// Continuously back up the recording to this URL: file:///DIR or s3://BUCKET/PREFIX
     #[arg(long, value_name = "URL")]

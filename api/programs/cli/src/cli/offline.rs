@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use history::offline::{self, HistoryPoint, Inspection, Recovery, RecoveryOptions};
+use recovery::offline::{self, HistoryPoint, Inspection, Recovery, RecoveryOptions};
 
 use client::output::{self, Format, table};
 
@@ -170,7 +170,7 @@ fn recovered(made: &Recovery) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use history::offline::{InspectedMember, MayBeMissing};
+    use recovery::offline::{InspectedMember, MayBeMissing};
 
     fn inspection(members: &[&str], uncommitted_entries: u64) -> Inspection {
         let stands = |index: u64, revision: u64| HistoryPoint {

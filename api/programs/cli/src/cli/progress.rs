@@ -4,7 +4,7 @@ use std::io::IsTerminal;
 use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use history::archive::{self, Step};
+use archive::Step;
 use indicatif::{ProgressBar, ProgressStyle};
 
 use client::output::eprint_line;

@@ -3,11 +3,11 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use archive::Archive;
 use client::commands::replay::{Args, Printer};
 use client::exit_code::INTERRUPTED;
 use client::signal::shutdown_signal;
-use history::archive::Archive;
-use history::replay::{Replay, Request, of_backup};
+use replay::{Replay, Request, of_backup};
 use seams::{Runtime, ThreadRuntime};
 use tokio::sync::mpsc;
 

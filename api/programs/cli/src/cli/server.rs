@@ -18,9 +18,9 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
+use archive::secret_keys::SecretKeys;
 use clap::{ArgGroup, Args as _, FromArgMatches};
-use history::offline::{OfflineError, RecoveryOptions};
-use history::secret_keys::SecretKeys;
+use recovery::offline::{OfflineError, RecoveryOptions};
 
 use super::join::TokenArgs;
 use super::{REVISION_GAP, offline, operator, parent};
@@ -200,7 +200,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
             at: args
                 .at
                 .as_deref()
-                .map(|at| history::archive::Moment::parse(Some(at)))
+                .map(|at| archive::Moment::parse(Some(at)))
                 .transpose()?,
             even_if_fenced: args.even_if_fenced,
             accepts_unreadable: args.accept_unreadable,
@@ -251,7 +251,7 @@ pub fn run(args: Args) -> Result<ExitCode> {
 
 /// Opens the keyring of a stopped server.
 async fn secret_keys_on_disk(args: &Args) -> Result<SecretKeys> {
-    let keyring = match history::offline::keyring(&args.data_dir) {
+    let keyring = match recovery::offline::keyring(&args.data_dir) {
         Err(OfflineError::Disk(_)) if args.without_secrets => None,
         read => {
             read.with_context(|| format!("failed to recover from {}", args.data_dir.display()))?

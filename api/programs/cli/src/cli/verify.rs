@@ -4,11 +4,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use archive::{Archive, Chains, select_cluster};
 use checkpoint::Proof;
 use client::commands::verify::Args;
 use client::exit_code::INTERRUPTED;
 use client::signal::shutdown_signal;
-use history::archive::{Archive, Chains, select_cluster};
 use protocol::Checkpoint;
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use apiserver::secrets::KeyFile;
-use history::restore::new_cluster::{Stage, relocate, stage};
+use recovery::new_cluster::{Stage, relocate, stage};
 
 use super::directory::{ClusterLayout, Directory};
 use super::specs::server_name;

@@ -1,4 +1,4 @@
-//! Tests of api/control-plane/apiserver.
+//! Tests of api/engine/apiserver.
 
 mod at_once;
 mod bad_input;

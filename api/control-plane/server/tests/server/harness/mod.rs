@@ -195,7 +195,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         archive_store: None,
         ignore_other_cluster: false,
         no_controllers: false,
-        recovery: Some(history::recovery_key::ServerSettings {
+        recovery: Some(archive::recovery_key::ServerSettings {
             name: place.name,
             ..Default::default()
         }),
@@ -272,7 +272,7 @@ impl Server {
         &self.parts.hub
     }
 
-    pub(crate) fn archiving(&self) -> &history::archive::SharedStatus {
+    pub(crate) fn archiving(&self) -> &archive::SharedStatus {
         &self.parts.archiving
     }
 

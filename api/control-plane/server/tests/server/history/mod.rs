@@ -1,4 +1,4 @@
-//! Tests of api/control-plane/history.
+//! Tests of api/history.
 
 mod archive;
 mod audit;

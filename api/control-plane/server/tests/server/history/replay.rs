@@ -4,9 +4,9 @@ use crate::harness::{Server, cluster, lead, server};
 use eventstore::{
     Actor, Body, Cause, Change, Command, Horizons, Intent, Key, Mutation, Round, RoundDigest,
 };
-use history::replay::{Rounds, Source, Verdict};
 use http_body_util::BodyExt;
 use reconcilers::{Config, World};
+use replay::{Rounds, Source, Verdict};
 use replica::Draft;
 use serde_json::{Value, json};
 use std::cell::Cell;

@@ -1,4 +1,4 @@
-//! Tests of api/control-plane/replica.
+//! Tests of api/engine/replica.
 
 mod compaction;
 mod disk_space;

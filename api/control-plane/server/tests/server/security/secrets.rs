@@ -2,8 +2,8 @@
 
 use crate::harness::{Server, Setup, cluster_of, cluster_on, server_with};
 use apiserver::secrets::{KeyFile, Keyring, KeyringHeader, SECRETS, is_sealed};
+use archive::{Archive, keyring};
 use eventstore::Key;
-use history::archive::{Archive, keyring};
 use http_body_util::BodyExt;
 use seams::{MemoryHub, SystemEntropy};
 use serde_json::{Value, json};

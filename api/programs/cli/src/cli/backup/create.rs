@@ -5,10 +5,10 @@ use std::process::ExitCode;
 use std::sync::OnceLock;
 
 use anyhow::{Context, Result, bail};
-use history::archive::authority::{self, Authority};
-use history::archive::holes;
-use history::archive::new_base::{self, MIN_EVENT_BYTES, When};
-use history::archive::{Archive, ArchiveError, Source, Written, branches, merge, read_back, write};
+use archive::authority::{self, Authority};
+use archive::holes;
+use archive::new_base::{self, MIN_EVENT_BYTES, When};
+use archive::{Archive, ArchiveError, Source, Written, branches, merge, read_back, write};
 use protocol::{HoldList, Status};
 use serde_json::json;
 

@@ -3,10 +3,10 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use archive::{Archive, Chains, Next, Source, branches};
 use client::connection::Connection;
 use eventstore::Time;
 use eventstore_disk::backup::Segment;
-use history::archive::{Archive, Chains, Next, Source, branches};
 use seams::{Clock, SystemClock};
 use uuid::Uuid;
 

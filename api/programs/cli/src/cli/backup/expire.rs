@@ -3,8 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use history::archive::Archive;
-use history::archive::expire::Plan;
+use archive::Archive;
+use archive::expire::Plan;
 use serde_json::json;
 use uuid::Uuid;
 

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
-use history::archive::{Archive, Chains, Moment, branches};
+use archive::{Archive, Chains, Moment, branches};
 use serde_json::{Value, json};
 
 use super::{URLS, size};

@@ -1,10 +1,10 @@
 //! Reads backup files from a server's API, for `reckon backup create` and `reckon fork`.
 
+use archive::recovery_key::BundleSet;
+use archive::{ArchiveError, End, Next, Source};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore_disk::backup::{Base, Continue};
-use history::archive::{ArchiveError, End, Next, Source};
-use history::recovery_key::BundleSet;
 use http::StatusCode;
 use protocol::Status;
 use serde_json::{Value, json};

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
-use history::archive::{Archive, Chains, Report, Verified, verify};
+use archive::{Archive, Chains, Report, Verified, verify};
 use serde_json::{Value, json};
 use uuid::Uuid;
 

@@ -6,7 +6,7 @@ use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
-use history::restore::new_cluster::fork::Forked;
+use recovery::new_cluster::fork::Forked;
 use serde::{Deserialize, Serialize};
 use tempfile::TempDir;
 

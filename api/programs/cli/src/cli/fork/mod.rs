@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use apiserver::secrets::KeyFile;
-use history::archive::{Archive, Moment, Source};
-use history::restore::new_cluster::fork::{self, Forked};
+use archive::{Archive, Moment, Source};
+use recovery::new_cluster::fork::{self, Forked};
 use uuid::Uuid;
 
 use super::backup::{ApiSource, URLS};

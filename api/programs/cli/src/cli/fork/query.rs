@@ -6,8 +6,8 @@ use std::process::ExitCode;
 
 use anyhow::{Result, anyhow, bail};
 use apiserver::response::BACKUP_HINT;
-use history::archive::{Archive, ArchiveError, Chains, Moment, revision_at};
-use history::restore::new_cluster::fork::{self, Forked};
+use archive::{Archive, ArchiveError, Chains, Moment, revision_at};
+use recovery::new_cluster::fork::{self, Forked};
 use uuid::Uuid;
 
 use super::directory::Directory;

@@ -10,7 +10,7 @@ use std::time::{Duration, SystemTime};
 use agent::simulated::run_stand_ins;
 use agent::{Credentials, SimulatedConfig, TonicDialer};
 use anyhow::{Context, Result, bail};
-use history::restore::new_cluster::fork::Forked;
+use recovery::new_cluster::fork::Forked;
 use serde_json::{Value, json};
 use server::listener::{self, Limits};
 use tokio::net::TcpListener;

@@ -4,8 +4,8 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use history::archive::Archive;
-use history::restore::new_cluster::{self, RestoreOptions, Restored};
+use archive::Archive;
+use recovery::new_cluster::{self, RestoreOptions, Restored};
 use serde_json::json;
 
 use super::keys::{Ca, Keys};

@@ -3,9 +3,9 @@
 use std::path::Path;
 
 use anyhow::{Result, bail, ensure};
-use history::archive::authority::{self, Authority};
-use history::archive::{Archive, has_bundles};
-use history::recovery_key::Bundle;
+use archive::authority::{self, Authority};
+use archive::recovery_key::Bundle;
+use archive::{Archive, has_bundles};
 use uuid::Uuid;
 
 use super::Request;

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use apiserver::secrets::KeyFile;
-use history::recovery_key::{Bundle, ServerSettings};
+use archive::recovery_key::{Bundle, ServerSettings};
 use serde::Serialize;
 use toml::Value;
 

@@ -1,6 +1,6 @@
 //! Describes a new cluster to the operator.
 
-use history::restore::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
+use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;

@@ -6,11 +6,11 @@ use std::sync::Arc;
 
 use anyhow::{Context, Result, bail};
 use apiserver::secrets::generation_of;
+use archive::{Archive, Moment};
 use eventstore::{Key, Object, View};
-use history::archive::{Archive, Moment};
-use history::restore::backup_objects::{self, Selection};
-use history::restore::upload::{MAX_BYTES, MAX_OBJECTS};
 use protocol::{Encryption, RestoreRequest, UploadSource, UploadedObject};
+use restore::backup_objects::{self, Selection};
+use restore::upload::{MAX_BYTES, MAX_OBJECTS};
 use serde_json::value::to_raw_value;
 
 use crate::backup_keys::{BackupKeyArgs, choose_cluster};

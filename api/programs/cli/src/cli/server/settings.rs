@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::Result;
+use archive::recovery_key::ServerSettings;
 use clap::{Args as _, FromArgMatches};
-use history::recovery_key::ServerSettings;
 use security::authority::SERVED_NAMES;
 use server::Config;
 

@@ -1,6 +1,6 @@
 //! The server flags that should be the same on every server. `reckon up` takes them too, and passes them on.
 
-use history::retention::syntax;
+use audit::retention_syntax as syntax;
 use replica::config::{DiskReserve, Retain};
 use server::Config;
 use server::config::Snapshots;

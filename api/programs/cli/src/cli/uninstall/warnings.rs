@@ -3,10 +3,10 @@
 use std::path::Path;
 
 use anyhow::Result;
+use archive::recovery_key::RecoveryKey;
 use client::exit_code::REMOVED;
 use client::kubeconfig::{self, ADMIN_FILE};
 use client::rest::{Client, members};
-use history::recovery_key::RecoveryKey;
 use protocol::Peer;
 
 use super::{systemctl, tree};

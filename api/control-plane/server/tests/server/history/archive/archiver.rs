@@ -2,13 +2,11 @@
 
 use super::goes_on;
 use crate::harness::{Server, cluster, lead, server};
+use archive::archiver::run_every;
+use archive::chain::read_segment;
+use archive::opener::Opener;
+use archive::{Archive, ArchiveError, ArchiveStatus, Chains, Contents, SharedStatus, status};
 use eventstore_disk::backup::Merge;
-use history::archive::archiver::run_every;
-use history::archive::chain::read_segment;
-use history::archive::opener::Opener;
-use history::archive::{
-    Archive, ArchiveError, ArchiveStatus, Chains, Contents, SharedStatus, status,
-};
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{ObjectStoreExt, PutPayload};
@@ -222,7 +220,7 @@ async fn an_archive_that_is_ahead_of_history_is_kept_beside_a_branch() {
     })
     .await;
     assert_eq!(archive.contents(cluster).await.unwrap(), before);
-    let refusal = history::archive::select_cluster(&archive, None)
+    let refusal = archive::select_cluster(&archive, None)
         .await
         .unwrap_err()
         .to_string();

@@ -1,7 +1,7 @@
 //! Archives that were broken off for longer than history was kept: any moment that is there can be restored, and no other is taken for it.
 
 use super::*;
-use history::archive::{Chains, Gap, StoreSource, verify};
+use archive::{Chains, Gap, StoreSource, verify};
 use serde_json::Value;
 use std::path::PathBuf;
 use tempfile::TempDir;

@@ -5,11 +5,11 @@ use super::merge::{Unstored, stopping, with_unstored_writes};
 use super::new_base::{around_a_base, base, wrong};
 use super::recovery::History;
 use super::*;
-use history::archive::expire::Plan;
-use history::archive::new_base::When;
-use history::archive::opener::Opener;
-use history::archive::retention::expire_as_leader;
-use history::archive::{holes, merge};
+use archive::expire::Plan;
+use archive::new_base::When;
+use archive::opener::Opener;
+use archive::retention::expire_as_leader;
+use archive::{holes, merge};
 use object_store::memory::InMemory;
 use std::fs;
 use std::time::Duration;
@@ -232,7 +232,7 @@ async fn an_ancestor_and_its_descendant_expire_separately() {
         segment_bytes: SEGMENT_BYTES,
     };
     let end = write(&scene.archive, &source, None, |_| {}).await.unwrap();
-    history::archive::new_base::write(&scene.archive, &source, &end, None, When::Now)
+    archive::new_base::write(&scene.archive, &source, &end, None, When::Now)
         .await
         .unwrap();
     let files = scene.files("events");
@@ -260,7 +260,7 @@ async fn nothing_expires_while_an_upgrade_can_be_rolled_back() {
     for level in [5, 6] {
         old.apply(eventstore::Command::RaiseVersion { level });
         let end = write(&archive, &source, None, |_| {}).await.unwrap();
-        history::archive::new_base::write(&archive, &source, &end, None, When::Now)
+        archive::new_base::write(&archive, &source, &end, None, When::Now)
             .await
             .unwrap();
         match Plan::new(&archive, end.cluster, 0, None).await {

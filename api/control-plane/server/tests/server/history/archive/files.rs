@@ -2,9 +2,9 @@
 
 use super::chains::Scene;
 use super::*;
+use archive::{Chains, SegmentName, StoreSource, verify};
 use eventstore::{Body, Cause, Change, Command, Digest, Intent, Key, Mutation};
 use eventstore_disk::backup::{Merge, Segment, SegmentHead};
-use history::archive::{Chains, SegmentName, StoreSource, verify};
 use replica::Draft;
 use std::fs;
 use std::path::Path;
@@ -226,7 +226,7 @@ struct Stopped {
 
 #[async_trait]
 impl Source for Stopped {
-    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+    async fn end(&self) -> Result<archive::End, ArchiveError> {
         self.of.end().await
     }
 

@@ -3,11 +3,11 @@
 use super::chains::Scene;
 use super::*;
 use crate::harness::webhook::{Mock, VALIDATING, deny, on};
+use ::recovery::new_cluster::fork;
 use apiserver::registry::outbound;
+use archive::Moment;
+use archive::new_base::{self, When};
 use eventstore::{Cause, Intent, Key, Object};
-use history::archive::Moment;
-use history::archive::new_base::{self, When};
-use history::restore::new_cluster::fork;
 use replica::Draft;
 use std::path::Path;
 use std::time::Duration;

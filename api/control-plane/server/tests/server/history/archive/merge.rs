@@ -2,11 +2,11 @@
 
 use super::chains::{Scene, Was};
 use super::*;
+use archive::opener::Opener;
+use archive::write::find_end;
+use archive::{Chains, SegmentName, StoreSource, load, merge, verify};
 use futures::StreamExt;
 use futures::stream::{self, BoxStream};
-use history::archive::opener::Opener;
-use history::archive::write::find_end;
-use history::archive::{Chains, SegmentName, StoreSource, load, merge, verify};
 use object_store::memory::InMemory;
 use object_store::path::Path;
 use object_store::{

@@ -15,14 +15,14 @@ mod recovery_key;
 mod repair;
 
 use crate::harness::{Server, cluster, server};
+use ::recovery::new_cluster::{RestoreOptions, Restored, restore};
+use archive::write::{Next, Source, write};
+use archive::{Archive, ArchiveError, SEGMENT_BYTES, StoreSource};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Actor, EventKind, Time};
 use eventstore_disk::backup::{Continue, Format};
 use eventstore_disk::{ReadError, Store, StoreConfig};
-use history::archive::write::{Next, Source, write};
-use history::archive::{Archive, ArchiveError, SEGMENT_BYTES, StoreSource};
-use history::restore::new_cluster::{RestoreOptions, Restored, restore};
 use raft_storage::FileDirectory;
 use replica::config::{HistoryRetention, Retain};
 use replica::{compaction, pins};
@@ -90,7 +90,7 @@ fn failed(error: ReadError) -> ArchiveError {
 
 #[async_trait]
 impl Source for Moving {
-    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+    async fn end(&self) -> Result<archive::End, ArchiveError> {
         Ok(self.server.replica().view().into())
     }
 
@@ -191,7 +191,7 @@ async fn restored(
         .is_err_and(|it| it.to_string().contains("--accept-unreadable"))
     {
         let cluster = archive.clusters().await.unwrap()[0];
-        let chains = history::archive::read_back::newest_chain(&archive.remembering(), cluster)
+        let chains = archive::read_back::newest_chain(&archive.remembering(), cluster)
             .await
             .unwrap();
         assert!(

@@ -2,13 +2,13 @@
 
 use super::chains::{Scene, Was};
 use super::*;
+use archive::holes;
+use archive::new_base::{self, When};
+use archive::opener::Opener;
+use archive::{Chains, Moment, verify};
 use eventstore::{Digest, encode};
 use eventstore_disk::backup::{Base, BaseHead};
-use history::archive::holes;
-use history::archive::new_base::{self, When};
-use history::archive::opener::Opener;
-use history::archive::{Chains, Moment, verify};
-use history::replay::{Request, of_backup};
+use replay::{Request, of_backup};
 use std::fs;
 use std::time::Duration;
 
@@ -215,7 +215,7 @@ async fn a_replay_loads_from_the_base_before_its_start() {
             scene.folder.path().join(row.to_string()),
             std::cell::Cell::new(0),
         );
-        let told = |progress: history::archive::Progress| total.set(progress.total);
+        let told = |progress: archive::Progress| total.set(progress.total);
         let replay = of_backup(&scene.archive, None, &request, full_history, &folder, told).await;
         assert!(replay.is_ok(), "{row}");
         assert_eq!(total.get() == all_bytes, loads_all, "{row}");

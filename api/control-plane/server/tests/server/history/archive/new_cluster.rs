@@ -3,10 +3,10 @@
 use super::merge::{failing, with_cold};
 use super::*;
 use crate::harness::entry::entry;
+use ::recovery::new_cluster::{begin, lineage};
 use apiserver::registry::read_at::Moment;
+use archive::{Chains, load};
 use eventstore::{Body, Change, Command, Key, MAX_GAP, MAX_SUPPORTED_VERSION, Mutation, Position};
-use history::archive::{Chains, load};
-use history::restore::new_cluster::{begin, lineage};
 use object_store::memory::InMemory;
 use seams::{Peer, SystemEntropy};
 use std::cell::RefCell;

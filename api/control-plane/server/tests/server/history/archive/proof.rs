@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
+use archive::opener::Opener;
+use archive::reports::Proof;
+use archive::{Archive, Chains, Moment, archiver, status};
 use eventstore_disk::backup::Continue;
-use history::archive::opener::Opener;
-use history::archive::reports::Proof;
-use history::archive::{Archive, Chains, Moment, archiver, status};
 use object_store::ObjectStoreExt;
 use serde_json::json;
 use tokio::task::JoinSet;

@@ -4,11 +4,11 @@ use super::merge::{Unstored, with_unstored_writes};
 use super::*;
 use crate::harness::{Place, Setup, caller_as, kms, lead, start};
 use apiserver::secrets::{KeyFile, Keyring, SECRETS, Wrappers};
+use archive::recovery_key::{Bundle, BundleEntry, BundleSet, Record, RecoveryKey};
+use archive::secret_keys::{self, SecretKeys};
+use archive::{Chains, Report, keyring, select_cluster, unlock, verify};
 use eventstore::{Key, Object, View};
 use futures::TryStreamExt;
-use history::archive::{Chains, Report, keyring, select_cluster, unlock, verify};
-use history::recovery_key::{Bundle, BundleEntry, BundleSet, Record, RecoveryKey};
-use history::secret_keys::{self, SecretKeys};
 use http_body_util::{BodyExt, Full};
 use object_store::ObjectStoreExt;
 use object_store::path::Path;
@@ -160,7 +160,7 @@ impl Scene {
 
 #[async_trait]
 impl Source for Scene {
-    async fn end(&self) -> Result<history::archive::End, ArchiveError> {
+    async fn end(&self) -> Result<archive::End, ArchiveError> {
         Ok(self.servers[0].replica().view().into())
     }
 
@@ -315,8 +315,8 @@ async fn a_bundle_that_the_history_does_not_name_is_not_used() {
     let foreign = foreign.seal(&key.public_key()).unwrap();
     let written = write(&archive, &scene, None, |_| {}).await.unwrap();
     // The record is then read from a base.
-    let when = history::archive::new_base::When::Now;
-    let base = history::archive::new_base::write(&archive, &scene, &written, None, when).await;
+    let when = archive::new_base::When::Now;
+    let base = archive::new_base::write(&archive, &scene, &written, None, when).await;
     assert!(base.unwrap().is_some());
     let real = scene.files(&archive, "recovery").await.remove(0);
     let name = format!(

@@ -3,7 +3,7 @@
 use super::chains::Scene;
 use super::merge::{is_whole, with_cold};
 use super::*;
-use history::archive::{Written, merge, verify};
+use archive::{Written, merge, verify};
 use object_store::memory::InMemory;
 use std::fs;
 

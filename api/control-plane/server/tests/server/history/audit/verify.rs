@@ -1,7 +1,7 @@
 //! `/reckon/v1/verify`: cancellation, queueing, and continuing from a checkpoint.
 
 use crate::harness::{map, server};
-use history::audit::verify::{LINES_MAX, TURN, check};
+use audit::verify::{LINES_MAX, TURN, check};
 use http_body_util::BodyExt;
 use serde_json::Value;
 use std::time::Duration;

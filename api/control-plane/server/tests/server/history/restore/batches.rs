@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 const RESTORE: &str = "/reckon/v1/restore?lines=true";
 /// Three events.
-const MANY: usize = 2 * history::restore::live::MAX_CHANGES + 1;
+const MANY: usize = 2 * restore::live::MAX_CHANGES + 1;
 
 /// Makes so many objects; the revisions before and after them.
 async fn make(server: &Server, count: usize) -> (u64, u64) {
@@ -70,7 +70,7 @@ async fn it_tells_how_far_it_is() {
         .iter()
         .map(|line| (line["done"].as_u64().unwrap(), line["of"].as_u64().unwrap()))
         .collect();
-    let (most, all) = (history::restore::live::MAX_CHANGES as u64, MANY as u64);
+    let (most, all) = (restore::live::MAX_CHANGES as u64, MANY as u64);
     assert_eq!(
         told,
         [(0, 0), (0, all), (most, all), (2 * most, all), (all, all)]

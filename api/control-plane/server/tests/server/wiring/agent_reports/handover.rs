@@ -2,7 +2,7 @@
 
 use agent_protocol::proto::{UnassignedPod, UnassignedPods};
 use eventstore::{Command, Intent};
-use history::restore::new_cluster::handover::{ExclusivePod, NodeHandover};
+use recovery::new_cluster::handover::{ExclusivePod, NodeHandover};
 
 use super::*;
 

@@ -5,11 +5,11 @@ mod former_nodes;
 mod random_histories;
 
 use crate::harness::entry::entry;
+use ::recovery::new_cluster::{RestoreOptions, Restored, restore};
+use archive::secret_keys::SecretKeys;
+use archive::{Archive, SEGMENT_BYTES, StoreSource, write};
 use eventstore::{Actor, Body, Change, Command, Key, Mutation, Object, Position, View};
 use eventstore_disk::{Store, StoreConfig};
-use history::archive::{Archive, SEGMENT_BYTES, StoreSource, write};
-use history::restore::new_cluster::{RestoreOptions, Restored, restore};
-use history::secret_keys::SecretKeys;
 use raft_storage::FileDirectory;
 use serde_json::{Value, json};
 use std::sync::Arc;

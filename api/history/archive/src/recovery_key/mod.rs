@@ -1,0 +1,17 @@
+//! The recovery key: each server encrypts its CA, its key of the Secrets and its settings to the public half, as a *bundle*.
+//!
+//! The log has the public key and each bundle's digest. Bundles go from server to server and into backups, but never through the log,
+//! because nothing can be erased from it, and a replaced key must stop opening the archive.
+
+mod bundle;
+mod keeper;
+mod key;
+mod record;
+pub mod route;
+mod sources;
+
+pub use bundle::{Bundle, BundleSet, ServerSettings};
+pub use keeper::Keeper;
+pub use key::RecoveryKey;
+pub use record::{BundleEntry, Record};
+pub use sources::Sources;

@@ -1,0 +1,141 @@
+//! The records of access in a search: which of them it finds, and how they are shown.
+
+use super::filter::Filter;
+use super::item;
+use crate::viewer::Viewer;
+use apiserver::access_log::{self, UserCertificate};
+use eventstore::{Actor, ChangeRecord, Envelope, Key, Text};
+use eventstore_disk::{Group, ReadError, Store, Verb};
+use protocol::{AccessRecord, AccessVerb, Change};
+use replica::membership::stored;
+use serde::de::DeserializeOwned;
+
+impl Filter {
+    /// A gap has no namespace, and a server wrote it. A user's certificate is in the group without a resource.
+    pub fn may_match_access(&self, group: &Group) -> bool {
+        let is_writer = self.user.as_ref().is_none_or(|user| *user == group.writer)
+            || self.user == group.impersonator;
+        !self.access.is_empty()
+            && matches!(&*group.resource, Group::ACCESS | "")
+            && (group.namespace.is_empty()
+                || (is_writer && covers(&group.namespace, &self.namespace)))
+    }
+
+    fn matches_accessed(&self, object: &Key) -> bool {
+        let is_everywhere = object.namespace.is_empty() && object.resource == "secrets";
+        self.resource
+            .as_ref()
+            .is_none_or(|resource| *resource == object.resource)
+            && (is_everywhere
+                || self
+                    .namespace
+                    .as_ref()
+                    .is_none_or(|namespace| *namespace == object.namespace))
+            && covers(&object.name, &self.name)
+    }
+}
+
+/// An empty part of a record stands for all.
+fn covers(recorded: &Text, wanted: &Option<Text>) -> bool {
+    recorded.is_empty() || wanted.as_ref().is_none_or(|wanted| wanted == recorded)
+}
+
+/// The change that holds the event's record, if it has one.
+pub(super) fn record_of(event: &Envelope) -> Option<&ChangeRecord> {
+    match event.happened.changes() {
+        [record, _] if record.key.resource == Group::ACCESS => Some(record),
+        [record]
+            if record.key.resource == UserCertificate::RESOURCE
+                && record.hash.is_some()
+                && matches!(event.actor, Actor::User { .. }) =>
+        {
+            Some(record)
+        }
+        _ => None,
+    }
+}
+
+/// Every search of accesses lists every gap, because the lost records might have matched.
+pub(super) fn item(
+    store: &Store,
+    viewer: &Viewer,
+    filter: &Filter,
+    event: &Envelope,
+    record: &ChangeRecord,
+) -> Result<Option<Change>, ReadError> {
+    let Some((verb, object)) = access_log::subject(&record.key) else {
+        return certificate(store, viewer, filter, event, record);
+    };
+    let is_gap = verb == AccessVerb::Gap.as_str() && !filter.access.is_empty();
+    let is_wanted = filter.access.iter().any(|wanted| wanted.as_str() == verb)
+        && filter.matches_actor(&event.actor)
+        && filter.matches_accessed(&object);
+    if !(is_gap
+        || (is_wanted
+            && viewer.audits(&object.namespace)
+            && viewer.sees_at(&object, record.revision)))
+    {
+        return Ok(None);
+    }
+    let access: AccessRecord = spec(store, record)?;
+    let mut item = item::of_event(viewer, event, Verb::Create, event.last);
+    (item.event.intent, item.event.intent_text) = ("Access".to_owned(), format!("Access ({verb})"));
+    item.event.happened = match access.count {
+        ..=1 => access.detail.clone(),
+        count => format!(
+            "{} ({count} times from {} to {})",
+            access.detail, access.first, access.last
+        ),
+    };
+    let key = (!object.resource.is_empty()).then(|| (&object).into());
+    Ok(Some(Change {
+        verb: Some(verb.to_owned()),
+        key,
+        access: Some(access),
+        ..item
+    }))
+}
+
+/// It is listed among the changes too.
+fn certificate(
+    store: &Store,
+    viewer: &Viewer,
+    filter: &Filter,
+    event: &Envelope,
+    record: &ChangeRecord,
+) -> Result<Option<Change>, ReadError> {
+    let verb = Verb::of(event, None);
+    let is_verb = filter.matches_verb(verb) || filter.access.contains(&AccessVerb::Issue);
+    if !(is_verb
+        && viewer.sees_everything()
+        && filter.matches_actor(&event.actor)
+        && filter.matches_without_object(event))
+    {
+        return Ok(None);
+    }
+    let (detail, time) = (
+        spec::<UserCertificate>(store, record)?.describe(),
+        event.time.milli(),
+    );
+    let mut item = item::without_object(viewer, event, verb);
+    item.access = Some(AccessRecord {
+        verb: AccessVerb::Issue,
+        detail,
+        count: 1,
+        first: time.clone(),
+        last: time,
+        server: String::new(),
+    });
+    Ok(Some(item))
+}
+
+fn spec<T: DeserializeOwned + Default>(
+    store: &Store,
+    record: &ChangeRecord,
+) -> Result<T, ReadError> {
+    Ok(store
+        .change_objects(record)?
+        .after
+        .and_then(|object| stored::spec(&object))
+        .unwrap_or_default())
+}

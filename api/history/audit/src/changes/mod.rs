@@ -1,0 +1,39 @@
+//! `GET /reckon/v1/changes`: searches history for the changes of an object, a kind, a namespace or the cluster. See docs/reference/api.md.
+//!
+//! `range` turns times into revisions, `scan` reads one bounded page of that range, `indexed` lets it skip by the search
+//! index, `filter` chooses changes, and `item` renders them.
+
+mod access;
+pub mod deleter;
+mod field;
+mod filter;
+mod follow;
+mod helm;
+mod indexed;
+mod item;
+mod range;
+mod request;
+mod scan;
+
+use crate::viewer::Viewer;
+use apiserver::request::RequestContext;
+use apiserver::response::{Reply, unavailable};
+pub use field::FieldPath;
+pub use filter::Filter;
+use range::Revisions;
+use request::Search;
+pub use request::parse_verb;
+use types::error::StatusError;
+
+pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
+    let search = Search::parse(call)?;
+    search.authorize(viewer).await?;
+    let view = call.replica().linearizable(call.deadline).await;
+    let view = view.map_err(|error| unavailable(&error))?;
+    let revisions = Revisions::of(call, &search, &view)?;
+    let page = scan::page(call, viewer, &search, revisions)?;
+    if search.follow {
+        return Ok(follow::stream(call, search, page));
+    }
+    Ok(Reply::json(200, &page.into_answer()))
+}

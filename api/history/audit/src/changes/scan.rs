@@ -1,0 +1,305 @@
+//! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short and still have a continue
+//! token. Events in which the search index shows no match cost nothing, so only a search by name, labels or field can give an empty page.
+
+use super::deleter::Deleters;
+use super::filter::Fold;
+use super::indexed::Entered;
+use super::item::{self, Item};
+use super::range::{Revisions, before_horizon};
+use super::request::Search;
+use crate::mutations;
+use crate::viewer::Viewer;
+use apiserver::catalogs::Catalogs;
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use eventstore::{ChangeRecord, Envelope, Retention};
+use eventstore_disk::{Origin, ReadError, Store, Verb};
+use kinds::catalog::Catalog;
+use protocol::{Change, ChangePage, Folded};
+use restore_rules::diff;
+use seams::{Order, blocking};
+use serde_json::Value;
+use std::sync::Arc;
+use types::error::StatusError;
+
+/// The cost at which a page ends, in bytes of events read: about 20,000 events.
+const PAGE_BUDGET: usize = 4 << 20;
+/// The cost of one random read.
+pub(super) const SEEK_COST: usize = 2 << 10;
+/// The cost of parsing and comparing one byte of an object.
+const PARSE_COST: usize = 2;
+const BATCH_BYTES: usize = 64 << 10;
+/// How often a page is read if pruning keeps removing what it reads.
+const MAX_ATTEMPTS: usize = 3;
+
+pub(super) struct Page {
+    items: Vec<Change>,
+    folded: Folded,
+    /// What the next page scans.
+    pub rest: Revisions,
+    follow: bool,
+    /// The cluster's revision when the page was read, or the end of the range if that is earlier.
+    revision: u64,
+    horizon: u64,
+    unseen: Vec<protocol::Unseen>,
+}
+
+impl Page {
+    pub fn is_empty(&self) -> bool {
+        self.items.is_empty() && self.folded == Folded::default()
+    }
+
+    pub fn into_answer(self) -> ChangePage {
+        let continues = self.follow || !self.rest.is_empty();
+        ChangePage {
+            revision: self.revision,
+            horizon: self.horizon,
+            token: continues.then(|| self.rest.token()),
+            folded: self.folded,
+            items: self.items,
+            unseen: self.unseen,
+        }
+    }
+}
+
+pub(super) fn page(
+    call: &RequestContext,
+    viewer: &Viewer,
+    search: &Search,
+    revisions: Revisions,
+) -> Result<Page, StatusError> {
+    let (store, catalogs) = (call.replica().store(), call.registry().catalogs());
+    let catalog = catalogs.current();
+    let (resource, namespace) = (
+        search.filter.resource.as_deref(),
+        search.filter.namespace.as_deref(),
+    );
+    let unseen = crate::unseen::of(
+        call,
+        viewer,
+        resource,
+        namespace.unwrap_or_default(),
+        &(revisions.from..=revisions.to),
+    );
+    let mut attempts = 0;
+    loop {
+        attempts += 1;
+        let retention = store.view().retention.clone();
+        let horizon = match &search.filter.resource {
+            Some(resource) => retention.horizon_of(resource),
+            None => retention.horizon(),
+        };
+        if (1..horizon).contains(&revisions.from) {
+            return Err(before_horizon("the start of the search", horizon));
+        }
+        let mut scan = Scan {
+            viewer,
+            store,
+            catalogs,
+            catalog: &catalog,
+            retention,
+            search,
+            deleters: Deleters::new(store, &catalog),
+            entered: Entered::default(),
+            cost: 0,
+            page: Page {
+                items: Vec::new(),
+                folded: Folded::default(),
+                rest: revisions,
+                follow: search.follow,
+                revision: revisions.to,
+                horizon,
+                unseen: unseen.clone(),
+            },
+        };
+        match blocking(|| scan.run()) {
+            Ok(()) => return Ok(scan.page),
+            Err(ReadError::Compacted { .. }) if attempts < MAX_ATTEMPTS => {}
+            Err(error) => return Err(past_error(error)),
+        }
+    }
+}
+
+pub(super) struct Scan<'a> {
+    pub viewer: &'a Viewer,
+    pub store: &'a Store,
+    catalogs: &'a Catalogs,
+    catalog: &'a Arc<Catalog>,
+    pub retention: Arc<Retention>,
+    pub search: &'a Search,
+    deleters: Deleters<'a>,
+    pub entered: Entered,
+    pub cost: usize,
+    pub page: Page,
+}
+
+impl Scan<'_> {
+    fn run(&mut self) -> Result<(), ReadError> {
+        let (store, order, key) = (self.store, self.search.order, self.search.filter.key());
+        // The records of access are not among an object's versions.
+        let key = key.filter(|_| self.search.filter.access.is_empty());
+        while !self.is_full() {
+            let Revisions { from, to } = self.page.rest;
+            let from = from.max(self.page.horizon).max(1);
+            if key.is_none() && from <= to && self.follow_index(from..=to)? {
+                continue;
+            }
+            let batch = store.scan_events(key.as_ref(), from..=to, order, BATCH_BYTES)?;
+            if batch.events.is_empty() {
+                self.page.rest.from = from.max(to + 1);
+                break;
+            }
+            for event in &batch.events {
+                if !self.visit(&event.envelope)? {
+                    return Ok(());
+                }
+            }
+            // Counted last, so that every page makes progress.
+            let seeks = if key.is_some() { batch.events.len() } else { 1 };
+            self.cost += batch.bytes + seeks * SEEK_COST;
+        }
+        Ok(())
+    }
+
+    pub fn is_full(&self) -> bool {
+        self.page.items.len() >= self.search.limit || self.cost >= PAGE_BUDGET
+    }
+
+    /// Moves the range past `first..=last`.
+    pub fn advance(&mut self, first: u64, last: u64) {
+        match self.search.order {
+            Order::Ascending => self.page.rest.from = last + 1,
+            Order::Descending => self.page.rest.to = first - 1,
+        }
+    }
+
+    /// Adds the event's matching changes to the page. False if the page was full before the event's end.
+    pub fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
+        let filter = &self.search.filter;
+        if let Some(record) = super::access::record_of(event) {
+            if self.is_full() {
+                return Ok(false);
+            }
+            let item = super::access::item(self.store, self.viewer, filter, event, record)?;
+            self.page.items.extend(item);
+        } else if filter.user.is_none()
+            || filter.matches_actor(&self.viewer.author(event.last, &event.actor))
+        {
+            let records = event.happened.changes();
+            for step in 0..records.len() {
+                let record = match self.search.order {
+                    Order::Ascending => &records[step],
+                    Order::Descending => &records[records.len() - 1 - step],
+                };
+                if !self.page.rest.contains(record.revision) || !filter.matches_key(&record.key) {
+                    continue;
+                }
+                if !self.viewer.sees_change(record) {
+                    if self.viewer.take_overflow() {
+                        self.cost = PAGE_BUDGET;
+                        return Ok(false);
+                    }
+                    self.advance(record.revision, record.revision);
+                    continue;
+                }
+                if self.is_full() {
+                    return Ok(false);
+                }
+                self.visit_change(event, record)?;
+                self.advance(record.revision, record.revision);
+            }
+            let verb = Verb::of(event, None);
+            if self.viewer.sees_everything()
+                && filter.matches_without_object(event)
+                && filter.matches_verb(verb)
+            {
+                if self.is_full() {
+                    return Ok(false);
+                }
+                self.page
+                    .items
+                    .push(item::without_object(self.viewer, event, verb));
+            }
+        }
+        self.advance(event.first, event.last);
+        Ok(true)
+    }
+
+    fn visit_change(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ReadError> {
+        let (search, resource) = (self.search, &*record.key.resource);
+        let filter = &search.filter;
+        let verb = Verb::of(event, Some(record));
+        if !filter.matches_verb(verb) || record.revision < self.retention.horizon_of(resource) {
+            return Ok(());
+        }
+        let catalog = self.catalog_with(resource)?;
+        let kind = catalog.by_resource(resource);
+        let fold = filter.fold(Origin::of(event, resource), verb, kind);
+        let is_update = record.before > 0 && record.hash.is_some();
+        let shows_objects = fold.is_none() && (is_update || search.objects);
+        let (before, after) = match filter.needs_objects() || shows_objects {
+            true => self.read_objects(record)?,
+            false => (Value::Null, Value::Null),
+        };
+        let field = filter.field.as_ref();
+        let field_diff = field.map(|field| field.diff(kind, &before, &after));
+        if !filter.matches_labels(&before, &after) || field_diff.as_ref().is_some_and(Vec::is_empty)
+        {
+            return Ok(());
+        }
+        match fold {
+            Some(fold) => self.count(fold, 1),
+            None => {
+                let diff =
+                    field_diff.or_else(|| is_update.then(|| diff::of_kind(kind, &before, &after)));
+                let deleted_by = match verb {
+                    Verb::Delete => self.deleters.find(event, record, &mut self.cost)?,
+                    _ => None,
+                };
+                let last_version = if after.is_null() { before } else { after };
+                let item = Item {
+                    event,
+                    record,
+                    verb,
+                    kind,
+                    diff: diff.unwrap_or_default(),
+                    object: search.objects.then_some(last_version),
+                    deleted_by,
+                };
+                let mut item = item.into_change(self.viewer, search.show_secrets);
+                item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
+                if filter.summarize {
+                    item.operation =
+                        super::helm::operation(self.store, event, record, &mut self.cost)?;
+                }
+                self.page.items.push(item);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn count(&mut self, fold: Fold, changes: u64) {
+        match fold {
+            Fold::StatusUpdate => self.page.folded.status_updates += changes,
+            Fold::Other => self.page.folded.other += changes,
+        }
+    }
+
+    /// The current catalog, or the one with the deleted definitions if it lacks the resource.
+    pub fn catalog_with(&self, resource: &str) -> Result<Arc<Catalog>, ReadError> {
+        match self.catalog.by_resource(resource) {
+            Some(_) => Ok(self.catalog.clone()),
+            None => self.catalogs.with_deleted(),
+        }
+    }
+
+    /// The versions before and after a change; an absent one is null.
+    fn read_objects(&mut self, record: &ChangeRecord) -> Result<(Value, Value), ReadError> {
+        let change = self.store.change_objects(record)?;
+        let (before, after) = (change.before.as_deref(), change.after.as_deref());
+        for object in before.into_iter().chain(after) {
+            self.cost += SEEK_COST + PARSE_COST * object.bytes.len();
+        }
+        Ok(self.viewer.open_change(before, after))
+    }
+}

@@ -1,0 +1,175 @@
+//! Runs the package `diagnosis` for one object, and for `GET /reckon/v1/faults`.
+
+use std::cell::LazyCell;
+use std::time::Duration;
+
+use apiserver::registry::read_at::Moment;
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
+use diagnosis::{Case, Reader, Sandbox, Scene, survey};
+use eventstore::Key;
+use futures::future::{join, join_all};
+use protocol::{Diagnosis, FaultGroup};
+use restore_rules::Read;
+use seams::blocking;
+use tokio::time::Instant;
+
+use super::records::Stored;
+use super::{log, state};
+use crate::Worlds;
+use audit::compare::moment_or_now;
+use audit::query::{number, unseen_revision};
+use audit::unseen;
+use audit::viewer::Viewer;
+
+/// Below the time that the command waits for an answer.
+const TIME_LIMIT: Duration = Duration::from_secs(15);
+/// For all trials of one request.
+const TRIAL_TIME: Duration = Duration::from_secs(8);
+
+pub(super) struct Inquiry<'a> {
+    pub call: &'a RequestContext,
+    pub viewer: &'a Viewer,
+    pub worlds: &'a Worlds,
+    pub moment: &'a Moment,
+}
+
+/// `?[namespace=][&at=][&affectedBy=]`
+pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> Read<Reply> {
+    let (moment, namespace) = (
+        &moment_or_now(call, call.query.text("at")).await?,
+        call.query.text("namespace"),
+    );
+    viewer.require_collection("pods", namespace).await?;
+    let own = Key::namespace_object(namespace);
+    if !namespace.is_empty()
+        && viewer.sees_at(&own, moment.revision())
+        && moment.get(&own)?.is_none()
+    {
+        return Err(types::error::StatusError::bad_request(format!(
+            "the namespace {namespace:?} does not exist at that moment"
+        )));
+    }
+    let event = |revision| {
+        Stored::new(call, viewer, None, call.deadline)
+            .event(Some(revision))?
+            .ok_or_else(|| unseen_revision(call, revision))
+    };
+    let event = number(call, "affectedBy")?.map(event).transpose()?;
+    let (inquiry, turn) = (
+        &Inquiry {
+            call,
+            viewer,
+            worlds,
+            moment,
+        },
+        state::turn(call).await?,
+    );
+    let (mut faults, groups) = inquiry
+        .run(|scene, sandboxes| survey::of(scene, namespace, event.as_ref(), sandboxes))
+        .await?;
+    drop(turn);
+    let groups = groups
+        .into_iter()
+        .map(|survey::Group { case, affected }| async move {
+            FaultGroup {
+                key: case.key().into(),
+                affected,
+                diagnosis: inquiry.close(case).await,
+            }
+        });
+    faults.groups = join_all(groups).await;
+    let (view, scope) = (
+        &call.replica().view(),
+        &eventstore::Key::new("", call.query.text("namespace"), ""),
+    );
+    faults
+        .unseen
+        .retain(|it| it.reason != protocol::UnseenReason::Scope);
+    faults.unseen.extend(unseen::of_scope(view, scope));
+    faults.unseen.extend(unseen::gaps(
+        view,
+        scope,
+        &(faults.revision..=faults.revision),
+    ));
+    Ok(Reply::json(200, &faults))
+}
+
+impl Inquiry<'_> {
+    pub async fn open(&self, key: &Key) -> Read<Option<Case>> {
+        self.run(|scene, sandboxes| Case::open(scene, key, sandboxes))
+            .await
+    }
+
+    pub async fn close(&self, mut case: Case) -> Diagnosis {
+        let Self {
+            call,
+            viewer,
+            moment,
+            ..
+        } = *self;
+        let [own, root] = case.runs().map(|run| log::of(call, run, moment));
+        let logs = join(own, root).await.into();
+        case.add_unseen(unseen::gaps(
+            &call.replica().view(),
+            case.key(),
+            &(case.searched_from()..=moment.revision()),
+        ));
+        blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))
+    }
+
+    async fn run<T>(
+        &self,
+        work: impl FnOnce(Scene, &dyn Fn() -> Option<Box<dyn Sandbox>>) -> Read<T>,
+    ) -> Read<T> {
+        let Self {
+            call,
+            viewer,
+            worlds,
+            moment,
+        } = *self;
+        let (store, deadline) = (
+            call.replica().store(),
+            call.deadline.min(Instant::now() + TIME_LIMIT),
+        );
+        // Controllers that have panicked or hung would do the same here.
+        let may_decide = call.replica().controllers().fault().is_none();
+        let present = if may_decide && !moment.is_past() {
+            Some(worlds.current(store).await)
+        } else {
+            None
+        };
+        let view = match moment {
+            Moment::Now(view) => Some(present.as_ref().map_or(view, |(view, _)| view)),
+            Moment::Past { .. } => None,
+        };
+        let (at, time) = (
+            view.map_or(moment.revision(), |it| it.revision),
+            moment.time()?.unwrap_or(call.replica().now()),
+        );
+        blocking(|| {
+            let records = Stored::new(
+                call,
+                viewer,
+                present.as_ref().map(|(_, world)| world),
+                deadline,
+            );
+            let sandbox = LazyCell::new(|| {
+                let deadline = may_decide.then(|| deadline.min(Instant::now() + TRIAL_TIME))?;
+                let (view, world) = present
+                    .clone()
+                    .or_else(|| replay::state_at(store, at, deadline).ok())?;
+                Some((worlds.new_sandbox)(call.registry(), view, world, deadline))
+            });
+            work(
+                Scene {
+                    reader: &Reader::new(&records),
+                    at,
+                    time,
+                    view,
+                },
+                &|| sandbox.as_ref().map(|it| it.fork()),
+            )
+        })
+    }
+}

@@ -1,0 +1,216 @@
+//! A server's history as one caller sees it, for the package `diagnosis`.
+
+use std::ops::{Bound, RangeInclusive};
+use std::sync::Arc;
+
+use apiserver::access_log;
+use apiserver::registry::mirror::Origin;
+use apiserver::request::RequestContext;
+use apiserver::response::past_error;
+use diagnosis::Records;
+use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Time};
+use eventstore_disk::Store;
+use kinds::catalog::Catalog;
+use protocol::{AccessVerb, LogEvent};
+use reconcilers::{Config, Reconcilers, Waiting, World};
+use restore_rules::{Read, Version};
+use seams::Order;
+use serde_json::Value;
+use tokio::time::Instant;
+use types::json::entries;
+
+use audit::changes::deleter::Deleters;
+use audit::event_json;
+use audit::viewer::Viewer;
+
+const BATCH_BYTES: usize = 2 << 10;
+
+pub struct Stored<'a> {
+    call: &'a RequestContext,
+    store: &'a Store,
+    viewer: &'a Viewer,
+    deadline: Instant,
+    mirror: Option<Origin>,
+    controllers: Option<(&'a World, Reconcilers)>,
+}
+
+impl<'a> Stored<'a> {
+    /// The controllers' waits are known only with their `world`.
+    pub fn new(
+        call: &'a RequestContext,
+        viewer: &'a Viewer,
+        world: Option<&'a World>,
+        deadline: Instant,
+    ) -> Self {
+        let (store, mirror) = (call.replica().store(), Origin::of(&call.replica().view()));
+        let reconcilers = |world: &World| {
+            reconcilers::all(
+                &world
+                    .config()
+                    .and_then(|it| Config::read(it))
+                    .unwrap_or_default(),
+            )
+        };
+        // A mirror's source has other controllers.
+        Self {
+            call,
+            store,
+            viewer,
+            deadline,
+            controllers: world
+                .filter(|_| mirror.is_none())
+                .map(|it| (it, reconcilers(it))),
+            mirror,
+        }
+    }
+
+    pub(super) fn event(&self, revision: Option<u64>) -> Read<Option<Envelope>> {
+        let found = revision
+            .map(|it| self.store.recorded_at(it))
+            .transpose()
+            .map_err(past_error)?;
+        Ok(found
+            .flatten()
+            .map(|it| it.envelope)
+            .filter(|it| self.viewer.sees_event(it)))
+    }
+}
+
+impl Records for Stored<'_> {
+    fn catalog(&self) -> &Catalog {
+        &self.call.catalog
+    }
+
+    fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>> {
+        self.store.object_at(key, at).map_err(past_error)
+    }
+
+    fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
+        let Key {
+            resource,
+            namespace,
+            name,
+        } = prefix;
+        let range = match name.is_empty() {
+            true => (Bound::Unbounded, Bound::Unbounded),
+            false => (
+                Bound::Included((namespace.clone(), name.clone())),
+                Bound::Excluded((namespace.clone(), format!("{name}{}", char::MAX).into())),
+            ),
+        };
+        let page = self.store.list_at(
+            resource,
+            Some(&**namespace).filter(|it| !it.is_empty()),
+            at,
+            range,
+            limit,
+        );
+        Ok(page.map_err(past_error)?.objects)
+    }
+
+    fn events(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
+        let batch = self
+            .store
+            .scan_events(Some(key), range, Order::Descending, BATCH_BYTES);
+        Ok(batch
+            .map_err(past_error)?
+            .events
+            .into_iter()
+            .map(|it| it.envelope)
+            .collect())
+    }
+
+    fn change(&self, record: &ChangeRecord) -> Read<Folded> {
+        self.store.change_objects(record).map_err(past_error)
+    }
+
+    fn horizon(&self, resource: &str) -> u64 {
+        self.store.view().retention.horizon_of(resource)
+    }
+
+    fn revision_at(&self, time: Time) -> u64 {
+        self.store.revision_at(time).ok().flatten().unwrap_or(0)
+    }
+
+    fn requested_by(&self, deletion: &Version) -> Read<Option<Envelope>> {
+        let found = Deleters::new(self.store, self.catalog()).find(
+            &deletion.event,
+            &deletion.record,
+            &mut 0,
+        );
+        self.event(found.map_err(past_error)?.map(|it| it.revision))
+    }
+
+    fn lost_session(&self, node: &str, before: u64) -> Read<Option<Envelope>> {
+        self.event(super::eviction::lost_session(self.store, node, before).map_err(past_error)?)
+    }
+
+    fn denials(&self, account: &Key) -> Option<Key> {
+        self.viewer
+            .audits(&account.namespace)
+            .then(|| access_log::record_key(&AccessVerb::Denied, account))
+    }
+
+    fn wait(&self, key: &Key) -> Option<String> {
+        use Waiting as W;
+        let (world, reconcilers) = self.controllers.as_ref()?;
+        let is_fault = |it: &W| {
+            matches!(
+                it,
+                W::PodBlocked { .. }
+                    | W::InvalidSchedule { .. }
+                    | W::ExpectedPodsUnknown { .. }
+                    | W::PodCidr
+                    | W::LoadBalancer { .. }
+                    | W::Unreadable { .. }
+                    | W::Broken { .. }
+                    | W::SetAside { .. }
+                    | W::TooLarge { .. }
+            )
+        };
+        let waits = reconcilers::waiting_for(reconcilers, world, key, self.call.replica().now());
+        waits
+            .iter()
+            .find(|(_, it)| is_fault(it))
+            .map(|(_, it)| self.viewer.waiting_text(key, it))
+    }
+
+    fn is_recorded(&self, key: &Key) -> bool {
+        self.mirror.as_ref().is_none_or(|it| it.records(key))
+    }
+
+    fn sees(&self, key: &Key, at: u64) -> bool {
+        self.viewer.sees_at(key, at)
+    }
+
+    fn is_administrator(&self) -> bool {
+        self.viewer.is_administrator()
+    }
+
+    fn masked(&self, change: &Folded) -> (Value, Value) {
+        self.viewer.masked_change(change)
+    }
+
+    fn secret_keys(&self, secret: &Arc<Object>) -> Option<Vec<String>> {
+        let plain = self
+            .call
+            .registry()
+            .secrets()
+            .open_to_serve(secret)
+            .ok()?
+            .to_value();
+        (self.mirror.is_none() || plain["data"].is_object()).then(|| {
+            entries(&plain["data"])
+                .map(|(key, _)| key.clone())
+                .collect()
+        })
+    }
+
+    fn describe(&self, event: &Envelope) -> LogEvent {
+        event_json::of_envelope(self.viewer, event)
+    }
+
+    fn is_out_of_time(&self) -> bool {
+        Instant::now() > self.deadline
+    }
+}

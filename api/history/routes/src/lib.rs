@@ -1,0 +1,10 @@
+//! Serves the packages of `api/history` under `/reckon/v1/`, with the routes for a server's status, the clock and the retention.
+
+mod clock;
+pub mod retention;
+mod routes;
+mod scrub_status;
+mod status;
+
+pub use routes::HistoryRoutes;
+pub use status::own_build;

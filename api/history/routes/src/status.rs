@@ -1,0 +1,132 @@
+//! `GET /reckon/v1/status`: this server's state, with warnings about its archive and the keys of its Secrets.
+
+use crate::retention;
+use apiserver::registry::mirror::{self, Gap, OPEN_GAPS};
+use apiserver::request::RequestContext;
+use apiserver::response::Reply;
+use apiserver::secrets::records::State;
+use archive::Recoverability;
+use protocol::{ArchiveStatus, Build, Peer, Status};
+use replica::Replica;
+use types::conditions;
+use types::error::StatusError;
+use types::json::text;
+use types::node_notices::PODS_SET_ASIDE;
+
+/// An archive that is behind by so much is late, though nothing has failed.
+const LATE_S: u64 = 30;
+
+/// This server's own state, as it stands: it answers though no leader is known.
+pub(crate) fn serve(
+    call: &RequestContext,
+    archiving: &archive::SharedStatus,
+    recovery: Option<&Recoverability>,
+) -> Result<Reply, StatusError> {
+    let replica = call.replica();
+    let (own, view) = (replica.status(), replica.view());
+    let archive = archive::status(replica, archiving).map(|archive| ArchiveStatus {
+        url: archive.url,
+        revision: archive.revision,
+        lag_s: archive.lag_s,
+        files: archive.files,
+        bytes: archive.bytes,
+        failures: archive.failures,
+        error: archive.error,
+    });
+    let mut warnings = own.warnings;
+    let fault = call.registry().secrets().fault(&view);
+    warnings.extend(fault.map(|fault| format!("{} is not ready: {fault}", own.name)));
+    warnings.extend(archive.as_ref().and_then(archive_warning));
+    let lost = recovery.into_iter().flat_map(Recoverability::lost_keys);
+    warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
+    warnings.extend(retention::status::warnings(replica));
+    warnings.extend(set_aside_warnings(replica));
+    let mirror = mirror::status(&view, *call.registry().author_counts().borrow());
+    warnings.extend(
+        Gap::stored(&view, OPEN_GAPS).map(|(_, gap)| format!("{} ({})", gap.warning(), gap.reason)),
+    );
+    warnings.extend(
+        mirror
+            .iter()
+            .flat_map(|it| &it.omitted)
+            .map(|(resource, why)| format!("{resource}: {why}")),
+    );
+    let members = own.members.into_iter().map(|member| Peer {
+        id: member.id,
+        name: member.name,
+        address: member.address,
+        voter: member.voter,
+        answers: member.answers,
+    });
+    let horizons = view.retention.resources();
+    let status = Status {
+        name: own.name,
+        id: own.id,
+        leader: own.leader,
+        term: own.term,
+        role: own.role,
+        revision: own.revision,
+        applied: own.applied,
+        digest: own.digest,
+        clock: replica.now().milli(),
+        fault: own.fault,
+        fenced: own.fenced,
+        majority_lost: replica.is_majority_lost(),
+        warnings,
+        members: members.collect(),
+        horizon: view.retention.horizon(),
+        holds: view.retention.holds().count(),
+        horizons: horizons
+            .map(|(resource, at)| (resource.to_string(), at))
+            .collect(),
+        history: retention::status::size(replica),
+        retention_flags: retention::status::flags(replica),
+        level: view.level,
+        supported_level: Some(replica.max_supported_version()),
+        cluster: Some(view.cluster),
+        secrets: Some(State::of(&view).summary()),
+        archive,
+        recovery: recovery.map(Recoverability::status),
+        scrub: Some(crate::scrub_status::of(replica)),
+        mirror,
+        build: own_build(),
+    };
+    Ok(Reply::json(200, &status))
+}
+
+/// The version and commit of this program.
+pub fn own_build() -> Build {
+    let build = types::build::current();
+    Build {
+        version: Some(build.version.to_owned()),
+        commit: Some(build.commit.to_owned()),
+    }
+}
+
+fn archive_warning(archive: &ArchiveStatus) -> Option<String> {
+    let why = match &archive.error {
+        Some(error) => error,
+        None if archive.lag_s >= LATE_S => "an upload has not finished",
+        None => return None,
+    };
+    let late = match archive.revision {
+        Some(_) if archive.lag_s == 0 => "the archive is unusable".to_owned(),
+        Some(_) => format!("history has not been archived for {} s", archive.lag_s),
+        None => "the last archived revision is unknown".to_owned(),
+    };
+    Some(format!("{late}: {why}"))
+}
+
+fn set_aside_warnings(replica: &Replica) -> Vec<String> {
+    let view = replica.view();
+    let decisions = reconcilers::set_aside::all(&view, replica.clock()).into_iter();
+    let decisions = decisions.map(|(key, reconciler)| format!("{key} is set aside, because servers repeatedly died in its {reconciler}, or one hung there; edit or delete it"));
+    let pods = view.list("nodes", None).filter_map(|node| {
+        // Few nodes have the condition, and decoding all would be slow.
+        str::from_utf8(&node.bytes).ok().filter(|json| json.contains(PODS_SET_ASIDE))?;
+        let (name, node) = (&node.key.name, node.to_value());
+        let pods = text(&conditions::find(&node["status"], PODS_SET_ASIDE)?["message"]);
+        Some(format!("node {name} has set pods aside, because its agent repeatedly died in their set-up; edit or delete them: {pods}"))
+    });
+    decisions.chain(pods).collect()
+}
