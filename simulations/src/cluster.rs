@@ -154,6 +154,8 @@ pub struct SimCluster {
     pub election_timeout_ms: u64,
     /// Their `--archive`.
     pub archive: Option<Archive>,
+    /// A clone has the default, which deletes no history.
+    pub archive_policy: archive::Policy,
     /// Whether they listen on loopback, where no successor can call them.
     pub is_local: bool,
     /// This count and the next cover only the incarnations that have ended.
@@ -201,6 +203,7 @@ impl SimCluster {
             retention: HistoryRetention::default(),
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             archive: None,
+            archive_policy: archive::Policy::default(),
             is_local: true,
             snapshots_installed: 0,
             pruned: 0,
@@ -508,7 +511,7 @@ impl SimCluster {
             retention: self.retention,
             snapshots: SNAPSHOTS,
             archive: self.archive.as_ref().map(|it| it.url.clone()),
-            archive_retention_s: None,
+            archive_policy: self.archive_policy,
             queue: replica::QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: server.max_supported_version,

@@ -78,6 +78,17 @@ fn no_import_cycle_crosses_a_folder() {
     assert!(found.is_empty(), "import cycles:\n{}", found.join("\n"));
 }
 
+/// Stricter than the rule for folders, because this code deletes history.
+#[test]
+fn the_archive_has_no_import_cycle_at_all() {
+    let history = Path::new(env!("CARGO_MANIFEST_DIR")).join("../../history");
+    for root in ["archive/src/lib.rs", "archive/planner/src/lib.rs"] {
+        let graph = sibling_graph(&ModuleTree::read(&history.join(root)));
+        let found = Vec::from_iter(graph.keys().filter_map(|module| cycle(&graph, module)));
+        assert!(graph.len() > 5 && found.is_empty(), "{root}: {found:#?}");
+    }
+}
+
 #[test]
 fn finds_cycles_through_paths_and_re_exports() {
     // `file` imports the folder's `inner`; `inner` has one of these lines.

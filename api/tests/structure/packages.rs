@@ -44,9 +44,10 @@ const LAYERS: &[(&str, &str)] = &[
         "diagnosis",
         "admission eventstore kinds protocol restore-rules types",
     ),
+    ("archive-planner", "eventstore"),
     (
         "archive",
-        "apiserver eventstore eventstore-disk outbound protocol raft-storage replica seams types",
+        "apiserver archive-planner eventstore eventstore-disk outbound protocol raft-storage replica seams tasks types",
     ),
     (
         "audit",

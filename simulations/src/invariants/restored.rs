@@ -63,14 +63,7 @@ pub async fn archive(archive: &Archive, store: &Store) -> Result<(), Violation> 
     };
     let written = write(archive, &source, None, |_| {}).await;
     let cluster = written.map_err(violated)?.cluster;
-    let merged = merge(
-        archive,
-        cluster,
-        store.view().retention.floor(),
-        &mut 0,
-        || true,
-    )
-    .await;
+    let merged = merge(archive, cluster, store.view().retention.floor()).await;
     merged.map_err(violated)
 }
 

@@ -61,8 +61,7 @@ pub struct Config {
     /// Start, and take the virtual IP, although another cluster may have taken this one's place.
     pub ignore_other_cluster: bool,
     pub no_controllers: bool,
-    /// The seconds of history that the archive keeps at least. None keeps everything.
-    pub archive_retention_s: Option<u64>,
+    pub archive_policy: archive::Policy,
     pub queue: QueueLimits,
     /// Below it users' writes are refused.
     pub disk_reserve: DiskReserve,
@@ -204,7 +203,8 @@ impl Config {
         let kept = kept.map(|(flag, retain)| (flag, retain.to_string()));
         let archive = self.archive.clone().map(|url| ("archive", url));
         let expiry = self
-            .archive_retention_s
+            .archive_policy
+            .retention_s
             .map(|age_s| ("archive-retention", format!("{age_s}s")));
         let reserve = Some(self.disk_reserve).filter(|own| *own != DiskReserve::default());
         let reserve = reserve.map(|own| ("disk-reserve", own.to_string()));
@@ -329,7 +329,7 @@ mod tests {
             retention: HistoryRetention::default(),
             snapshots: Snapshots::default(),
             archive: None,
-            archive_retention_s: None,
+            archive_policy: archive::Policy::default(),
             queue: QueueLimits::default(),
             disk_reserve: DiskReserve::default(),
             max_supported_version: Config::MAX_SUPPORTED_VERSION,

@@ -256,7 +256,11 @@ async fn shut_down(
     }
     if config.archive.is_some()
         && !matches!(
-            timeout(RELEASE_TIMEOUT, archive::owner::release(replica, archiving)).await,
+            timeout(
+                RELEASE_TIMEOUT,
+                archive::archiver::owner::release(replica, archiving)
+            )
+            .await,
             Ok(Ok(()))
         )
     {

@@ -6,36 +6,17 @@ use eventstore::VERSION_OWNERSHIP;
 use eventstore_disk::backup::Segment;
 use uuid::Uuid;
 
+use super::store::{BRANCH_SELECTOR, BRANCHES, MAIN_BRANCH};
 use super::tail::Tail;
 use super::write::{find_end, invalid_source_file};
 use super::{Archive, ArchiveError, Next, Source};
 
-pub(super) const MAIN: &str = "main";
-pub(super) const FOLDER: &str = "branches";
-const SELECTOR: &str = "#branch=";
 const MAX_BRANCHES: usize = 64;
-
-impl Archive {
-    /// The one that its URL names.
-    pub fn branch(&self) -> Option<&str> {
-        Some(self.url.rsplit_once(SELECTOR)?.1)
-    }
-
-    /// None keeps what the URL names.
-    #[must_use]
-    pub fn on_branch(&self, name: Option<&str>) -> Self {
-        let bare = self.url.split(SELECTOR).next().unwrap_or_default();
-        Self {
-            url: name.map_or(self.url.clone(), |name| format!("{bare}{SELECTOR}{name}")),
-            ..self.clone()
-        }
-    }
-}
 
 async fn numbers(archive: &Archive, cluster: Uuid) -> Result<Vec<u32>, ArchiveError> {
     let listed = archive
         .store
-        .list_with_delimiter(Some(&archive.root(cluster).join(FOLDER)))
+        .list_with_delimiter(Some(&archive.root(cluster).join(BRANCHES)))
         .await;
     let folders = listed.map_err(archive.failed())?.common_prefixes;
     let mut numbers = Vec::from_iter(folders.iter().filter_map(|it| it.filename()?.parse().ok()));
@@ -49,7 +30,7 @@ pub async fn all(archive: &Archive, cluster: Uuid) -> Result<Vec<Archive>, Archi
     if numbers.is_empty() || archive.branch().is_some() {
         return Ok(vec![archive.clone()]);
     }
-    let names = [MAIN.to_owned()]
+    let names = [MAIN_BRANCH.to_owned()]
         .into_iter()
         .chain(numbers.iter().map(u32::to_string));
     Ok(names.map(|name| archive.on_branch(Some(&name))).collect())
@@ -138,7 +119,7 @@ pub async fn for_writing(archive: &Archive, source: &dyn Source) -> Result<Archi
 
 pub fn warning(branch: &str) -> String {
     format!(
-        "the archive also has another history of this cluster, so a recovery needs '{SELECTOR}{branch}' after the URL for this one. If a copy of a \
+        "the archive also has another history of this cluster, so a recovery needs '{BRANCH_SELECTOR}{branch}' after the URL for this one. If a copy of a \
          server runs, stop it. If this cluster's disks were rolled back, recover from the other branch, or keep this state with 'reckon server \
          --recover-from-disk'"
     )

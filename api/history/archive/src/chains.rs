@@ -11,6 +11,7 @@ use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// Files whose heads are read at once.
@@ -85,6 +86,7 @@ impl Chains {
                     if breaks.is_empty() || before.as_ref() == Some(&breaks) || scans >= MAX_SCANS {
                         return Ok(Some(chains));
                     }
+                    archive.checked.forget_listing();
                     before = Some(breaks);
                 }
                 Err(error) if error.is_not_found() && scans < MAX_SCANS => {}
@@ -100,10 +102,15 @@ impl Chains {
         since: u64,
         heads: &mut Heads,
     ) -> Result<Option<Self>, ArchiveError> {
-        let mut contents = archive.contents(cluster).await?;
+        let listed = archive.listing(cluster).await?;
         // Read after the list, so that it explains every file that an expiry has deleted.
         let expired = expired::revision(archive, cluster).await?;
-        let omits_earlier_files = since > expired && contents.retain_since(since);
+        let files = listed.files().count();
+        let mut contents = match since > expired {
+            true => listed.since(since),
+            false => Arc::unwrap_or_clone(listed),
+        };
+        let omits_earlier_files = contents.files().count() < files;
         if contents == Contents::default() {
             return Ok(None);
         }

@@ -8,14 +8,24 @@ use std::time::Duration;
 use eventstore_disk::backup::FileError;
 use tokio::time::Instant;
 
-use super::{Archive, ArchiveError, StoredFile, file_error};
+use super::error::ArchiveError;
+use super::files::{Contents, StoredFile, file_error};
 
 /// The default remembers nothing. Clones share their state.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Checked {
     files: Option<Arc<Mutex<BTreeMap<String, File>>>>,
+    listing: Arc<Mutex<Option<Listing>>>,
     /// Bytes a second. Readers take turns to wait.
     rate: Option<Arc<tokio::sync::Mutex<u64>>>,
+}
+
+/// While one is kept, scans use it and list nothing. A scan that finds a file missing discards it.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Listing {
+    pub contents: Arc<Contents>,
+    /// The base before which history has expired.
+    pub expired: u64,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -27,36 +37,44 @@ struct File {
     is_damaged: bool,
 }
 
-impl Archive {
-    /// The same archive, which remembers what is read through it and its clones.
-    #[must_use]
-    pub fn remembering(&self) -> Self {
+impl Checked {
+    pub fn remembering() -> Self {
         Self {
-            checked: Checked {
-                files: Some(Arc::default()),
-                rate: None,
-            },
-            ..self.clone()
+            files: Some(Arc::default()),
+            ..Self::default()
         }
     }
 
-    pub(super) fn paced(mut self, bytes_per_s: u64) -> Self {
-        self.checked.rate = Some(Arc::new(bytes_per_s.into()));
+    pub fn paced(mut self, bytes_per_s: u64) -> Self {
+        self.rate = Some(Arc::new(bytes_per_s.into()));
         self
     }
 
-    /// Remembers the file that a load has failed in. False if the error names none, or one that was known.
     pub fn note_damage(&self, error: &ArchiveError) -> bool {
         let (ArchiveError::File { file, .. } | ArchiveError::Load { file, .. }) = error else {
             return false;
         };
-        let mut files = self.checked.lock();
+        let mut files = self.lock();
         let known = files.as_mut().and_then(|files| files.get_mut(file));
         known.is_some_and(|it| !std::mem::replace(&mut it.is_damaged, true))
     }
-}
 
-impl Checked {
+    fn lock_listing(&self) -> MutexGuard<'_, Option<Listing>> {
+        self.listing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub fn listing(&self) -> Option<Listing> {
+        self.lock_listing().clone()
+    }
+
+    pub fn keep_listing(&self, listing: Listing) {
+        *self.lock_listing() = Some(listing);
+    }
+
+    pub fn forget_listing(&self) {
+        *self.lock_listing() = None;
+    }
+
     fn lock(&self) -> Option<MutexGuard<'_, BTreeMap<String, File>>> {
         Some(
             self.files
@@ -126,6 +144,15 @@ impl Checked {
         }
     }
 
+    pub fn damaged_files(&self) -> usize {
+        let files = self.lock();
+        files.map_or(0, |it| it.values().filter(|file| file.is_damaged).count())
+    }
+
+    pub fn has_head(&self, file: &StoredFile) -> bool {
+        self.get(file).head.is_some()
+    }
+
     /// When the file was last read whole, and was sound.
     pub fn read_at(&self, file: &StoredFile) -> Option<Instant> {
         let known = self.get(file);
@@ -133,8 +160,8 @@ impl Checked {
     }
 
     /// Forgets the files that are gone, which bounds the memory by the archive's listing.
-    pub fn retain(&self, listed: &[StoredFile]) {
-        let names = BTreeSet::from_iter(listed.iter().map(|file| file.name.as_ref()));
+    pub fn retain<'a>(&self, listed: impl Iterator<Item = &'a StoredFile>) {
+        let names = BTreeSet::from_iter(listed.map(|file| file.name.as_ref()));
         if let Some(mut files) = self.lock() {
             files.retain(|name, _| names.contains(name.as_str()));
         }

@@ -7,6 +7,7 @@ use object_store::ClientConfigKey;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey};
 use object_store::azure::MicrosoftAzureBuilder;
 use object_store::gcp::GoogleCloudStorageBuilder;
+use object_store::list::PaginatedListStore;
 use object_store::path::Path;
 use object_store::{ObjectStore, RetryConfig};
 use outbound::proxy;
@@ -22,11 +23,30 @@ use super::transfer_timeout::Connector;
 /// For how long a failed request to S3 is retried: several times the 30 s after which one that hangs fails.
 pub(super) const RETRY: Duration = Duration::from_secs(120);
 
-/// The store of an `s3`, `gs` or `az` URL, and the prefix in it.
+pub(super) struct Bucket {
+    pub store: Arc<dyn ObjectStore>,
+    pub pages: Pages,
+    pub prefix: Path,
+}
+
+pub(super) trait PagedStore: PaginatedListStore + std::fmt::Debug {}
+impl<S: PaginatedListStore + std::fmt::Debug> PagedStore for S {}
+pub(super) type Pages = Arc<dyn PagedStore>;
+
+fn bucket(store: impl ObjectStore + PaginatedListStore, prefix: Path) -> Bucket {
+    let store = Arc::new(store);
+    Bucket {
+        pages: store.clone(),
+        store,
+        prefix,
+    }
+}
+
+/// The store of an `s3`, `gs` or `az` URL.
 pub(super) fn open(
     url: &Url,
     environment: impl Iterator<Item = (OsString, OsString)>,
-) -> object_store::Result<(Arc<dyn ObjectStore>, Path)> {
+) -> object_store::Result<Bucket> {
     let mut settings = BTreeMap::from_iter(settings(url.scheme(), environment));
     check_plain_http(&settings)?;
     // A bucket with Object Lock refuses an upload without a checksum.
@@ -57,12 +77,12 @@ pub(super) fn open(
         }};
     }
     Ok(match url.scheme() {
-        "gs" => (
-            Arc::new(configured!(GoogleCloudStorageBuilder).build()?),
+        "gs" => bucket(
+            configured!(GoogleCloudStorageBuilder).build()?,
             Path::from_url_path(url.path())?,
         ),
-        "az" => (
-            Arc::new(configured!(MicrosoftAzureBuilder).build()?),
+        "az" => bucket(
+            configured!(MicrosoftAzureBuilder).build()?,
             Path::from_url_path(url.path())?,
         ),
         _ => {
@@ -78,10 +98,7 @@ pub(super) fn open(
                 ..RetryConfig::default()
             };
             // This encodes the URL's path a second time. Existing archives lie under such prefixes.
-            (
-                Arc::new(s3.with_retry(retry).build()?),
-                Path::from(url.path()),
-            )
+            bucket(s3.with_retry(retry).build()?, Path::from(url.path()))
         }
     })
 }

@@ -7,8 +7,10 @@ mod check;
 mod holds;
 
 use super::chains::{Heads, MAX_SCANS};
-use super::{Archive, ArchiveError, BaseFiles, Chains, StoredFile, expired};
-use eventstore::{Calendar, Text, Time, VERSION_RECOVERY};
+use super::{Archive, ArchiveError, BaseFiles, Chain, Chains, StoredFile, expired};
+use archive_planner::expiry::{self, Limits};
+use archive_planner::{Base, BaseState, Inventory, Point};
+use eventstore::{Text, Time, VERSION_RECOVERY};
 use uuid::Uuid;
 
 /// What an expiry deletes. Its base has been verified.
@@ -20,23 +22,24 @@ pub struct Plan {
     pub files: Vec<StoredFile>,
     /// The name and revision of the hold without which more would expire.
     pub hold: Option<(Text, u64)>,
+    /// It finishes an interrupted expiry.
+    pub(crate) is_marked: bool,
 }
 
 impl Plan {
-    /// Keeps at least `retention_s` seconds before the archive's newest event. `hold` is the cluster's earliest, if the caller knows it:
-    /// the archive may not have it yet. Changes nothing.
+    /// Keeps at least `retention_s` seconds before the archive's newest event, and what the holds in the archive keep. Changes nothing.
     pub async fn new(
         archive: &Archive,
         cluster: Uuid,
         retention_s: u64,
-        hold: Option<(Text, u64)>,
     ) -> Result<Self, ArchiveError> {
-        let (mut heads, mut scans) = (Heads::new(), 1);
+        let mut heads = Heads::new();
+        let mut scans = 1;
         loop {
             let Some(chains) = Chains::find(archive, cluster, &mut heads).await? else {
                 return Ok(Self::default());
             };
-            match Self::of(archive, &chains, retention_s, hold.clone()).await {
+            match Self::for_retention(archive, &chains, retention_s).await {
                 // Another writer has merged or expired files meanwhile.
                 Err(error) if error.is_not_found() && scans < MAX_SCANS => scans += 1,
                 plan => return plan,
@@ -44,48 +47,76 @@ impl Plan {
         }
     }
 
-    async fn of(
+    async fn for_retention(
         archive: &Archive,
         chains: &Chains,
         retention_s: u64,
-        hold: Option<(Text, u64)>,
     ) -> Result<Self, ArchiveError> {
-        if let Some(lost) = chains.lost() {
-            return Err(ArchiveError::Refused(format!(
-                "the end of the archive cannot be restored, so its holds are unknown: {lost}"
-            )));
-        }
-        let mut plan = Self {
-            cluster: chains.cluster,
-            ..Self::default()
+        check_end(chains)?;
+        let mut inventory = Inventory {
+            expired: chains.expired,
+            ..Inventory::default()
         };
-        let mut bases = chains.whole_bases();
-        // An interrupted expiry is finished whatever the retention and the holds are now.
-        let is_marked = |base: &BaseFiles| base.revision() == chains.expired;
-        let calendar = chains.calendar(archive).await?;
-        bases.retain(|base| {
-            let is_old = age_s(base, chains.latest, &calendar) >= retention_s;
-            is_marked(base) || is_old && has_all_resources(chains, base)
-        });
-        if bases.iter().any(|base| !is_marked(base)) {
-            let archived = holds::at_end(archive, chains).await?;
-            let hold = archived.into_iter().chain(hold).min_by_key(|hold| hold.1);
-            let (held, unheld) = (hold.as_ref().map_or(u64::MAX, |hold| hold.1), bases.len());
-            // A base lacks the changes of its own event, so it must precede the held revision.
-            bases.retain(|base| is_marked(base) || base.revision() < held);
-            plan.hold = hold.filter(|_| bases.len() < unheld);
+        for files in chains.whole_bases() {
+            let base = Base {
+                bytes: files.pages.iter().map(|page| page.bytes).sum(),
+                time: files.head.beginning.clock,
+                state: state(chains, files),
+            };
+            inventory.bases.insert(files.revision(), base);
         }
-        let Some(base) = bases.pop() else {
-            return Ok(plan);
+        let mut limits = Limits {
+            retention_s,
+            hold: None,
+            newest: Point {
+                revision: chains.highest,
+                time: chains.latest,
+            },
+            calendar: &chains.calendar(archive).await?,
+        };
+        let unheld = expiry::base(&inventory, &limits);
+        let mut hold = None;
+        if unheld.is_some_and(|base| base != chains.expired) {
+            let holds = holds::at_end(archive, chains).await?;
+            hold = holds.into_iter().min_by_key(|(_, revision)| *revision);
+            limits.hold = hold.as_ref().map(|(_, revision)| *revision);
+        }
+        let base = expiry::base(&inventory, &limits);
+        let plan = match base {
+            Some(base) => Self::before(archive, chains, base).await?,
+            None => None,
+        };
+        Ok(Self {
+            hold: hold.filter(|_| base != unheld),
+            ..plan.unwrap_or_default()
+        })
+    }
+
+    /// Verifies the base at this revision, and finds the files before it. None: the archive must not begin with that base.
+    pub(crate) async fn before(
+        archive: &Archive,
+        chains: &Chains,
+        revision: u64,
+    ) -> Result<Option<Self>, ArchiveError> {
+        check_end(chains)?;
+        let mut bases = chains.whole_bases().into_iter();
+        let base = bases.find(|base| base.revision() == revision);
+        let Some(base) = base.filter(|base| state(chains, base) == BaseState::Listed) else {
+            return Ok(None);
         };
         let mut contents = archive.contents(chains.cluster).await?;
-        plan.files = expired::take_files(archive, &mut contents, base.revision()).await?;
+        let mut plan = Self {
+            cluster: chains.cluster,
+            files: expired::take_files(archive, &mut contents, revision).await?,
+            is_marked: revision == chains.expired,
+            ..Self::default()
+        };
         if !plan.files.is_empty() {
             check_level(chains)?;
             check::base(archive, chains, base).await?;
-            plan.base = Some((base.revision(), base.head.beginning.clock));
+            plan.base = Some((revision, base.head.beginning.clock));
         }
-        Ok(plan)
+        Ok(Some(plan))
     }
 
     pub fn bytes(&self) -> u64 {
@@ -116,14 +147,20 @@ fn check_level(chains: &Chains) -> Result<(), ArchiveError> {
     }
 }
 
-/// The age of a base when the archive's newest event was written, on the continuous clock: neither a step nor this machine's clock counts.
-fn age_s(base: &BaseFiles, newest: Time, calendar: &Calendar) -> u64 {
-    let stepped_ms = calendar.stepped_since_ms(base.revision());
-    (newest.since_ms(base.head.beginning.clock) - stepped_ms).max(0) as u64 / 1_000
+fn check_end(chains: &Chains) -> Result<(), ArchiveError> {
+    match chains.lost() {
+        None => Ok(()),
+        Some(lost) => Err(ArchiveError::Refused(format!(
+            "the end of the archive cannot be restored, so its holds are unknown: {lost}"
+        ))),
+    }
 }
 
-/// A base that was written late may lack resources with a short retention. Starting from it would lose their later history too.
-fn has_all_resources(chains: &Chains, base: &BaseFiles) -> bool {
-    let is_subset = |chain: &super::Chain| base.without.is_subset(&chain.without());
-    base.without.is_empty() || chains.leading_to(base).is_none_or(is_subset)
+fn state(chains: &Chains, base: &BaseFiles) -> BaseState {
+    let is_subset = |chain: &Chain| base.without.is_subset(&chain.without());
+    let is_marked = base.revision() == chains.expired;
+    match is_marked || base.without.is_empty() || chains.leading_to(base).is_none_or(is_subset) {
+        true => BaseState::Listed,
+        false => BaseState::Unsuitable,
+    }
 }

@@ -13,6 +13,9 @@ const FOLDER: &str = "expired";
 
 /// The revision of the base before which history has expired; 0 if none has.
 pub(super) async fn revision(archive: &Archive, cluster: Uuid) -> Result<u64, ArchiveError> {
+    if let Some(listing) = archive.checked.listing() {
+        return Ok(listing.expired);
+    }
     let highest = marks(archive, cluster).await?.pop_last();
     Ok(highest.map_or(0, |(revision, _)| revision))
 }
@@ -60,8 +63,7 @@ pub(super) async fn take_files(
     contents: &mut Contents,
     base: u64,
 ) -> Result<Vec<StoredFile>, ArchiveError> {
-    let mut needed_by_name = contents.clone();
-    needed_by_name.retain_since(base);
+    let needed_by_name = contents.since(base);
     let later = contents.bases.split_off(&base);
     let earlier = std::mem::replace(&mut contents.bases, later);
     let mut files = Vec::from_iter(earlier.into_values().flat_map(BTreeMap::into_values));

@@ -49,8 +49,10 @@ impl Identity {
     }
 }
 
-pub(super) async fn read(archive: &Archive, cluster: Uuid) -> Result<Option<Uuid>, ArchiveError> {
-    Ok(Marker::new(archive, cluster, MARKER).read().await?.1)
+/// Whether the archive has this id. Only an identity that was damaged has a later version, and takes a listing.
+pub(super) async fn is(archive: &Archive, cluster: Uuid, id: Uuid) -> Result<bool, ArchiveError> {
+    let marker = Marker::new(archive, cluster, MARKER);
+    Ok(marker.read_version(1).await? == Some(id) || marker.read().await?.1 == Some(id))
 }
 
 /// Gives the archive an id unless it has one, and records that in the log. Its other files stay as they are.
@@ -60,6 +62,11 @@ pub(super) async fn adopt(
     url: &str,
 ) -> Result<(), ArchiveError> {
     let cluster = replica.view().cluster;
+    if let Some(recorded) = Identity::of(&replica.view())
+        && is(archive, cluster, recorded.id).await?
+    {
+        return Ok(());
+    }
     let marker = Marker::new(archive, cluster, MARKER);
     let (version, found) = marker.read().await?;
     let id = found.unwrap_or_else(|| replica.ids().uuid_at(replica.node().clock_estimate_ms()));

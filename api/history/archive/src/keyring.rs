@@ -47,6 +47,18 @@ impl Saved {
         Ok(saved)
     }
 
+    /// Whether the copy of this revision is sound, or none is needed. It takes no listing.
+    pub async fn is_intact(&self, archive: &Archive, cluster: Uuid) -> Result<bool, ArchiveError> {
+        if self.revision == 0 {
+            return Ok(true);
+        }
+        let name = folder(archive, cluster).join(format!("{:020}", self.revision));
+        match archive.read(&StoredFile { name, bytes: 0 }).await {
+            Err(error) if error.is_not_found() => Ok(false),
+            file => Ok(KeyringHeader::read(&file?).is_ok()),
+        }
+    }
+
     /// Fails unless the archive has a sound copy that is as new.
     async fn read_back(&self, archive: &Archive, cluster: Uuid) -> Result<(), ArchiveError> {
         let copies = load(archive, cluster).await?;

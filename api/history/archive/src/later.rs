@@ -25,7 +25,7 @@ pub async fn read(
     let (mut reached, mut unreadable) = (loaded.revision, Vec::new());
 
     let mut state = State::restore(loaded.clone(), [], [], [], Outcomes::default());
-    let mut contents = archive.contents(cluster).await?;
+    let contents = archive.contents(cluster).await?;
     for (revision, pages) in contents.bases.range(reached + 1..).rev() {
         if let Some(records) = of_base(archive, pages, is_wanted).await? {
             loaded
@@ -39,8 +39,7 @@ pub async fn read(
             break;
         }
     }
-    contents.retain_since(reached);
-    for file in contents.segments.values() {
+    for file in contents.since(reached).segments.values() {
         let segment = match read_segment(archive, file).await {
             Ok(segment) if segment.head.cluster == cluster => segment,
             Ok(_) | Err(ArchiveError::File { .. }) => continue,

@@ -27,7 +27,10 @@ impl Chains {
         cluster: Uuid,
         moment: Moment,
     ) -> Result<Self, ArchiveError> {
-        let bases = archive.contents(cluster).await?.bases;
+        let bases = match archive.checked.listing() {
+            Some(listing) => listing.contents.bases.clone(),
+            None => archive.bases_from(cluster, 0).await?,
+        };
         let (mut heads, mut tried) = (Heads::new(), 0);
         for (revision, pages) in bases.iter().rev() {
             if tried == MAX_TRIED_BASES {

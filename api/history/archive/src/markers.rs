@@ -4,7 +4,9 @@
 //! listed first even where the old ones cannot be deleted.
 
 use futures::TryStreamExt;
+use object_store::list::PaginatedListOptions;
 use object_store::path::Path;
+use object_store::{ObjectMeta, ObjectStoreExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use uuid::Uuid;
@@ -28,28 +30,52 @@ impl<'a> Marker<'a> {
 
     /// The newest version, or 0, and its record unless that is unreadable.
     pub async fn read<T: DeserializeOwned>(&self) -> Result<(u64, Option<T>), ArchiveError> {
-        let (mut files, mut newest) = (self.archive.store.list(Some(&self.folder)), (0, 0));
-        while let Some(file) = files.try_next().await.map_err(self.archive.failed())? {
-            if let Some(number) = file
-                .location
-                .filename()
-                .and_then(|name| name.parse::<u64>().ok())
-                .filter(|it| *it > 0)
-            {
-                newest = newest.max((u64::MAX - number, file.size));
-                if self.archive.lists_by_name() {
-                    break;
-                }
+        match self.newest().await? {
+            0 => Ok((0, None)),
+            version => Ok((version, self.read_version(version).await?)),
+        }
+    }
+
+    /// One version's record, without a listing.
+    pub async fn read_version<T: DeserializeOwned>(
+        &self,
+        version: u64,
+    ) -> Result<Option<T>, ArchiveError> {
+        let json = match self.archive.store.get(&self.file(version).name).await {
+            Ok(found) if found.meta.size > MAX_BYTES => return Ok(None),
+            Ok(found) => found.bytes().await,
+            Err(object_store::Error::NotFound { .. }) => return Ok(None),
+            Err(error) => Err(error),
+        };
+        let json = json.map_err(self.archive.failed())?;
+        Ok(serde_json::from_slice(&json).ok())
+    }
+
+    async fn newest(&self) -> Result<u64, ArchiveError> {
+        let is_sorted = self.archive.lists_by_name();
+        // In a versioned bucket, a longer listing would pass the delete marker of every earlier version.
+        if let Some(store) = self.archive.pages.as_ref().filter(|_| is_sorted) {
+            let options = PaginatedListOptions {
+                max_keys: Some(1),
+                ..PaginatedListOptions::default()
+            };
+            let prefix = format!("{}/", self.folder);
+            let page = store.list_paginated(Some(&prefix), options).await;
+            let page = page.map_err(self.archive.failed())?;
+            let first = page.result.objects.iter().find_map(version_of);
+            if first.is_some() || page.page_token.is_none() {
+                return Ok(first.unwrap_or(0));
             }
         }
-        let (version, bytes) = newest;
-        if version == 0 || bytes > MAX_BYTES {
-            return Ok((version, None));
+        let mut files = self.archive.store.list(Some(&self.folder));
+        let mut newest = 0;
+        while let Some(file) = files.try_next().await.map_err(self.archive.failed())? {
+            newest = newest.max(version_of(&file).unwrap_or(0));
+            if is_sorted && newest > 0 {
+                break;
+            }
         }
-        match self.archive.read(&self.file(version)).await {
-            Err(error) if error.is_not_found() => Ok((version, None)),
-            json => Ok((version, serde_json::from_slice(&json?).ok())),
-        }
+        Ok(newest)
     }
 
     /// False if another writer has renewed that version first.
@@ -78,4 +104,9 @@ impl<'a> Marker<'a> {
             bytes: 0,
         }
     }
+}
+
+fn version_of(file: &ObjectMeta) -> Option<u64> {
+    let number: u64 = file.location.filename()?.parse().ok()?;
+    (number > 0).then(|| u64::MAX - number)
 }

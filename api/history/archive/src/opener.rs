@@ -2,52 +2,35 @@
 //!
 //! The open runs on a thread of its own, at most one at a time. It is not one of the runtime's blocking threads, because shutdown waits for those.
 
-use super::status::{SharedStatus, update};
 use super::{Archive, ArchiveError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::Duration;
 use tokio::runtime::Handle;
-use tokio::sync::oneshot;
+use tokio::sync::{Mutex, oneshot};
 use tokio::time::timeout;
 
 /// Past it whoever archives says that nothing answers.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(10);
 
-const WRITER_POLL: Duration = Duration::from_secs(1);
-
 type Opened = Result<Archive, ArchiveError>;
 
-/// Opens the same archive again and again.
+/// Opens the same archive again and again. Clones take turns.
+#[derive(Clone)]
 pub struct Opener {
     open: Arc<dyn Fn() -> Opened + Send + Sync>,
-    /// What was begun and has not come back yet.
-    in_flight: Option<oneshot::Receiver<Opened>>,
+    /// An open that has timed out, and has not returned yet.
+    in_flight: Arc<Mutex<Option<oneshot::Receiver<Opened>>>>,
     may_block: bool,
-    /// See [`Self::while_writing`].
-    writer: Option<SharedStatus>,
-}
-
-/// Each waits for its own.
-impl Clone for Opener {
-    fn clone(&self) -> Self {
-        Self {
-            open: self.open.clone(),
-            may_block: self.may_block,
-            writer: self.writer.clone(),
-            in_flight: None,
-        }
-    }
 }
 
 impl Opener {
     pub fn of(open: impl Fn() -> Opened + Send + Sync + 'static) -> Self {
         Self {
             open: Arc::new(open),
-            in_flight: None,
+            in_flight: Arc::default(),
             may_block: true,
-            writer: None,
         }
     }
 
@@ -56,14 +39,6 @@ impl Opener {
         Self {
             may_block: false,
             ..Self::of(move || Ok(archive.clone()))
-        }
-    }
-
-    /// Waits until this server's archiver owns the archive, and opens its branch.
-    pub(super) fn while_writing(self, shared: &SharedStatus) -> Self {
-        Self {
-            writer: Some(shared.clone()),
-            ..self
         }
     }
 
@@ -93,40 +68,29 @@ impl Opener {
         })
     }
 
-    pub async fn archive(&mut self) -> Opened {
-        while self
-            .writer
-            .as_ref()
-            .is_some_and(|shared| !update(shared, |it| it.is_writing))
-        {
-            tokio::time::sleep(WRITER_POLL).await;
+    pub async fn archive(&self) -> Opened {
+        match self.may_block {
+            true => self.within(OPEN_TIMEOUT).await,
+            false => (self.open)(),
         }
-        let archive = match self.may_block {
-            true => self.within(OPEN_TIMEOUT).await?,
-            false => (self.open)()?,
-        };
-        let branch = self
-            .writer
-            .as_ref()
-            .and_then(|shared| update(shared, |it| it.branch.clone()));
-        Ok(archive.on_branch(branch.as_deref()))
     }
 
-    async fn within(&mut self, limit: Duration) -> Opened {
-        let mut opener = match self.in_flight.take() {
-            Some(opener) => opener,
-            None => on_a_thread(self.open.clone())?,
+    async fn within(&self, limit: Duration) -> Opened {
+        let opening = async {
+            let mut in_flight = self.in_flight.lock().await;
+            let answer = match &mut *in_flight {
+                Some(answer) => answer,
+                idle => idle.insert(on_a_thread(self.open.clone())?),
+            };
+            let opened = answer.await;
+            *in_flight = None;
+            opened.unwrap_or_else(|_| Err(failed(&"failed to open the archive")))
         };
-        let answer = timeout(limit, &mut opener).await;
-        match answer {
-            Ok(opened) => opened.unwrap_or_else(|_| Err(failed(&"failed to open the archive"))),
-            Err(_) => {
-                self.in_flight = Some(opener);
-                Err(failed(
-                    &"timed out opening the archive; if it is on a network share, check that the share's server is reachable",
-                ))
-            }
-        }
+        timeout(limit, opening).await.unwrap_or_else(|_| {
+            Err(failed(
+                &"timed out opening the archive; if it is on a network share, check that the share's server is reachable",
+            ))
+        })
     }
 }
 
@@ -166,7 +130,7 @@ mod tests {
         let (answer, hangs) = mpsc::channel();
         let (hangs, begun) = (Mutex::new(hangs), Arc::new(AtomicUsize::new(0)));
         let count = begun.clone();
-        let mut opener = Opener::of(move || {
+        let opener = Opener::of(move || {
             count.fetch_add(1, Ordering::Relaxed);
             hangs.lock().unwrap().recv().unwrap();
             Ok(Archive::in_memory())
@@ -188,8 +152,8 @@ mod tests {
     async fn a_directory_that_is_gone_is_not_made_again() {
         let folder = tempfile::tempdir().unwrap();
         let there = folder.path().join("share/backups");
-        let mut opener = Opener::at(&format!("file://{}", there.display()));
-        let mut other = opener.clone();
+        let opener = Opener::at(&format!("file://{}", there.display()));
+        let other = opener.clone();
         opener.archive().await.unwrap();
         // Secrets are in it.
         assert_eq!(
@@ -197,7 +161,7 @@ mod tests {
             0o700
         );
         fs::remove_dir(&there).unwrap();
-        for opener in [&mut opener, &mut other] {
+        for opener in [&opener, &other] {
             let error = opener.archive().await.unwrap_err().to_string();
             assert!(error.contains("no longer exists"), "{error}");
             assert!(!there.exists());

@@ -1,40 +1,35 @@
-//! The leader names the server that reads the archive back, collects what each server finds at its URL, and gives the verdict.
+//! What servers tell each other about the archive: the leader names the server that reads it back, and collects what each finds.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use eventstore::Time;
-use replica::Replica;
-use replica::peer_calls::{ask_peers, serve_peers};
 use serde::{Deserialize, Serialize};
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 use uuid::Uuid;
 
-use super::archiver::is_archiver;
-use super::identity::Identity;
-use super::status::{ArchiveStatus, SharedStatus, update};
-
-/// Takes an [`Assignment`], and returns a [`Report`], both as JSON.
-const METHOD: &str = "archive-report";
 const ASSIGNMENT_LIFETIME: Duration = Duration::from_secs(10);
 /// A proof that has not been renewed for this long no longer counts.
 const PROOF_LIFETIME: Duration = Duration::from_secs(300);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Assignment {
-    leader: String,
-    /// See [`super::owner`].
-    process: Uuid,
+    pub leader: String,
+    /// The leader's id as the archive's owner.
+    pub process: Uuid,
     pub prover: String,
     pub identity: Option<Uuid>,
     pub branch: Option<String>,
     /// The end of the leader's last complete pass.
     pub archived: Option<u64>,
+    /// The leader changes no event file before this revision. Release 0.4 may change any.
+    #[serde(default)]
+    pub list_from: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Report {
-    url: String,
+    pub url: String,
     pub place: Place,
     /// Only from the prover.
     pub finding: Option<Finding>,
@@ -81,9 +76,27 @@ pub(super) struct Damage {
 pub(super) struct Reports {
     assignment: Option<(Assignment, Instant)>,
     pub own: Report,
+    /// The process of each server that has led this one.
+    pub leaders: BTreeMap<String, Uuid>,
     /// On the leader: the last answers, and the last finding with the time of its listing's arrival.
-    peers: BTreeMap<String, Report>,
+    pub peers: BTreeMap<String, Report>,
     pub finding: Option<(Finding, Instant)>,
+}
+
+impl Damage {
+    pub fn because(why: String) -> Self {
+        Self {
+            why,
+            ..Self::default()
+        }
+    }
+}
+
+impl Assignment {
+    /// Whether both name the same archive.
+    pub fn is_about(&self, other: &Self) -> bool {
+        self.identity == other.identity && self.branch == other.branch
+    }
 }
 
 impl Reports {
@@ -94,8 +107,32 @@ impl Reports {
             .map(|(it, _)| it)
     }
 
+    pub fn accept(&mut self, assignment: Assignment) {
+        let is_same_archive = self.assignment().is_some_and(|it| it.is_about(&assignment));
+        if !is_same_archive {
+            self.own = Report::default();
+            self.finding = None;
+        }
+        self.leaders
+            .insert(assignment.leader.clone(), assignment.process);
+        self.assignment = Some((assignment, Instant::now()));
+    }
+
+    /// On the leader: the last proof, unless it is too old to count.
+    pub fn proof(&self) -> Option<&Proof> {
+        let (finding, at) = self.finding.as_ref()?;
+        finding
+            .proof
+            .as_ref()
+            .filter(|_| at.elapsed() < PROOF_LIFETIME)
+    }
+
+    pub fn damage(&self) -> Option<&Damage> {
+        self.finding.as_ref()?.0.damage.as_ref()
+    }
+
     /// A follower that reads the same archive. The present prover stays, because it remembers what it has read.
-    fn follower_to_prove(&self) -> Option<String> {
+    pub fn follower_to_prove(&self) -> Option<String> {
         let present = self.assignment.iter().map(|(it, _)| &it.prover);
         present
             .chain(self.peers.keys())
@@ -107,7 +144,7 @@ impl Reports {
             .cloned()
     }
 
-    fn record(&mut self, peers: BTreeMap<String, Report>, assignment: &Assignment) {
+    pub fn record(&mut self, peers: BTreeMap<String, Report>, assignment: &Assignment) {
         self.peers = peers;
         let prover = if assignment.prover == assignment.leader {
             Some(&self.own)
@@ -122,136 +159,5 @@ impl Reports {
                 .filter(|(before, _)| listed(before) == listed(&finding));
             self.finding = Some((finding, same.map_or_else(Instant::now, |(_, at)| at)));
         }
-    }
-}
-
-impl ArchiveStatus {
-    /// On the leader: how far the archive is proved, or why it is not.
-    pub fn proof(&self) -> Result<Proof, String> {
-        let Reports {
-            own,
-            peers,
-            finding,
-            ..
-        } = &self.reports;
-        if let Some((name, _)) = peers
-            .iter()
-            .find(|(_, it)| it.place == Place::Other && it.url == self.url)
-        {
-            return Err(format!(
-                "{} is not the same place on {name} and on the leader; give all servers one bucket or one shared directory",
-                self.url
-            ));
-        }
-        match (finding, &own.place) {
-            (
-                Some((
-                    Finding {
-                        proof: Some(proof), ..
-                    },
-                    at,
-                )),
-                _,
-            ) if at.elapsed() < PROOF_LIFETIME => Ok(proof.clone()),
-            (
-                Some((
-                    Finding {
-                        proof: None,
-                        damage: Some(damage),
-                    },
-                    _,
-                )),
-                _,
-            ) => Err(format!(
-                "the archive is damaged ({}); if the leader's repair does not end this, see its log",
-                damage.why
-            )),
-            (_, Place::Unreadable(why)) => Err(format!("the archive cannot be read back: {why}")),
-            _ => Err("no server has read the archive back yet".to_owned()),
-        }
-    }
-
-    /// On the leader: what does not keep the newest state from being recovered.
-    pub(crate) fn warnings(&self, replica: &Replica) -> Vec<String> {
-        let mut warnings = Vec::from_iter(self.branch.as_deref().map(super::branches::warning));
-        warnings.extend(Identity::of(&replica.view()).and_then(|it| it.warning(replica.now())));
-        warnings.extend(self.undeleted_keys.clone());
-        if let Some((
-            Finding {
-                proof: Some(_),
-                damage: Some(damage),
-            },
-            _,
-        )) = &self.reports.finding
-        {
-            warnings.push(format!("an older part of the archive cannot be read ({}). 'reckon backup verify' shows what can be recovered", damage.why));
-        }
-        for (name, report) in &self.reports.peers {
-            if let Place::Unreadable(why) = &report.place {
-                warnings.push(format!("{name} failed to read the archive ({why}). Check its credentials and mounts before it becomes the leader"));
-            }
-        }
-        warnings
-    }
-}
-
-/// Never returns.
-pub(super) async fn run(interval: Duration, replica: &Replica, shared: &SharedStatus) {
-    serve_peers(replica, METHOD, shared, |shared, json| {
-        let report = serde_json::from_slice(json)
-            .ok()
-            .map(|assignment| update(shared, |it| accept(it, assignment)));
-        serde_json::to_vec(&report).unwrap_or_default().into()
-    });
-    loop {
-        sleep(interval).await;
-        if !is_archiver(replica) {
-            update(shared, |it| {
-                (it.reports.peers, it.reports.finding) = Default::default()
-            });
-            continue;
-        }
-        let (leader, identity) = (
-            replica.name().to_owned(),
-            Identity::of(&replica.view()).map(|it| it.id),
-        );
-        let assignment = update(shared, |it| Assignment {
-            process: it.ownership.process(replica),
-            prover: it.reports.follower_to_prove().unwrap_or(leader.clone()),
-            leader,
-            identity,
-            branch: it.branch.clone(),
-            archived: it.passed,
-        });
-        update(shared, |it| accept(it, assignment.clone()));
-        let answers = ask_peers(
-            replica,
-            METHOD,
-            serde_json::to_vec(&assignment).unwrap_or_default().into(),
-        )
-        .await;
-        let peers = answers
-            .into_iter()
-            .filter_map(|(name, json)| Some((name, serde_json::from_slice(&json).ok()?)));
-        update(shared, |it| it.reports.record(peers.collect(), &assignment));
-    }
-}
-
-fn accept(status: &mut ArchiveStatus, assignment: Assignment) -> Report {
-    let reports = &mut status.reports;
-    if reports
-        .assignment()
-        .is_none_or(|it| (it.identity, &it.branch) != (assignment.identity, &assignment.branch))
-    {
-        (reports.own, reports.finding) = Default::default();
-    }
-    status
-        .ownership
-        .leaders
-        .insert(assignment.leader.clone(), assignment.process);
-    reports.assignment = Some((assignment, Instant::now()));
-    Report {
-        url: status.url.clone(),
-        ..reports.own.clone()
     }
 }

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use archive_planner::merges::SEGMENT_BYTES;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore_disk::backup::Continue;
@@ -14,8 +15,6 @@ use uuid::Uuid;
 use super::{ArchiveError, End, Next, Source, keyring};
 use crate::recovery_key::{BundleSet, Keeper};
 
-/// A segment's bytes before compression.
-pub const SEGMENT_BYTES: usize = 8 << 20;
 /// How long a new leader may take to apply what its predecessor has archived.
 const FOLD_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -36,18 +35,18 @@ impl ReplicaSource {
         }
     }
 
+    /// For the uploads of new events.
     pub(super) fn of_archiver(replica: &Replica, keeper: Option<Arc<Keeper>>) -> Self {
         Self {
-            keeper,
             is_archiver: true,
-            ..Self::of(replica)
+            ..Self::of(replica, keeper)
         }
     }
 
-    pub(super) fn of(replica: &Replica) -> Self {
+    pub(super) fn of(replica: &Replica, keeper: Option<Arc<Keeper>>) -> Self {
         Self {
             replica: replica.clone(),
-            keeper: None,
+            keeper,
             is_archiver: false,
             of: StoreSource {
                 store: replica.store().clone(),

@@ -8,10 +8,11 @@ use eventstore::{Time, decode, encode};
 use replica::Replica;
 use seams::{Refusal, RefusalCode};
 use tokio::time::Instant;
+use uuid::Uuid;
 
-use super::ArchivedKeys;
-use super::owner::Ownership;
-use super::reports::{Place, Reports};
+use super::identity::Identity;
+use super::reports::{Place, Proof, Reports};
+use super::{ArchivedKeys, branches};
 
 /// A leader that nobody has told how far its archive reaches may look for so long before that counts as not archived.
 const FIRST_SCAN_GRACE: Duration = Duration::from_secs(30);
@@ -37,14 +38,18 @@ pub struct ArchiveStatus {
     pub archived_keys: Option<Result<ArchivedKeys, String>>,
     /// Since when it looks after the archive; None: it does not lead, or has not begun.
     pub(super) led: Option<Instant>,
-    /// This server's last pass succeeded, as the owner. Only then are files merged or expired.
-    pub(super) is_writing: bool,
     /// Where its last successful pass as the leader ended.
     pub(super) passed: Option<u64>,
     /// The branch of that pass, if the archive has several.
     pub branch: Option<String>,
     pub(super) undeleted_keys: Option<String>,
-    pub(super) ownership: Ownership,
+    /// The last failure to delete merged files.
+    pub(super) undeleted_events: Option<String>,
+    /// Where the leader's last listing began.
+    pub(super) listed_from: u64,
+    /// This process's id as an owner. It is only in memory, so a copy of the server's disk lacks it.
+    pub(super) process: Uuid,
+    pub(super) has_owned: bool,
     pub(super) reports: Reports,
 }
 
@@ -54,6 +59,54 @@ impl ArchiveStatus {
             url: url.to_owned(),
             ..Self::default()
         }
+    }
+
+    /// On the leader: how far the archive is proved, or why it is not.
+    pub fn proof(&self) -> Result<Proof, String> {
+        let reports = &self.reports;
+        let mut peers = reports.peers.iter();
+        if let Some((name, _)) =
+            peers.find(|(_, it)| it.place == Place::Other && it.url == self.url)
+        {
+            return Err(format!(
+                "{} is not the same place on {name} and on the leader; give all servers one bucket or one shared directory",
+                self.url
+            ));
+        }
+        if let Some(proof) = reports.proof() {
+            return Ok(proof.clone());
+        }
+        let is_blocked = reports
+            .finding
+            .as_ref()
+            .is_some_and(|(it, _)| it.proof.is_none());
+        Err(match (reports.damage(), &reports.own.place) {
+            (Some(damage), _) if is_blocked => format!(
+                "the archive is damaged ({}); if the leader's repair does not end this, see its log",
+                damage.why
+            ),
+            (_, Place::Unreadable(why)) => format!("the archive cannot be read back: {why}"),
+            _ => "no server has read the archive back yet".to_owned(),
+        })
+    }
+
+    /// On the leader: what does not keep the newest state from being recovered.
+    pub(crate) fn warnings(&self, replica: &Replica) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.branch.as_deref().map(branches::warning));
+        warnings.extend(Identity::of(&replica.view()).and_then(|it| it.warning(replica.now())));
+        warnings.extend(self.undeleted_keys.clone());
+        if let Some(why) = &self.undeleted_events {
+            warnings.push(format!("failed to delete merged files from the archive, so small files pile up and make a recovery slower ({why}). Run 'reckon backup create' regularly with credentials that may delete"));
+        }
+        if let Some(damage) = self.reports.proof().and(self.reports.damage()) {
+            warnings.push(format!("an older part of the archive cannot be read ({}). 'reckon backup verify' shows what can be recovered", damage.why));
+        }
+        for (name, report) in &self.reports.peers {
+            if let Place::Unreadable(why) = &report.place {
+                warnings.push(format!("{name} failed to read the archive ({why}). Check its credentials and mounts before it becomes the leader"));
+            }
+        }
+        warnings
     }
 
     /// Whether nobody could tell yet how far it reaches.

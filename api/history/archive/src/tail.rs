@@ -45,8 +45,7 @@ impl Tail {
         let (mut contents, mut tail) = (archive.contents(cluster).await?, Self::default());
         while tail.versions.len() < keys.len() {
             let base = contents.bases.pop_last();
-            let mut newer = contents.clone();
-            newer.retain_since(base.as_ref().map_or(0, |(revision, _)| *revision));
+            let newer = contents.since(base.as_ref().map_or(0, |(revision, _)| *revision));
             contents
                 .segments
                 .retain(|name, _| !newer.segments.contains_key(name));

@@ -7,10 +7,10 @@
 use super::bundles::SavedBundles;
 use super::chain::{read_page, read_segment};
 use super::chains::{Heads, MAX_SCANS};
-use super::contents::Merged;
 use super::keyring::Saved;
 use super::{Archive, ArchiveError, Chain, Chains, Contents, SegmentName, expired, file_error};
 use crate::recovery_key::BundleSet;
+use archive_planner::Merged;
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Digest, View, encode};
@@ -162,6 +162,10 @@ pub async fn write(
         }
     }
     let mut written = writer.written;
+    // A store that has refused the deletion is asked again only after `forget_keys`, and not at every upload.
+    if written.undeleted_keys.is_some() {
+        return Ok(written);
+    }
     let retired = [
         written
             .keyring
@@ -413,7 +417,9 @@ impl Written {
 
     /// Makes the next write check the keyring and the bundles, and replace those that are missing or damaged.
     pub(super) fn forget_keys(&mut self) {
-        (self.keyring, self.bundles) = Default::default();
+        self.keyring = Saved::default();
+        self.bundles = SavedBundles::default();
+        self.undeleted_keys = None;
     }
 
     fn is_followed_by(&self, head: &SegmentHead) -> Result<(), ArchiveError> {
@@ -428,7 +434,7 @@ impl Written {
 }
 
 /// What an earlier leader has left, as `write` would have returned it. It is looked for from about the newest revision back, so that not all is
-/// listed; whether all before it is there is looked at later (`prover`). None: there is nothing, or its last file is damaged.
+/// listed; whether all before it is there is looked at later (by the prover). None: there is nothing, or its last file is damaged.
 pub async fn find_end(
     archive: &Archive,
     cluster: Uuid,

@@ -216,10 +216,11 @@ impl Parts {
         ));
         if let Some(url) = config.archive.clone() {
             let keeper = recovery.map(|it| it.keeper.clone());
-            let keeping = archive::run(
+            let keeping = archive::archiver::run(
                 replica.clone(),
-                (url, config.archive_store.clone()),
-                config.archive_retention_s,
+                url,
+                config.archive_store.clone(),
+                config.archive_policy,
                 archiving.clone(),
                 keeper,
             );

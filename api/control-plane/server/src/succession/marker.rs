@@ -55,7 +55,7 @@ impl<'a> Markers<'a> {
     }
 
     /// Warns of any valid marker, and returns the successor of a fresh one.
-    pub async fn successor(&mut self) -> Option<Uuid> {
+    pub async fn successor(&self) -> Option<Uuid> {
         let (archive, own) = (
             self.opener.archive().await.ok()?,
             self.replica.view().cluster,
@@ -79,7 +79,7 @@ impl<'a> Markers<'a> {
     }
 
     /// Never returns.
-    pub async fn run(mut self, has_old_archive: &AtomicBool) {
+    pub async fn run(self, has_old_archive: &AtomicBool) {
         loop {
             sleep(POLL_INTERVAL).await;
             if !self.replica.node().status().leads()
@@ -101,7 +101,7 @@ impl<'a> Markers<'a> {
     }
 
     async fn renew(
-        &mut self,
+        &self,
         own: &Greeting,
         has_old_archive: &AtomicBool,
     ) -> Result<(), ArchiveError> {

@@ -5,7 +5,7 @@ use crate::{Archive, ArchiveError, Chains};
 use eventstore::{EventKind, Text};
 use std::collections::BTreeMap;
 
-/// Each hold's name and revision. No base is written after a held revision, so the events since the newest base have them all.
+/// Each hold's name and revision. The planner writes no base after a held revision, so the events since the newest base have them all.
 pub(super) async fn at_end(
     archive: &Archive,
     chains: &Chains,

@@ -181,7 +181,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         retention: setup.retention,
         snapshots: server::config::Snapshots::default(),
         archive: setup.archive,
-        archive_retention_s: None,
+        archive_policy: archive::Policy::default(),
         queue: setup.queue,
         disk_reserve: setup.disk_reserve,
         max_supported_version: eventstore::MAX_SUPPORTED_VERSION,

@@ -7,8 +7,8 @@ use std::sync::OnceLock;
 use anyhow::{Context, Result, bail};
 use archive::authority::{self, Authority};
 use archive::holes;
-use archive::new_base::{self, MIN_EVENT_BYTES, When};
-use archive::{Archive, ArchiveError, Source, Written, branches, merge, read_back, write};
+use archive::new_base::{self, When};
+use archive::{Archive, ArchiveError, Policy, Source, Written, branches, merge, read_back, write};
 use protocol::{HoldList, Status};
 use serde_json::json;
 
@@ -82,7 +82,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let mut written = write(&archive, &source, None, told).await?;
     let when = match args.new_base {
         true => When::Now,
-        false => When::Due(MIN_EVENT_BYTES),
+        false => When::Due(Policy::default().base_bytes),
     };
     let holds: Result<HoldList, _> = client.read("/reckon/v1/holds").await;
     // If the holds are unknown, merging keeps every renewal.
@@ -97,7 +97,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     };
     // Perhaps nobody else does, and each backup looks at every file.
     progress.doing("Merging small files");
-    let merged = merge(&archive, written.cluster, hold, &mut 0, || true).await;
+    let merged = merge(&archive, written.cluster, hold).await;
     drop(progress);
     let base = match base {
         Ok(base) => base,

@@ -47,7 +47,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let archive = Archive::open(&args.from)?;
     let cluster = choose_unambiguous(&archive, args.cluster).await?;
     let progress = Progress::start("Checking the backup");
-    let plan = Plan::new(&archive, cluster, args.retention, None).await;
+    let plan = Plan::new(&archive, cluster, args.retention).await;
     let plan = plan.context("nothing was deleted; check the backup with 'reckon backup verify'")?;
     if !args.dry_run {
         progress.doing("Deleting the expired files");

@@ -118,7 +118,10 @@ pub async fn config(args: Args) -> Result<Config> {
             keep_bytes: tunables.snapshot_keep_bytes,
         },
         archive: tunables.archive,
-        archive_retention_s: tunables.archive_retention,
+        archive_policy: archive::Policy {
+            retention_s: tunables.archive_retention,
+            ..archive::Policy::default()
+        },
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
         scrub_rate: tunables.scrub_rate,

@@ -1,16 +1,16 @@
 //! The leader's archive as servers show it, and what goes wrong with it.
 
-use super::goes_on;
+use super::{archiver, goes_on};
 use crate::harness::{Server, cluster, lead, server};
-use archive::archiver::run_every;
 use archive::chain::read_segment;
 use archive::opener::Opener;
-use archive::{Archive, ArchiveError, ArchiveStatus, Chains, Contents, SharedStatus, status};
+use archive::{
+    Archive, ArchiveError, ArchiveStatus, Chains, Contents, Policy, SharedStatus, status,
+};
 use eventstore_disk::backup::Merge;
 use object_store::memory::InMemory;
 use object_store::throttle::{ThrottleConfig, ThrottledStore};
 use object_store::{ObjectStoreExt, PutPayload};
-use replica::Replica;
 use serde_json::json;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,18 +30,12 @@ async fn write(server: &Server, name: &str) {
 
 /// As a server with `--archive` does, of which its peers hear.
 fn keeping(server: &Server, archive: &Archive, fails: &Arc<AtomicBool>) -> JoinHandle<()> {
-    let (replica, seen) = (server.replica().clone(), server.archiving().clone());
     let (archive, fails) = (archive.clone(), fails.clone());
     let opener = Opener::of(move || match fails.load(Ordering::Relaxed) {
         true => Err(ArchiveError::Refused("refused".to_owned())),
         false => Ok(archive.clone()),
     });
-    tokio::spawn(keep_whole(replica, seen, opener))
-}
-
-/// As `run`, but that it looks all the time whether something is missing.
-async fn keep_whole(replica: Replica, seen: SharedStatus, opener: Opener) {
-    run_every(OFTEN, &replica, "memory:", &seen, opener, None).await;
+    tokio::spawn(archiver(server, opener, Policy::default(), OFTEN / 5))
 }
 
 fn leader(servers: &[Server]) -> Option<usize> {
@@ -70,11 +64,8 @@ async fn the_lag_is_told_while_nothing_comes_to_an_end() {
     let store = ThrottledStore::new(InMemory::new(), ThrottleConfig::default());
     let store = Arc::new(store);
     let archive = Archive::in_store("memory:", store.clone());
-    let seen = SharedStatus::default();
-    let run = |opener| {
-        let (replica, seen) = (server.replica().clone(), seen.clone());
-        tokio::spawn(keep_whole(replica, seen, opener))
-    };
+    let seen = server.archiving().clone();
+    let run = |opener| tokio::spawn(archiver(&server, opener, Policy::default(), OFTEN / 5));
     let keeping = run(Opener::of(move || Ok(archive.clone())));
     write(&server, "a").await;
     let written = server.replica().view().revision;

@@ -7,16 +7,13 @@ use super::recovery::History;
 use super::*;
 use archive::expire::Plan;
 use archive::new_base::When;
-use archive::opener::Opener;
-use archive::retention::expire_as_leader;
 use archive::{holes, merge};
 use object_store::memory::InMemory;
 use std::fs;
-use std::time::Duration;
 
 pub async fn plan(scene: &Scene, retention_s: u64) -> Result<Plan, ArchiveError> {
     let cluster = scene.server.replica().view().cluster;
-    Plan::new(&scene.archive, cluster, retention_s, None).await
+    Plan::new(&scene.archive, cluster, retention_s).await
 }
 
 /// Returns the base before which files were deleted.
@@ -109,11 +106,12 @@ async fn held_history_stays_until_it_is_released() {
         scene.server.json("POST", "/reckon/v1/holds", hold).await.0,
         201
     );
-    // The leader knows the hold before the archive does.
-    let mut opener = Opener::at(scene.archive.url());
-    expire_as_leader(scene.server.replica(), &mut opener, 0)
-        .await
-        .unwrap();
+    let policy = Policy {
+        retention_s: Some(0),
+        ..Policy::default()
+    };
+    let has_expired = async || scene.chains().await.expired > 0;
+    archive_until(&scene.server, &scene.archive, policy, has_expired).await;
     assert_eq!(scene.chains().await.expired, first);
 
     scene.archive().await;
@@ -205,9 +203,7 @@ async fn other_writers_may_merge_append_and_expire_meanwhile() {
         scene.archive().await;
     }
     let cluster = scene.server.replica().view().cluster;
-    merge(&scene.archive, cluster, None, &mut 0, || true)
-        .await
-        .unwrap();
+    merge(&scene.archive, cluster, None).await.unwrap();
     planned.execute(&scene.archive).await.unwrap();
     overtaken.execute(&scene.archive).await.unwrap();
     expire(&scene, 0).await;
@@ -236,9 +232,7 @@ async fn an_ancestor_and_its_descendant_expire_separately() {
         .await
         .unwrap();
     let files = scene.files("events");
-    let planned = Plan::new(&scene.archive, made.cluster, 0, None)
-        .await
-        .unwrap();
+    let planned = Plan::new(&scene.archive, made.cluster, 0).await.unwrap();
     assert_eq!(planned.base.unwrap().0, end.revision);
     planned.execute(&scene.archive).await.unwrap();
     assert_eq!(scene.files("events"), files);
@@ -263,7 +257,7 @@ async fn nothing_expires_while_an_upgrade_can_be_rolled_back() {
         archive::new_base::write(&archive, &source, &end, None, When::Now)
             .await
             .unwrap();
-        match Plan::new(&archive, end.cluster, 0, None).await {
+        match Plan::new(&archive, end.cluster, 0).await {
             Ok(plan) => assert!(level == 6 && plan.base.is_some(), "{plan:?}"),
             Err(error) => assert!(
                 level == 5 && error.to_string().contains("needs format level 6"),

@@ -2,7 +2,6 @@
 
 use super::chains::{Scene, Was};
 use super::*;
-use archive::opener::Opener;
 use archive::write::find_end;
 use archive::{Chains, SegmentName, StoreSource, load, merge, verify};
 use futures::StreamExt;
@@ -14,8 +13,6 @@ use object_store::{
     PutMultipartOptions, PutOptions, PutPayload, PutResult, Result as StoredFile,
 };
 use std::fmt;
-use std::time::Duration;
-use tokio::time::{sleep, timeout};
 
 /// An object store whose caller is stopped before it changes more than so many files.
 #[derive(Debug)]
@@ -273,18 +270,7 @@ async fn many_small_files_become_few() {
         .restores(Some(&moments[7].revision.to_string()), &moments[7], 29)
         .await;
 
-    let mut from = 0;
-    merge(&archive, cluster, None, &mut from, || false)
-        .await
-        .unwrap();
-    assert_eq!(
-        names(&archive, cluster).await,
-        before,
-        "it was told to stop"
-    );
-    merge(&archive, cluster, None, &mut from, || true)
-        .await
-        .unwrap();
+    merge(&archive, cluster, None).await.unwrap();
     let after = names(&archive, cluster).await;
     assert!(files_since(&moments[0], &after) <= 8, "{after:?}");
     assert_eq!(after.last(), before.last(), "the newest is as it was");
@@ -298,9 +284,7 @@ async fn many_small_files_become_few() {
     // Who writes on finds the end, and so does the next merge.
     for _ in 0..3 {
         many(&mut scene, 10).await;
-        merge(&archive, cluster, None, &mut from, || true)
-            .await
-            .unwrap();
+        merge(&archive, cluster, None).await.unwrap();
         is_whole(&scene, &archive).await;
     }
     let after = names(&archive, cluster).await;
@@ -313,19 +297,10 @@ async fn whoever_leads_makes_them_few() {
     let mut scene = Scene::begin().await;
     let cluster = scene.server.replica().view().cluster;
     let moments = many(&mut scene, 20).await;
-    let (replica, archive) = (scene.server.replica().clone(), scene.archive.clone());
-    let keeping = tokio::spawn(async move {
-        let often = Duration::from_millis(20);
-        let opener = Opener::of(move || Ok(archive.clone()));
-        merge::run_every(often, &replica, opener).await;
-    });
-    let few = async {
-        while files_since(&moments[0], &names(&scene.archive, cluster).await) > 8 {
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    timeout(Duration::from_secs(30), few).await.unwrap();
-    keeping.abort();
+    let are_few = async || files_since(&moments[0], &names(&scene.archive, cluster).await) <= 8;
+    archive_until(&scene.server, &scene.archive, Policy::default(), are_few).await;
+    // The archiver has recorded the archive's identity.
+    scene.archive().await;
     is_whole(&scene, &scene.archive).await;
 }
 
@@ -338,19 +313,15 @@ async fn wherever_it_is_stopped_nothing_is_lost() {
     (scene.archive, _) = stopping(&small, usize::MAX);
     many(&mut scene, 12).await;
     let (unbroken, _) = stopping(&Arc::new(small.fork()), usize::MAX);
-    merge(&unbroken, cluster, None, &mut 0, || true)
-        .await
-        .unwrap();
+    merge(&unbroken, cluster, None).await.unwrap();
     let expected = names(&unbroken, cluster).await;
     for changes in 0.. {
         let store = Arc::new(small.fork());
         let (archive, _) = stopping(&store, changes);
-        let stopped = merge(&archive, cluster, None, &mut 0, || true).await;
+        let stopped = merge(&archive, cluster, None).await;
         let (archive, _) = stopping(&store, usize::MAX);
         is_whole(&scene, &archive).await;
-        merge(&archive, cluster, None, &mut 0, || true)
-            .await
-            .unwrap();
+        merge(&archive, cluster, None).await.unwrap();
         assert_eq!(names(&archive, cluster).await, expected, "{changes}");
         is_whole(&scene, &archive).await;
         if stopped.is_ok() {
@@ -370,7 +341,7 @@ async fn several_may_do_it_while_others_read() {
         let archive = scene.archive.clone();
         tokio::spawn(async move {
             loop {
-                match merge(&archive, cluster, None, &mut 0, || true).await {
+                match merge(&archive, cluster, None).await {
                     Ok(()) => {}
                     Err(error) => assert!(error.is_not_found(), "{error}"),
                 }
@@ -403,9 +374,7 @@ async fn who_began_to_read_before_reads_on() {
     many(&mut scene, 10).await;
     let before = scene.chains().await.all.remove(0);
     many(&mut scene, 10).await;
-    merge(&scene.archive, cluster, None, &mut 0, || true)
-        .await
-        .unwrap();
+    merge(&scene.archive, cluster, None).await.unwrap();
     let there = names(&scene.archive, cluster).await;
     // The 20 small files are one, apart from the newest. The large files of the default objects come before.
     let merged: Vec<&str> = there[there.len() - 2].split('-').collect();
@@ -421,9 +390,8 @@ async fn who_began_to_read_before_reads_on() {
     );
 }
 
-/// Whoever merges takes them some thousands at a time, and would list all the rest each time.
 #[tokio::test]
-async fn the_first_files_are_found_without_listing_all() {
+async fn the_last_files_are_found_without_listing_all() {
     let folder = tempfile::tempdir().unwrap();
     let (by_name, listed) = stopping(&Arc::new(InMemory::new()), usize::MAX);
     for archive in [&by_name, &begun(&folder)] {
@@ -433,9 +401,9 @@ async fn the_first_files_are_found_without_listing_all() {
             let empty = PutPayload::new();
             assert!(archive.put_new(&name, empty).await.unwrap());
         }
-        let found = archive.segments_from(Uuid::nil(), 11, 5).await.unwrap();
+        let found = archive.segments_from(Uuid::nil(), 18).await.unwrap();
         let firsts: Vec<u64> = found.keys().map(|name| name.first).collect();
-        assert_eq!(firsts, [11, 12, 13, 14, 15]);
+        assert_eq!(firsts, [18, 19, 20, 21, 22]);
     }
     assert_eq!(listed.load(Ordering::Relaxed), 5);
 }

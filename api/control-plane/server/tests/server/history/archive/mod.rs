@@ -16,8 +16,10 @@ mod repair;
 
 use crate::harness::{Server, cluster, server};
 use ::recovery::new_cluster::{RestoreOptions, Restored, restore};
+use archive::archiver::{Context, run_in};
+use archive::opener::Opener;
 use archive::write::{Next, Source, write};
-use archive::{Archive, ArchiveError, SEGMENT_BYTES, StoreSource};
+use archive::{Archive, ArchiveError, Policy, SEGMENT_BYTES, StoreSource};
 use async_trait::async_trait;
 use bytes::Bytes;
 use eventstore::{Actor, EventKind, Time};
@@ -31,6 +33,7 @@ use serde_json::json;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 use uuid::Uuid;
 
 const MAPS: &str = "/api/v1/namespaces/default/configmaps";
@@ -76,6 +79,45 @@ impl Moving {
             goes_on(&self.server).await;
         }
     }
+}
+
+/// Runs a server's archiver, with a second of the planner as short as `tick`.
+fn archiver(
+    server: &Server,
+    opener: Opener,
+    policy: Policy,
+    tick: Duration,
+) -> impl Future<Output = ()> + use<> {
+    run_in(Context {
+        replica: server.replica().clone(),
+        url: "memory:".to_owned(),
+        opener,
+        policy,
+        tick,
+        shared: server.archiving().clone(),
+        keeper: None,
+    })
+}
+
+/// Runs the server's archiver until the condition holds.
+async fn archive_until(
+    server: &Server,
+    archive: &Archive,
+    policy: Policy,
+    holds: impl AsyncFn() -> bool,
+) {
+    let tick = Duration::from_millis(10);
+    let reached = async {
+        while !holds().await {
+            tokio::time::sleep(tick).await;
+        }
+    };
+    tokio::select! {
+        () = archiver(server, Opener::fixed(archive.clone()), policy, tick) => {}
+        reached = tokio::time::timeout(Duration::from_secs(30), reached) => reached.unwrap(),
+    }
+    // Its actions are aborted, and end at their next wait.
+    tokio::time::sleep(10 * tick).await;
 }
 
 /// An archive in a folder, with nothing in it yet.

@@ -4,13 +4,11 @@ use super::chains::{Scene, Was};
 use super::*;
 use archive::holes;
 use archive::new_base::{self, When};
-use archive::opener::Opener;
 use archive::{Chains, Moment, verify};
 use eventstore::{Digest, encode};
 use eventstore_disk::backup::{Base, BaseHead};
 use replay::{Request, of_backup};
 use std::fs;
-use std::time::Duration;
 
 /// Archives what is new, then writes a base if one is due. Returns its revision.
 pub async fn base(scene: &mut Scene, when: When) -> Option<u64> {
@@ -111,23 +109,18 @@ async fn a_base_is_due_when_the_events_outweigh_the_last() {
     }
     assert!(base(&mut scene, When::Due(1)).await > Some(first));
 
-    // The leader's loop, on an archive that is up to date.
+    // The leader, on an archive that is up to date.
     let mut scene = Scene::begin().await;
     scene.archive().await;
-    let archive = scene.archive.clone();
-    let opener = Opener::of(move || Ok(archive.clone()));
-    let often = Duration::from_millis(20);
-    let written = async {
-        while scene.chains().await.spare.is_empty() {
-            tokio::time::sleep(often).await;
-        }
+    let policy = Policy {
+        base_bytes: 1,
+        ..Policy::default()
     };
-    tokio::select! {
-        () = new_base::run_every(often, When::Due(1), scene.server.replica(), opener) => {}
-        written = tokio::time::timeout(Duration::from_secs(30), written) => written.unwrap(),
-    }
-    let bases = scene.chains().await.spare;
-    assert_eq!(bases[0].head.beginning.revision, scene.written[0]);
+    let has_base = async || !scene.chains().await.spare.is_empty();
+    archive_until(&scene.server, &scene.archive, policy, has_base).await;
+    // Its end then: with or without the event that records the archive's identity.
+    let ends = [scene.written[0], scene.server.replica().view().revision];
+    assert!(ends.contains(&scene.chains().await.spare[0].revision()));
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use archive::opener::Opener;
 use archive::reports::Proof;
-use archive::{Archive, Chains, Moment, archiver, status};
+use archive::{Archive, Chains, Moment, Policy, status};
 use eventstore_disk::backup::Continue;
 use object_store::ObjectStoreExt;
 use serde_json::json;
@@ -15,14 +15,13 @@ use crate::harness::{Server, cluster, lead, server};
 const INTERVAL: Duration = Duration::from_millis(50);
 
 fn start(tasks: &mut JoinSet<()>, server: &Server, archive: &Archive) {
-    let (replica, shared, opener) = (
-        server.replica().clone(),
-        server.archiving().clone(),
-        Opener::fixed(archive.clone()),
-    );
-    tasks.spawn(async move {
-        archiver::run_every(INTERVAL, &replica, "memory:", &shared, opener, None).await
-    });
+    let opener = Opener::fixed(archive.clone());
+    tasks.spawn(super::archiver(
+        server,
+        opener,
+        Policy::default(),
+        INTERVAL / 5,
+    ));
 }
 
 async fn wait_for(server: &Server, holds: impl Fn(&Result<Proof, String>) -> bool) {

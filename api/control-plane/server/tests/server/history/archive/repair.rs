@@ -148,9 +148,7 @@ async fn a_damaged_file_in_the_way() {
         let many = scene.files("events").len();
         while before != scene.files("events") {
             before = scene.files("events");
-            merge(&scene.archive, cluster, None, &mut 0, || true)
-                .await
-                .unwrap();
+            merge(&scene.archive, cluster, None).await.unwrap();
             merges += 1;
             assert!(merges < 5, "{row}: it comes to no end");
         }

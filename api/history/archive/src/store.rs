@@ -1,0 +1,326 @@
+//! One URL's object store or directory, with the reads and writes of single files.
+
+use crate::checked::Checked;
+use crate::cloud;
+use crate::error::ArchiveError;
+use crate::files::{StoredFile, file_error};
+use bytes::Bytes;
+use eventstore_disk::backup::{Base, BaseHead, FileError, Segment, SegmentHead};
+use futures::StreamExt;
+use object_store::local::LocalFileSystem;
+use object_store::memory::InMemory;
+use object_store::path::Path;
+use object_store::{ObjectStore, ObjectStoreExt, PutMode, PutOptions, PutPayload};
+use std::fs::DirBuilder;
+use std::os::unix::fs::DirBuilderExt;
+use std::sync::Arc;
+use std::time::Duration;
+use url::Url;
+use uuid::Uuid;
+
+/// What most heads of segments are read from. There may be hundreds of thousands, and a look reads them all.
+const HEAD_BYTES: u64 = 4 << 10;
+/// The same of a base's pages, whose heads have an event.
+const BASE_HEAD_BYTES: u64 = 64 << 10;
+/// Files that are read at once, ahead of where they are needed: a request takes long and a file is short.
+pub(crate) const READS: usize = 8;
+
+/// Attempts of a write that the store answers with a conflict, and the pause after the first. It doubles each time.
+const PUT_ATTEMPTS: u32 = 5;
+const PUT_PAUSE: Duration = Duration::from_millis(50);
+
+pub(crate) const MAIN_BRANCH: &str = "main";
+pub(crate) const BRANCHES: &str = "branches";
+pub(crate) const BRANCH_SELECTOR: &str = "#branch=";
+
+/// All clusters' archives under one URL.
+#[derive(Clone, Debug)]
+pub struct Archive {
+    pub url: String,
+    pub store: Arc<dyn ObjectStore>,
+    pub prefix: Path,
+    /// See [`Self::remembering`].
+    pub(crate) checked: Checked,
+    /// The same store, if it can limit the length of a listing.
+    pub(crate) pages: Option<cloud::Pages>,
+}
+
+impl Archive {
+    /// To write to: a directory that is not there yet is made, for this user alone, for Secrets are in what is archived.
+    pub fn begin(url: &str) -> Result<Self, ArchiveError> {
+        if let Ok(Ok(folder)) = Url::parse(url).map(|url| match url.scheme() {
+            "file" => url.to_file_path(),
+            _ => Err(()),
+        }) {
+            let mut made = DirBuilder::new();
+            let made = made.recursive(true).mode(0o700).create(&folder);
+            made.map_err(|error| ArchiveError::Url {
+                url: url.to_owned(),
+                why: format!("{}: {error}", folder.display()),
+            })?;
+        }
+        Self::open(url)
+    }
+
+    /// To read from. Credentials and endpoints of object stores come from the environment, as their own tools take them: `AWS_ACCESS_KEY_ID`,
+    /// `AWS_ENDPOINT`, `GOOGLE_SERVICE_ACCOUNT`, `AZURE_STORAGE_ACCOUNT_NAME` and so on.
+    pub fn open(url: &str) -> Result<Self, ArchiveError> {
+        let no_url = |why: String| ArchiveError::Url {
+            url: url.to_owned(),
+            why,
+        };
+        let parsed = Url::parse(url).map_err(|error| no_url(error.to_string()))?;
+        let failed = |error| ArchiveError::Store {
+            url: url.to_owned(),
+            error,
+        };
+        match parsed.scheme() {
+            "file" => {
+                let folder = parsed
+                    .to_file_path()
+                    .map_err(|()| no_url("it is not a local path".to_owned()))?;
+                if !folder.is_dir() {
+                    return Err(no_url(format!("{} is not a directory", folder.display())));
+                }
+                let store = LocalFileSystem::new_with_prefix(&folder).map_err(failed)?;
+                Ok(Self::in_store(url, Arc::new(store.with_fsync(true))))
+            }
+            "s3" | "gs" | "az" => {
+                let bucket = cloud::open(&parsed, std::env::vars_os()).map_err(failed)?;
+                Ok(Self {
+                    prefix: bucket.prefix,
+                    pages: Some(bucket.pages),
+                    ..Self::in_store(url, bucket.store)
+                })
+            }
+            other => Err(no_url(format!("unknown scheme {other}"))),
+        }
+    }
+
+    pub fn in_store(url: &str, store: Arc<dyn ObjectStore>) -> Self {
+        Self {
+            url: url.to_owned(),
+            store,
+            prefix: Path::default(),
+            checked: Checked::default(),
+            pages: None,
+        }
+    }
+
+    /// In this process's memory, as long as anybody holds it: the simulation has no files and no network of the machine.
+    pub fn in_memory() -> Self {
+        Self::in_store("memory:///", Arc::new(InMemory::new()))
+    }
+
+    pub fn url(&self) -> &str {
+        &self.url
+    }
+
+    /// The branch that its URL names.
+    pub fn branch(&self) -> Option<&str> {
+        Some(self.url.rsplit_once(BRANCH_SELECTOR)?.1)
+    }
+
+    /// None keeps what the URL names.
+    #[must_use]
+    pub fn on_branch(&self, name: Option<&str>) -> Self {
+        let bare = self.url.split(BRANCH_SELECTOR).next().unwrap_or_default();
+        Self {
+            url: name.map_or(self.url.clone(), |name| {
+                format!("{bare}{BRANCH_SELECTOR}{name}")
+            }),
+            ..self.clone()
+        }
+    }
+
+    /// The same archive, which remembers what is read through it and its clones.
+    #[must_use]
+    pub fn remembering(&self) -> Self {
+        self.with_memory(&Checked::remembering())
+    }
+
+    pub(crate) fn with_memory(&self, memory: &Checked) -> Self {
+        Self {
+            checked: memory.clone(),
+            ..self.clone()
+        }
+    }
+
+    /// Remembers the file that a load has failed in. False if the error names none, or one that was known.
+    pub fn note_damage(&self, error: &ArchiveError) -> bool {
+        self.checked.note_damage(error)
+    }
+
+    pub(crate) fn failed(&self) -> impl Fn(object_store::Error) -> ArchiveError + '_ {
+        |error| ArchiveError::Store {
+            url: self.url.clone(),
+            error,
+        }
+    }
+
+    /// For a file that was listed. If it is gone, the listing is out of date.
+    fn failed_to_read(&self, error: object_store::Error) -> ArchiveError {
+        let error = self.failed()(error);
+        if error.is_not_found() {
+            self.checked.forget_listing();
+        }
+        error
+    }
+
+    /// The clusters that have an archive here.
+    pub async fn clusters(&self) -> Result<Vec<Uuid>, ArchiveError> {
+        let listed = self.store.list_with_delimiter(Some(&self.prefix)).await;
+        let folders = listed.map_err(self.failed())?.common_prefixes;
+        let names = folders.iter().filter_map(|folder| folder.filename());
+        Ok(names.filter_map(|name| name.parse().ok()).collect())
+    }
+
+    /// One that is there.
+    pub async fn stored(&self, name: Path) -> Result<StoredFile, ArchiveError> {
+        let found = self.store.head(&name).await.map_err(self.failed())?;
+        Ok(StoredFile {
+            name,
+            bytes: found.size,
+        })
+    }
+
+    pub async fn read(&self, file: &StoredFile) -> Result<Bytes, ArchiveError> {
+        self.checked.pace(file.bytes).await;
+        let found = self.store.get(&file.name).await;
+        let found = found.map_err(|error| self.failed_to_read(error))?;
+        found.bytes().await.map_err(self.failed())
+    }
+
+    /// What a segment says it has.
+    pub async fn segment_head(&self, file: &StoredFile) -> Result<SegmentHead, ArchiveError> {
+        self.checked
+            .head(file, self.head(file, HEAD_BYTES, Segment::read_head))
+            .await
+    }
+
+    /// What a page of a base says it has.
+    pub async fn base_head(&self, file: &StoredFile) -> Result<BaseHead, ArchiveError> {
+        self.checked
+            .head(file, self.head(file, BASE_HEAD_BYTES, Base::read_head))
+            .await
+    }
+
+    async fn head<H>(
+        &self,
+        file: &StoredFile,
+        most_bytes: u64,
+        read: impl Fn(&[u8]) -> Result<H, FileError>,
+    ) -> Result<H, ArchiveError> {
+        // No store gives a range of nothing.
+        if file.bytes == 0 {
+            return Err(file_error(file)(FileError::Truncated));
+        }
+        let range = 0..most_bytes.min(file.bytes);
+        let beginning = self.store.get_range(&file.name, range).await;
+        match read(&beginning.map_err(|error| self.failed_to_read(error))?) {
+            // A base's has an event, which may have changed many objects.
+            Err(FileError::Truncated) if file.bytes > most_bytes => read(&self.read(file).await?),
+            head => head,
+        }
+        .map_err(file_error(file))
+    }
+
+    /// Writes a file that is not there yet; false: it is.
+    pub async fn put_new(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
+        for attempt in 0..PUT_ATTEMPTS {
+            let options = PutOptions::from(PutMode::Create);
+            match self.store.put_opts(name, content.clone(), options).await {
+                Ok(_) => return Ok(true),
+                Err(object_store::Error::AlreadyExists { .. }) => {}
+                Err(object_store::Error::NotImplemented { .. }) => {
+                    return self.put_if_absent(name, content).await;
+                }
+                Err(error) => return Err(self.failed()(error)),
+            }
+            // object_store gives the same error for S3's 409 ConditionalRequestConflict, after which there may be no file.
+            match self.stored(name.clone()).await {
+                Err(error) if error.is_not_found() => {
+                    tokio::time::sleep(PUT_PAUSE * (1 << attempt)).await
+                }
+                found => return found.map(|_| false),
+            }
+        }
+        Err(ArchiveError::Refused(format!(
+            "failed to write {name}: the store reported a conflict {PUT_ATTEMPTS} times, and does not have the file; try again"
+        )))
+    }
+
+    /// With `AWS_CONDITIONAL_PUT=disabled`. Another writer may come between the two requests.
+    async fn put_if_absent(&self, name: &Path, content: PutPayload) -> Result<bool, ArchiveError> {
+        match self.stored(name.clone()).await {
+            Err(error) if error.is_not_found() => {
+                self.store.put(name, content).await.map_err(self.failed())?;
+                Ok(true)
+            }
+            found => found.map(|_| false),
+        }
+    }
+
+    /// Files that are gone already are no error.
+    pub async fn remove(
+        &self,
+        files: impl IntoIterator<Item = StoredFile>,
+    ) -> Result<(), ArchiveError> {
+        let names: Vec<_> = files.into_iter().map(|file| Ok(file.name)).collect();
+        let mut removed = self
+            .store
+            .delete_stream(futures::stream::iter(names).boxed());
+        while let Some(one) = removed.next().await {
+            match one {
+                Ok(_) | Err(object_store::Error::NotFound { .. }) => {}
+                Err(error) => return Err(self.failed()(error)),
+            }
+        }
+        Ok(())
+    }
+
+    /// Where the chosen branch keeps its history and keys.
+    pub(crate) fn folder(&self, cluster: Uuid) -> Path {
+        match self.branch() {
+            None | Some(MAIN_BRANCH) => self.root(cluster),
+            Some(name) => self.root(cluster).join(BRANCHES).join(name),
+        }
+    }
+
+    pub(crate) fn root(&self, cluster: Uuid) -> Path {
+        self.prefix.clone().join(cluster.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use object_store::{ClientConfigKey, ClientOptions};
+
+    #[test]
+    fn only_what_writes_makes_the_directory() {
+        let folder = tempfile::tempdir().unwrap();
+        let there = folder.path().join("backups/here");
+        let url = format!("file://{}", there.display());
+        let error = Archive::open(&url).unwrap_err().to_string();
+        assert!(
+            error.contains(&format!("{} is not a directory", there.display())),
+            "{error}"
+        );
+        assert!(!folder.path().join("backups").exists());
+        Archive::begin(&url).unwrap();
+        Archive::open(&url).unwrap();
+        let error = Archive::begin("file://elsewhere/x").unwrap_err();
+        assert!(error.to_string().contains("invalid archive URL"), "{error}");
+    }
+
+    /// A restore takes hours, and one request that hangs must not end it.
+    #[test]
+    fn a_request_that_hangs_is_tried_again() {
+        let timeout = ClientOptions::new().get_config_value(&ClientConfigKey::Timeout);
+        let timeout = timeout.unwrap();
+        let seconds = timeout.strip_suffix('s').unwrap().parse().unwrap();
+        let hangs = std::time::Duration::from_secs(seconds);
+        assert!(cloud::RETRY >= 3 * hangs, "{timeout}");
+    }
+}
