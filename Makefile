@@ -267,6 +267,7 @@ bench-node: release tools
 
 bench-recovery: release tools
 	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_recovery_
+	@.ci/tests --locked --package reckon-simulations --lib --cargo-profile seeds --run-ignored all --profile bench --no-capture full_bench_recovery_
 
 bench-failover: release tools
 	@RECKON_PROGRAM=$(RELEASE) $(END_TO_END) --profile bench --no-capture full_bench_failover

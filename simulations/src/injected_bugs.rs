@@ -1,4 +1,4 @@
-//! Bugs injected on purpose, to show that the invariants catch them. Each is applied from outside the server: through its disk, through
+//! Bugs injected on purpose, to show that the invariants catch them. Each is applied from outside the server: through its disk, its settings,
 //! the responses to its clients or peers, or by altering the entries that apply receives. The variant names are the values of `--planted`.
 
 use crate::fakes::SimClock;
@@ -52,10 +52,12 @@ pub enum InjectedBug {
     EagerPrune,
     /// Apply records a change of a Lease's holder as a renewal, which may expire.
     DisguisedHolderChange,
+    /// The leader deletes archived history at a quarter of its retention.
+    EarlyExpiry,
 }
 
 impl InjectedBug {
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::SkippedSync,
         Self::UncheckedExpectation,
         Self::UncheckedCounter,
@@ -74,6 +76,7 @@ impl InjectedBug {
         Self::UnrecordedClock,
         Self::EagerPrune,
         Self::DisguisedHolderChange,
+        Self::EarlyExpiry,
     ];
 
     /// Added to the attempt number of a duplicate proposal, so that apply treats it as new but the invariant can still recognise it.
@@ -101,6 +104,7 @@ impl InjectedBug {
             | Self::HastyRefusal
             | Self::LostEvent
             | Self::EarlyLevel
+            | Self::EarlyExpiry
             | Self::ToldEarly => false,
             Self::UncheckedExpectation
             | Self::UncheckedCounter
@@ -121,6 +125,7 @@ impl InjectedBug {
             | Self::HastyRefusal
             | Self::LostEvent
             | Self::EarlyLevel
+            | Self::EarlyExpiry
             | Self::ToldEarly => {}
             Self::UncheckedExpectation => entry
                 .proposals

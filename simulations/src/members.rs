@@ -35,6 +35,7 @@ pub struct Operator {
     requester: Requester,
     /// The minimum and maximum number of servers.
     sizes: (usize, usize),
+    removes_oldest: bool,
     growing: bool,
     next: Instant,
     state: State,
@@ -59,12 +60,18 @@ enum State {
 }
 
 impl Operator {
-    pub fn new(rng: SimRng, cluster: &SimCluster, sizes: (usize, usize)) -> Self {
+    pub fn new(
+        rng: SimRng,
+        cluster: &SimCluster,
+        sizes: (usize, usize),
+        removes_oldest: bool,
+    ) -> Self {
         let names = cluster.names();
         Self {
             requester: Requester::new(rng.clone(), cluster),
             rng,
             sizes,
+            removes_oldest,
             growing: true,
             next: Instant::now() + INITIAL_DELAY,
             state: State::Idle,
@@ -157,7 +164,11 @@ impl Operator {
             let task = tokio::spawn(self.requester.clone().invite(name.clone()));
             return State::Inviting { name, task };
         }
-        let Some(index) = self.rng.pick(&members).copied() else {
+        let removed = match self.removes_oldest {
+            true => members.first(),
+            false => self.rng.pick(&members),
+        };
+        let Some(index) = removed.copied() else {
             return State::Idle;
         };
         let name = name_of(&index);

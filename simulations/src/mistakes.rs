@@ -1,5 +1,6 @@
 //! Operators' mistakes: a disk that is rolled back, cloned machines, a slow or damaged archive, and old servers that return after a recovery.
 
+mod kept;
 pub(crate) mod proved;
 
 use std::sync::Arc;
@@ -18,6 +19,9 @@ use crate::cluster::SimCluster;
 use crate::fakes::{SimDisks, SimRng};
 use crate::faults::Faults;
 use crate::invariants::Violation;
+use crate::invariants::retained::Retained;
+use crate::{InjectedBug, Options};
+use kept::Kept;
 
 const URL: &str = "memory:///";
 /// The chance of a mistake in each step, in parts per million.
@@ -33,6 +37,8 @@ pub struct Mistakes {
     store: Arc<ThrottledStore<Arc<dyn ObjectStore>>>,
     /// No recovery has succeeded since a file was damaged.
     is_damaged: bool,
+    may_damage: bool,
+    kept: Kept,
     /// A server's index, and an old image of its disk.
     image: Option<(usize, SimDisks)>,
     clone: Option<(SimCluster, Instant)>,
@@ -41,14 +47,21 @@ pub struct Mistakes {
 
 impl Mistakes {
     /// Gives the cluster, which has not started, its archive.
-    pub fn new(rng: SimRng, cluster: &mut SimCluster) -> Self {
+    pub fn new(rng: SimRng, options: &Options, cluster: &mut SimCluster) -> Self {
         let files = Arc::new(InMemory::new());
         let store = Arc::new(ThrottledStore::new(
             files.clone() as Arc<dyn ObjectStore>,
             ThrottleConfig::default(),
         ));
         cluster.archive = Some(Archive::in_store(URL, store.clone()));
+        cluster.archive_policy = options.archive_policy;
+        if options.bug == Some(InjectedBug::EarlyExpiry) {
+            cluster.archive_policy.retention_s =
+                options.archive_policy.retention_s.map(|it| it / 4);
+        }
         Self {
+            may_damage: options.damages_archive,
+            kept: Kept::new(options.archive_policy.retention_s),
             rng,
             files,
             store,
@@ -80,6 +93,7 @@ impl Mistakes {
         }
         match self.rng.below(8) {
             0 => self.start_clone(cluster).await,
+            1 if !self.may_damage => {}
             1 => self
                 .damage_archive()
                 .await
@@ -88,6 +102,12 @@ impl Mistakes {
             _ => self.roll_back(cluster, faults).await?,
         }
         Ok(())
+    }
+
+    pub async fn check_expiry(&mut self, retained: &Retained) -> Result<(), Violation> {
+        self.kept
+            .check_expiry(&self.files, retained, &mut self.counts)
+            .await
     }
 
     pub fn heal(&mut self) {
@@ -225,7 +245,14 @@ impl Mistakes {
             Some(recovered) => {
                 self.is_damaged = false;
                 self.counts.proofs_recovered += 1;
-                Ok(Some((recovered?, spare)))
+                let proved = recovered?;
+                if self.counts.archives_damaged == 0 {
+                    self.kept
+                        .check_moments(cluster, &archive, proved, &self.rng)
+                        .await?;
+                    self.counts.moments_recovered += 1;
+                }
+                Ok(Some((proved, spare)))
             }
         }
     }

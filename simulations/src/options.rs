@@ -3,10 +3,12 @@
 use crate::fakes::SimRng;
 use crate::faults::profile::FaultProfile;
 use crate::injected_bugs::InjectedBug;
+use archive::Policy;
 use std::fmt;
 
 /// The seed's random stream for these draws.
 const STREAM: u64 = 11;
+const ARCHIVE_STREAM: u64 = 19;
 /// (servers at the start, the range of the membership workload)
 const CLUSTERS: [(usize, Option<(usize, usize)>); 8] = [
     (1, None),
@@ -48,8 +50,13 @@ pub struct Options {
     pub leases: bool,
     /// A user defines a custom resource, writes its objects, and deletes the definition again.
     pub custom_resources: bool,
-    /// The servers have an archive, and an operator rolls disks back, clones machines, damages the archive and starts old servers.
+    /// The servers have an archive, and an operator rolls disks back, clones machines, slows the archive and starts old servers.
     pub mistakes: bool,
+    /// Whether that operator damages the archive. Old moments may then be lost for good.
+    pub damages_archive: bool,
+    pub archive_policy: Policy,
+    /// The membership workload always removes the oldest server, and so replaces every one.
+    pub replaces_servers: bool,
     /// The minimum and maximum cluster size for the membership workload; `None` disables it.
     pub sizes: Option<(usize, usize)>,
     pub faults: FaultProfile,
@@ -76,6 +83,12 @@ impl Options {
             ),
             _ => (None, true),
         };
+        let archive_rng = SimRng::new(seed, ARCHIVE_STREAM);
+        let archive_policy = Policy {
+            retention_s: archive_rng.one_of(&[None, Some(0), Some(60), Some(240)]),
+            base_bytes: archive_rng.one_of(&[1, 1, 256 << 10, Policy::default().base_bytes]),
+            list_s: archive_rng.one_of(&[1, 2, 20, Policy::default().list_s]),
+        };
         // The request rate does not depend on the number of clients.
         let pause_ms = |of_four: u64| of_four * clients / 4;
         Self {
@@ -92,6 +105,9 @@ impl Options {
             leases: changes_policy || rng.below(3) == 0,
             custom_resources: rng.below(2) == 0,
             mistakes: rng.below(2) == 0,
+            damages_archive: archive_rng.below(2) == 0,
+            archive_policy,
+            replaces_servers: sizes.is_some() && archive_rng.below(2) == 0,
             faults,
             ..Self::fixed(seed)
         }
@@ -117,6 +133,9 @@ impl Options {
             leases: false,
             custom_resources: false,
             mistakes: false,
+            damages_archive: false,
+            archive_policy: Policy::default(),
+            replaces_servers: false,
             sizes: Some((3, 5)),
             faults: FaultProfile::FIXED,
         }
@@ -135,6 +154,12 @@ impl Options {
             holds: fixed.holds && restores,
             changes_policy: renews,
             leases: renews,
+            mistakes: bug == InjectedBug::EarlyExpiry,
+            archive_policy: Policy {
+                retention_s: Some(240),
+                base_bytes: 1,
+                list_s: 2,
+            },
             sizes: None,
             ..fixed
         }
@@ -158,6 +183,8 @@ impl fmt::Display for Options {
             (self.holds, "holds"),
             (self.leases, "Leases"),
             (self.mistakes, "operators' mistakes"),
+            (self.mistakes && self.damages_archive, "archive damage"),
+            (self.replaces_servers, "replaced servers"),
             (self.custom_resources, "custom resources"),
             (self.faults.one_way_ppm > 0, "one-way partitions"),
             (self.faults.common_ppm > 0, "common faults"),
@@ -165,6 +192,9 @@ impl fmt::Display for Options {
             if is_on {
                 write!(f, ", {feature}")?;
             }
+        }
+        if let Some(retention_s) = self.archive_policy.retention_s.filter(|_| self.mistakes) {
+            write!(f, ", {retention_s} s archived")?;
         }
         write!(f, ", faults at {} %", self.faults.frequency_percent)?;
         match self.faults.lasting {
@@ -201,6 +231,18 @@ mod tests {
             (one_way, common, it.custom_resources, it.changes_policy)
         };
         assert_eq!(distinct(switches), 16);
+        assert_eq!(
+            distinct(|it| (it.mistakes, it.archive_policy.retention_s, it.holds)),
+            16
+        );
+        assert_eq!(
+            distinct(|it| (it.mistakes, it.archive_policy.base_bytes)),
+            6
+        );
+        assert_eq!(
+            distinct(|it| (it.mistakes, it.damages_archive, it.replaces_servers)),
+            8
+        );
     }
 
     #[test]

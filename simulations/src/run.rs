@@ -259,9 +259,16 @@ impl Simulation {
         }
         let mistakes = options
             .mistakes
-            .then(|| Mistakes::new(SimRng::new(seed, 17), &mut cluster));
+            .then(|| Mistakes::new(SimRng::new(seed, 17), options, &mut cluster));
         let sizes = options.sizes;
-        let operator = sizes.map(|sizes| Operator::new(SimRng::new(seed, 3), &cluster, sizes));
+        let operator = sizes.map(|sizes| {
+            Operator::new(
+                SimRng::new(seed, 3),
+                &cluster,
+                sizes,
+                options.replaces_servers,
+            )
+        });
         for index in 0..options.servers {
             let result = cluster.start(index).await;
             result.map_err(|error| Violation::new("start", error.to_string()))?;
@@ -326,6 +333,10 @@ impl Simulation {
         }
         self.cluster.suppress_read_faults(true);
         self.check_responses_and_history()?;
+        if let Some(mistakes) = &mut self.mistakes {
+            let retained = &self.checker.history_checker.retained;
+            mistakes.check_expiry(retained).await?;
+        }
         if step.is_multiple_of(COMPARE_EVERY) && !self.checker.has_bug {
             self.compare_some_history()?;
         }

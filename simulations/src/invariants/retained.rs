@@ -127,7 +127,7 @@ impl Retained {
         let allows = |policy: &RetentionPolicy| match retain(policy) {
             Retain::Forever => false,
             Retain::Revisions(revisions) => horizon + revisions <= newest,
-            Retain::AgeS(age_s) => age >= Duration::from_secs(age_s) * MIN_AGE_PERCENT / 100,
+            Retain::AgeS(age_s) => self.may_have_age(pruned, age_s),
         };
         // An entry that was appended in time is read late if its leader loses the majority before the commit.
         let mut recent = self.replaced.iter().filter(|(_, read_at, stamp)| {
@@ -143,6 +143,16 @@ impl Retained {
             "at revision {newest} the horizon of {what} moved past revision {pruned}, which is at most {age:?} old; the retention is {retain}, and the holds are {holds:?}"
         );
         Err(Violation::new(INVARIANT, detail))
+    }
+
+    /// Whether a revision may be this old.
+    pub fn may_have_age(&self, revision: u64, age_s: u64) -> bool {
+        self.greatest_age(revision) >= Duration::from_secs(age_s) * MIN_AGE_PERCENT / 100
+    }
+
+    /// The earliest revision that a hold keeps.
+    pub fn hold(&self) -> Option<u64> {
+        self.holds.values().copied().min()
     }
 
     /// An upper bound on the true time since a revision's entry was stamped, plus the allowed jumps.

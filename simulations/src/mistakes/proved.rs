@@ -1,7 +1,7 @@
 //! A recovery point that the leader reports as proved can be recovered, unless the archive was damaged since.
 
-use archive::Archive;
 use archive::secret_keys::SecretKeys;
+use archive::{Archive, ArchiveError};
 use recovery::new_cluster::{RestoreOptions, RestoreSeams, restore_in};
 
 use crate::cluster::{SimCluster, SimServer};
@@ -23,18 +23,38 @@ pub async fn recover(
     let status =
         archive::status(&leader.replica, &leader.archiving).filter(|it| it.error.is_none())?;
     let revision = status.proof().ok()?.revision;
+    let branch = archive.on_branch(status.branch.as_deref().or(Some("main")));
+    Some(
+        match recover_at(cluster, &branch, revision, onto, rng).await {
+            Ok(at) if at == revision => Ok(revision),
+            Ok(at) => Err(violation(format!(
+                "revision {revision} is proved, but its recovery gave {at}"
+            ))),
+            Err(error) => Err(violation(format!(
+                "revision {revision} is proved, but its recovery failed: {error}"
+            ))),
+        },
+    )
+}
+
+/// Returns the last revision of the recovered event.
+pub async fn recover_at(
+    cluster: &SimCluster,
+    archive: &Archive,
+    revision: u64,
+    onto: &SimServer,
+    rng: &SimRng,
+) -> Result<u64, ArchiveError> {
+    let leader = cluster
+        .leader()
+        .and_then(|it| cluster.servers[it].parts.as_ref());
+    let keyring = leader.and_then(|it| it.api.registry().secrets().keyring());
     let options = RestoreOptions {
         at: Some(revision.to_string()),
         gap: 1_000_000,
         keep_workloads: true,
         secrets: SecretKeys {
-            keyring: leader
-                .api
-                .registry()
-                .secrets()
-                .keyring()
-                .as_deref()
-                .cloned(),
+            keyring: keyring.as_deref().cloned(),
             may_leave_out: false,
         },
         former_servers: cluster
@@ -49,15 +69,5 @@ pub async fn recover(
         clock: &onto.clock,
         entropy: rng,
     };
-    let branch = archive.on_branch(status.branch.as_deref().or(Some("main")));
-    Some(match restore_in(&seams, &branch, &options).await {
-        Ok(restored) if restored.at == revision => Ok(revision),
-        Ok(restored) => Err(violation(format!(
-            "revision {revision} is proved, but its recovery gave {}",
-            restored.at
-        ))),
-        Err(error) => Err(violation(format!(
-            "revision {revision} is proved, but its recovery failed: {error}"
-        ))),
-    })
+    Ok(restore_in(&seams, archive, &options).await?.at)
 }

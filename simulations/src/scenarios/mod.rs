@@ -1,5 +1,6 @@
 //! Scripted scenarios, one per file, for cases that random faults would not produce or not isolate.
 
+mod archive_cost;
 mod clock_jumps;
 mod commits;
 mod devices;

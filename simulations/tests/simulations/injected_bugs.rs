@@ -192,6 +192,16 @@ fn full_a_change_of_holder_that_may_expire_is_caught() {
     );
 }
 
+#[test]
+#[ignore = "long"]
+fn full_an_early_deletion_from_the_archive_is_caught() {
+    check(
+        InjectedBug::EarlyExpiry,
+        1,
+        &["every retained moment can be recovered"],
+    );
+}
+
 /// A tool: prints the step at which each seed catches each bug, or only the bug that `RECKON_PLANTED` names.
 #[test]
 #[ignore = "benchmark"]
