@@ -26,6 +26,9 @@ pub struct MemberList {
     pub leader: Option<String>,
     /// The members, then the invited servers.
     pub members: Vec<Member>,
+    /// After a removal: the keys that no reachable server has any more, with the remedy.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
 }
 
 /// A member or an invited server.

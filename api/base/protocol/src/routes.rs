@@ -110,7 +110,9 @@ pub const ROUTES: &[Route] = &[
     route("GET", "backup/events", "Download a segment of events", &[File, Json(of::<NoEvents>)]).query(&[AFTER, FORMAT]),
     route("GET", "backup/keys", "Download the encrypted keyring", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
     route("GET", "backup/recovery", "Download the encrypted recovery bundles", &[File, Json(of::<NoFile>)]).query(&[AFTER]),
-    route("POST", "recovery-key", "Set the recovery key", &[Json(of::<NewRecoveryKey>)]).body(of::<RecoveryKeyRequest>),
+    route("POST", "recovery-key", "Set the recovery key", &[Json(of::<NewRecoveryKey>)]).body(of::<RecoveryKeyRequest>).query(&[
+        optional("force", Flag, "Replaces the key even if backups then lose a key that no reachable server has."),
+    ]),
     route("GET", "retention", "Get the retention policy", &[Json(of::<RetentionReport>)]),
     route("POST", "retention", "Change the retention policy", &[Json(of::<RetentionReport>)]).body(of::<RetentionRequest>),
     route("GET", "usage", "Show what takes the space of history", &[Json(of::<UsageReport>)]).query(&[LIMIT]),
@@ -131,7 +133,9 @@ pub const ROUTES: &[Route] = &[
     route("POST", "members/transfer-leader", "Transfer leadership", &[Json(of::<MemberList>)]).body(of::<TransferRequest>),
     route("GET", "members/{name}/history", "List a member's changes", &[Json(of::<HistoryPage>)]).query(&[LIMIT, BEFORE]),
     route("POST", "members/{name}/promote", "Make a learner a voter", &[Json(of::<MemberList>)]),
-    route("POST", "members/{name}/remove", "Remove a server", &[Json(of::<MemberList>)]),
+    route("POST", "members/{name}/remove", "Remove a server", &[Json(of::<MemberList>)]).query(&[
+        optional("force", Flag, "Removes even the last reachable server that has the CA's key or the key of the Secrets."),
+    ]),
     route("GET", "upgrade", "Get the format level and what each member supports", &[Json(of::<UpgradeStatus>)]),
     route("POST", "upgrade/finish", "Raise the format level, which rules out a rollback", &[Json(of::<FinishedUpgrade>)]),
     route("GET", "tokens", "List the join tokens", &[Json(of::<TokenList>)]),

@@ -1946,6 +1946,10 @@ export interface MemberList {
    * The members, then the invited servers.
    */
   members: Member[];
+  /**
+   * After a removal: the keys that no reachable server has any more, with the remedy.
+   */
+  warnings?: string[];
 }
 
 /**
