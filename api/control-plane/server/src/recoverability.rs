@@ -5,7 +5,7 @@ use archive::Recoverability;
 use archive::SharedStatus;
 use archive::recovery_key::Sources;
 use replica::Replica;
-use security::authority::CurrentTrust;
+use security::authority::{CurrentTrust, renewal};
 use std::sync::Arc;
 use tokio::task::AbortHandle;
 
@@ -27,6 +27,7 @@ pub(crate) fn start(
             let key = trust.authority.as_ref().map(|it| it.key_pem());
             (trust.ca_pem.clone(), key)
         }),
+        ca_ids: renewal::authority_keys,
     };
     let recovery = Recoverability::new(replica, archiving.clone(), sources);
     background.extend([

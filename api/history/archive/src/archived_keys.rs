@@ -1,7 +1,7 @@
 //! What the archiver has confirmed: the keys that the archive has for its last event.
 
 use super::Written;
-use crate::recovery_key::Record;
+use crate::recovery_key::{NeededKey, Record};
 use apiserver::secrets::SECRETS;
 use apiserver::secrets::records::{self, State};
 use eventstore::View;
@@ -10,7 +10,8 @@ use eventstore::View;
 pub struct ArchivedKeys {
     /// The archive has all its bundles.
     pub record: Record,
-    pub encryption: State,
+    /// The one that was in use at that event.
+    pub secrets_key: Option<NeededKey>,
 }
 
 impl ArchivedKeys {
@@ -29,7 +30,7 @@ impl ArchivedKeys {
         }
         Ok(Self {
             record: Record::of(before).unwrap_or_default(),
-            encryption,
+            secrets_key: NeededKey::of_secrets(before),
         })
     }
 }

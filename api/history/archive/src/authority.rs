@@ -8,6 +8,9 @@ use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKe
 use aws_lc_rs::{pbkdf2, rand};
 use futures::TryStreamExt;
 use object_store::path::Path;
+use rcgen::KeyPair;
+use rustls_pki_types::CertificateDer;
+use rustls_pki_types::pem::PemObject;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::num::NonZeroU32;
@@ -27,6 +30,21 @@ const MAX_FILE_BYTES: u64 = 1 << 20;
 pub struct Authority {
     pub certificate: String,
     pub key: String,
+}
+
+impl Authority {
+    /// Whether one of these PEM certificates has this key. A renewed CA certificate keeps its key.
+    pub fn is_in(&self, certificates: &[u8]) -> bool {
+        let Ok(key) = KeyPair::from_pem(&self.key) else {
+            return false;
+        };
+        let mut certificates = CertificateDer::pem_slice_iter(certificates).flatten();
+        certificates.any(|der| {
+            x509_parser::parse_x509_certificate(&der).is_ok_and(|(_, certificate)| {
+                *certificate.public_key().subject_public_key.data == *key.public_key_raw()
+            })
+        })
+    }
 }
 
 /// Adds a copy, unless the newest one has this CA under this passphrase.

@@ -1,6 +1,6 @@
 //! The servers' recovery bundles in a backup: `<cluster id>/recovery/<revision>-<digest>`.
 //!
-//! A bundle is written before the event that names it. The one that it replaces is deleted once the backup has that event.
+//! A bundle is written before the event that names it. One that the record no longer names is deleted once the backup has that event.
 
 use super::{Archive, ArchiveError, StoredFile};
 use crate::recovery_key::{Bundle, BundleEntry, BundleSet, Record};
@@ -71,10 +71,7 @@ impl SavedBundles {
         let mut older = list(archive, cluster).await?;
         older.retain(|file| {
             let name = file.name.filename().unwrap_or_default();
-            let after = name
-                .split_once('-')
-                .and_then(|(after, _)| after.parse().ok());
-            after.is_some_and(|after: u64| after < self.revision)
+            sealed_after(file).is_some_and(|after| after < self.revision)
                 && self.names.iter().all(|it| it != name)
         });
         archive.remove(older).await?;
@@ -122,6 +119,21 @@ pub(super) async fn defects(
 
 pub async fn has_bundles(archive: &Archive, cluster: Uuid) -> Result<bool, ArchiveError> {
     Ok(!list(archive, cluster).await?.is_empty())
+}
+
+/// Whether there is a bundle that is newer than the record of this revision.
+pub(super) async fn has_later(
+    archive: &Archive,
+    cluster: Uuid,
+    revision: u64,
+) -> Result<bool, ArchiveError> {
+    let files = list(archive, cluster).await?;
+    Ok(files.iter().any(|it| sealed_after(it) >= Some(revision)))
+}
+
+fn sealed_after(file: &StoredFile) -> Option<u64> {
+    let (after, _) = file.name.filename()?.split_once('-')?;
+    after.parse().ok()
 }
 
 pub(super) async fn list(

@@ -3,7 +3,7 @@
 //! Only the leader knows the archive, and only each server its key files, so servers poll each other.
 
 use crate::SharedStatus;
-use crate::recovery_key::{Keeper, Record, Sources};
+use crate::recovery_key::{Keeper, NeededKey, Record, Sources};
 use crate::reports::Proof;
 use bytes::Bytes;
 use eventstore::{Time, VERSION_RECOVERY, View};
@@ -82,7 +82,8 @@ impl Recoverability {
         let mut messages = self.lost_keys();
         messages.extend(self.keeper.sources.private_key_warning());
         if self.replica.node().status().leads() {
-            messages.extend(record.iter().flat_map(record_warnings));
+            let needed = NeededKey::all(&view, self.replica.store());
+            messages.extend(record.iter().flat_map(|it| record_warnings(it, &needed)));
             messages.extend(
                 crate::status(&self.replica, &self.archiving)
                     .iter()
@@ -125,37 +126,48 @@ impl Recoverability {
         let point = point.ok_or("no leader has checked the archive yet")??;
         let (archived, key_id) = (&point.record.bundles, record.key_id());
         let opened = Vec::from_iter(archived.values().filter(|it| it.key_id == key_id));
-        let needed = Sources::needed_secrets_key(point.encryption);
-        let lacking = if opened.is_empty() {
-            "any server's bundle"
-        } else if needed.is_some() && opened.iter().all(|it| it.secrets_key != needed) {
-            "the key of the Secrets"
-        } else if archived.values().any(|it| it.ca.is_some())
-            && opened.iter().all(|it| it.ca.is_none())
-        {
-            "the CA"
-        } else {
-            let proof = archive.proof()?;
-            // A recovery takes the keys that the proved history names.
-            return match opened.iter().any(|it| it.after < proof.revision) {
-                true => Ok(proof),
-                false => Err("the newest recovery bundle has not been read back yet".to_owned()),
-            };
-        };
-        Err(format!(
-            "the archive does not yet have {lacking} under the recovery key; if this lasts, check that every server runs and has its key files"
-        ))
+        if opened.is_empty() {
+            return Err(
+                "the archive does not yet have any server's bundle under the recovery key; if this lasts, check that every server runs"
+                    .to_owned(),
+            );
+        }
+        // A key that is newer than the archive's end is not needed yet.
+        let mut needed = point.record.needed_keys(view, self.replica.store());
+        needed.retain(NeededKey::is_ca);
+        needed.extend(point.secrets_key.clone());
+        let is_archived = |key: &NeededKey| opened.iter().any(|entry| key.is_in(entry));
+        if let Some(key) = needed.iter().find(|key| !is_archived(key)) {
+            return Err(format!(
+                "the archive lacks {key} under the recovery key; if this lasts, {}",
+                key.remedy()
+            ));
+        }
+        let proof = archive.proof()?;
+        // A recovery takes the keys that the proved history names.
+        match opened.iter().any(|it| it.after < proof.revision) {
+            true => Ok(proof),
+            false => Err("the newest recovery bundle has not been read back yet".to_owned()),
+        }
     }
 }
 
-fn record_warnings(record: &Record) -> Vec<String> {
-    let stale = record.bundles.iter();
-    let stale = stale.filter(|(_, entry)| entry.key_id != record.key_id());
+fn record_warnings(record: &Record, needed: &[NeededKey]) -> Vec<String> {
+    let key_id = record.key_id();
+    let stale = record.servers().filter(|(_, entry)| entry.key_id != key_id);
     let mut warnings = Vec::from_iter(stale.map(|(name, _)| {
         format!("the previous recovery key still opens the bundle of {name}; if this lasts, start or remove that server")
     }));
-    if !record.bundles.is_empty() && record.bundles.values().all(|it| it.ca.is_none()) {
-        warnings.push("no server has the CA's key, so backups lack it; a recovery needs your own certificates for the servers".to_owned());
+    for key in needed.iter().filter(|key| !record.is_on_a_server(key)) {
+        if let Some(kept) = record.bundles.values().find(|entry| key.is_in(entry)) {
+            warnings.push(format!(
+                "only the backups have {key}, under the recovery key {}; put it back on a server with 'reckon backup restore-keys'",
+                kept.key_id
+            ));
+        }
+    }
+    if !record.bundles.is_empty() && !needed.iter().any(NeededKey::is_ca) {
+        warnings.push("no server was given the CA's key, so backups are made without it; a recovery needs your own certificates for the servers".to_owned());
     }
     warnings
 }

@@ -1,7 +1,7 @@
 //! Opens a backup's bundles with the recovery key.
 //!
 //! Anyone who can write to the backup can encrypt to the public key, so only what the history confirms is used: a bundle by its digest,
-//! or else its CA by the CA's digest, and its key of the Secrets by unwrapping what the history has wrapped.
+//! or else its CA by the certificate in such a bundle, and its key of the Secrets by unwrapping what the history has wrapped.
 
 use super::authority::Authority;
 use super::tail::Tail;
@@ -20,7 +20,7 @@ pub struct Opened {
     /// In the order of the servers' names.
     pub servers: Vec<Bundle>,
     pub ca: Option<Authority>,
-    /// The history says that a bundle has the CA.
+    /// The history says that a bundle has the CA, but that bundle was not opened.
     pub expects_ca: bool,
     /// The wrapping key of the newest copy in `keyring`, and then those of the older ones.
     pub secrets_key: Option<KeyFile>,
@@ -50,17 +50,10 @@ pub async fn unlock(
     };
     let mut opened = Opened::default();
     let bundles = open_all(archive, &record, key, &mut opened).await?;
-    // While a CA is replaced, the bundle that was sealed last is furthest along.
-    let mut entries = Vec::from_iter(record.bundles.values().filter(|it| it.ca.is_some()));
-    entries.sort_by_key(|entry| entry.after);
-    opened.expects_ca = !entries.is_empty();
-    opened.ca = entries.iter().rev().find_map(|entry| {
-        let bundle = bundles.iter().find(|it| it.ca_digest() == entry.ca)?;
-        Some(Authority {
-            certificate: bundle.ca_certificate.clone(),
-            key: bundle.ca_key.clone()?,
-        })
-    });
+    let recorded_cas = Vec::from_iter(record.bundles.values().filter(|it| it.ca.is_some()));
+    let is_opened = |entry: &&BundleEntry| bundles.iter().any(|it| it.ca_digest() == entry.ca);
+    opened.expects_ca = !recorded_cas.is_empty() && !recorded_cas.iter().any(is_opened);
+    opened.ca = find_ca(&recorded_cas, &bundles, &opened.servers);
     let mut lines = BTreeMap::new();
     for line in bundles.iter().filter_map(|it| it.secrets_key.as_ref()) {
         let file = KeyFile::Text(line.clone());
@@ -105,14 +98,36 @@ pub async fn unlock(
     Ok(opened)
 }
 
-/// Every bundle that the key opens. Adds those that the record names to `opened`, or else a warning.
+/// The CA of any bundle, if the servers still trust it. Without a server's bundle, only the record can confirm it.
+fn find_ca(recorded: &[&BundleEntry], bundles: &[Bundle], servers: &[Bundle]) -> Option<Authority> {
+    let confirmed = bundles.iter().filter_map(|bundle| {
+        let ca = Authority {
+            certificate: bundle.ca_certificate.clone(),
+            key: bundle.ca_key.clone()?,
+        };
+        let entries = recorded.iter().filter(|it| it.ca == bundle.ca_digest());
+        let sealed_after = entries.map(|entry| entry.after).max();
+        let is_confirmed = match servers {
+            [] => sealed_after.is_some(),
+            _ => servers
+                .iter()
+                .any(|it| ca.is_in(it.ca_certificate.as_bytes())),
+        };
+        is_confirmed.then_some((sealed_after, ca))
+    });
+    // While a CA is replaced, the bundle that was sealed last is furthest along.
+    let newest = confirmed.max_by_key(|(sealed_after, _)| *sealed_after);
+    newest.map(|(_, ca)| ca)
+}
+
+/// Every bundle that the key opens. Adds the servers' current ones to `opened`, or else a warning.
 async fn open_all(
     archive: &Archive,
     record: &Record,
     key: &RecoveryKey,
     opened: &mut Opened,
 ) -> Result<Vec<Bundle>, ArchiveError> {
-    for (server, entry) in &record.bundles {
+    for (server, entry) in record.servers() {
         let file = bundles::read(archive, record.cluster, &entry.file_name()).await?;
         let other_key = || format!("its bundle is for the recovery key {}", entry.key_id);
         match file.and_then(|file| Bundle::open(&file, key).ok_or_else(other_key)) {
@@ -122,7 +137,7 @@ async fn open_all(
                 .push(format!("the settings of {server} are unknown: {why}")),
         }
     }
-    let recorded = BTreeSet::from_iter(record.bundles.values().map(BundleEntry::file_name));
+    let recorded = BTreeSet::from_iter(record.servers().map(|(_, entry)| entry.file_name()));
     let mut all = opened.servers.clone();
     for file in bundles::list(archive, record.cluster).await? {
         if let Some(name) = file.name.filename().filter(|it| !recorded.contains(*it))

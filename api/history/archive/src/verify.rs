@@ -8,7 +8,7 @@ use super::load;
 use super::{
     Archive, ArchiveError, BaseFiles, Chain, Chains, Gap, Progress, READS, Step, StoredFile,
 };
-use eventstore::{Digest, View};
+use eventstore::Digest;
 use eventstore_disk::{Store, StoreConfig};
 use futures::StreamExt;
 use raft_storage::FileDirectory;
@@ -60,17 +60,17 @@ pub async fn verify(
         needless: chains.needless.iter().map(ToString::to_string).collect(),
         ..Report::default()
     };
-    let mut end: Option<View> = None;
+    let mut end: Option<keys::End> = None;
     for (chain, number) in chains.all.iter().zip(1..) {
         let folder = place.join(format!("stretch-{number}"));
         let verified = verify_chain(archive, chain, &chains.spare, &folder, &on_progress).await;
         std::fs::remove_dir_all(&folder).map_err(|error| source(&error))?;
         match verified {
-            Ok((verified, view)) => {
+            Ok((verified, reached)) => {
                 report.sound.push(verified);
                 end = end
-                    .filter(|end| end.revision > view.revision)
-                    .or(Some(view));
+                    .filter(|end| end.view.revision > reached.view.revision)
+                    .or(Some(reached));
             }
             Err(error @ (ArchiveError::File { .. } | ArchiveError::Load { .. })) => {
                 // One is named already; others may be damaged too.
@@ -100,7 +100,7 @@ async fn verify_chain(
     spare: &[BaseFiles],
     folder: &Path,
     on_progress: impl Fn(Progress),
-) -> Result<(Verified, View), ArchiveError> {
+) -> Result<(Verified, keys::End), ArchiveError> {
     let directory = FileDirectory::open(folder).map_err(|error| source(&error))?;
     let directory: Arc<dyn Directory> = Arc::new(directory);
     let loaded = load(archive, chain, &*directory, "state", &on_progress).await?;
@@ -122,7 +122,7 @@ async fn verify_chain(
         versions,
         digest: loaded.view.digest,
     };
-    Ok((verified, loaded.view))
+    Ok((verified, keys::End::of(loaded.view, &store)))
 }
 
 /// Checks all that was loaded of a chain, and says how many versions of objects that is. On a thread of its own, and only for as long as it is

@@ -37,8 +37,10 @@ impl Routes for HistoryRoutes {
 
 async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_start_matches("/reckon/v1/");
+    let recovery = routes.recovery.as_deref();
+    let keeper = recovery.map(|it| &*it.keeper);
     match path.split_once('/') {
-        None if path == "recovery-key" => return recovery_key::route::serve(call).await,
+        None if path == "recovery-key" => return recovery_key::route::serve(call, keeper).await,
         None if path == "clock" => return crate::clock::serve(call).await,
         None if path == "retention" => return retention::route::serve(call).await,
         None if path == "holds" => return holds::serve(call, None).await,
@@ -50,9 +52,8 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     if call.info.verb != "get" {
         return Err(StatusError::method_not_allowed());
     }
-    let recovery = routes.recovery.as_deref();
     if let Some(("backup", what)) = path.split_once('/') {
-        return download::serve(call, what, recovery.map(|it| &*it.keeper)).await;
+        return download::serve(call, what, keeper).await;
     }
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),

@@ -102,7 +102,7 @@ pub(super) fn authority(
     let authority = settings.trust.borrow().authority.clone();
     authority.ok_or_else(|| {
         StatusError::service_unavailable(format!(
-            "{} cannot sign certificates because it was started without --ca-key: use another server, or join with a certificate",
+            "{} cannot sign certificates because it was started without the CA's key (--ca-key): use another server, put the key back with 'reckon backup restore-keys', or join with a certificate",
             call.replica().name()
         ))
     })

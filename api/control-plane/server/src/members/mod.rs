@@ -6,6 +6,7 @@
 pub(crate) mod builds;
 mod certificates;
 mod join;
+mod last_holder;
 pub(crate) mod reachability;
 mod revocations;
 mod settings;
@@ -16,8 +17,10 @@ pub(crate) mod write;
 use apiserver::Routes;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
+use archive::recovery_key::Holders;
 use eventstore::{Intent, View};
 use futures::future::BoxFuture;
+use last_holder::KeyLoss;
 use protocol::{
     Authority, Change, HistoryPage, Member, MemberList, MemberRequest, MemberRole, NewMember,
     ServerList, TransferRequest, Voter,
@@ -87,7 +90,7 @@ async fn serve(call: &RequestContext, settings: &Settings) -> Result<Reply, Stat
         ("create", ["members", "transfer-leader"]) => transfer(call).await,
         ("get", ["members", name, "history"]) => history(call, name).await,
         ("create", ["members", name, "promote"]) => promote(call, name).await,
-        ("create", ["members", name, "remove"]) => remove(call, name).await,
+        ("create", ["members", name, "remove"]) => remove(call, settings, name).await,
         ("get", ["servers"]) => Ok(Reply::json(
             200,
             &ServerList {
@@ -244,6 +247,7 @@ fn listed(replication_status: &ReplicationStatus, view: &View) -> MemberList {
     MemberList {
         leader,
         members: items,
+        warnings: Vec::new(),
     }
 }
 
@@ -401,33 +405,46 @@ async fn promote(call: &RequestContext, text: &str) -> Result<Reply, StatusError
         },
     )
     .await?;
-    until(call, |replication_status| {
+    let list = until(call, |replication_status| {
         replication_status
             .member(id)
             .is_some_and(|member| member.voter)
-    })
-    .await
+    });
+    Ok(Reply::json(200, &list.await?))
 }
 
-async fn remove(call: &RequestContext, text: &str) -> Result<Reply, StatusError> {
-    let id = find_member(call, text).await?.record.id;
-    act(
-        call,
-        text,
-        |replication_status, view, named| match named.member {
-            true => reconcile::may_remove(&record::all(view), replication_status, named.record.id),
-            false => Ok(()),
-        },
-        |record| Record {
-            wanted: Wanted::Gone,
-            ..record
-        },
-    )
-    .await?;
-    until(call, |replication_status| {
-        replication_status.member(id).is_none()
+async fn remove(
+    call: &RequestContext,
+    settings: &Settings,
+    text: &str,
+) -> Result<Reply, StatusError> {
+    let found = find_member(call, text).await?;
+    let id = found.record.id;
+    let holders = match settings.keeper.as_ref().filter(|_| found.member) {
+        Some(keeper) => Holders::ask(keeper).await,
+        None => Holders::default(),
+    };
+    let is_forced = call.query.flag("force");
+    let mut loss = None;
+    let may_remove = |replication_status: &ReplicationStatus, view: &View, named: &Named| {
+        if !named.member {
+            return Ok(());
+        }
+        reconcile::may_remove(&record::all(view), replication_status, named.record.id)?;
+        loss = KeyLoss::of(&holders, replication_status, view, named.record.id);
+        match loss.as_ref().and_then(KeyLoss::refusal) {
+            Some(refusal) if !is_forced => Err(refusal),
+            _ => Ok(()),
+        }
+    };
+    act(call, text, may_remove, |record| Record {
+        wanted: Wanted::Gone,
+        ..record
     })
-    .await
+    .await?;
+    let mut list = until(call, |status| status.member(id).is_none()).await?;
+    list.warnings.extend(loss.as_ref().map(KeyLoss::warning));
+    Ok(Reply::json(200, &list))
 }
 
 async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
@@ -483,18 +500,18 @@ async fn transfer(call: &RequestContext) -> Result<Reply, StatusError> {
         .await
         .map_err(conflict)?;
     let before = replication_status.leader;
-    until(call, |replication_status| match to {
+    let list = until(call, |replication_status| match to {
         Some(to) => replication_status.leader == to,
         None => replication_status.leader != before,
-    })
-    .await
+    });
+    Ok(Reply::json(200, &list.await?))
 }
 
 /// Writes what is asked for into a server's record, if what the leader knows allows it.
 async fn act(
     call: &RequestContext,
     text: &str,
-    may: impl Fn(&ReplicationStatus, &View, &Named) -> Result<(), String>,
+    mut may: impl FnMut(&ReplicationStatus, &View, &Named) -> Result<(), String>,
     change: impl Fn(Record) -> Record,
 ) -> Result<(), StatusError> {
     let replica = call.replica();
@@ -518,17 +535,16 @@ async fn act(
     written
 }
 
-/// Answers with the list of the members once it is so, as the leader says: a server that is removed hears of it last.
+/// The list of the members once it is so, as the leader says: a server that is removed hears of it last.
 async fn until(
     call: &RequestContext,
     done: impl Fn(&ReplicationStatus) -> bool,
-) -> Result<Reply, StatusError> {
+) -> Result<MemberList, StatusError> {
     let waited = async {
         loop {
             let replication_status = replication_status(call).await?;
             if done(&replication_status) {
-                let list = listed(&replication_status, &call.replica().view());
-                return Ok(Reply::json(200, &list));
+                return Ok(listed(&replication_status, &call.replica().view()));
             }
             sleep(LOOK_EVERY).await;
         }

@@ -1,10 +1,12 @@
 //! The parts of a server that the routes for members, joins and certificates need.
 
 use apiserver::secrets::KeyFile;
+use archive::recovery_key::Keeper;
 use protocol::Voter;
 use security::authority::CurrentTrust;
 use security::revocation::Connections;
 use std::net::SocketAddr;
+use std::sync::Arc;
 
 /// The name of the virtual IP among the servers. It is that of a kubeconfig's current context.
 const VIRTUAL_IP_NAME: &str = "reckon";
@@ -15,6 +17,8 @@ pub(crate) struct Settings {
     /// The flags with which a joining server behaves like this one.
     pub flags: Vec<String>,
     pub secrets_key_file: Option<KeyFile>,
+    /// It knows which servers have the keys. None in the simulation.
+    pub keeper: Option<Arc<Keeper>>,
     pub virtual_address: Option<SocketAddr>,
 }
 

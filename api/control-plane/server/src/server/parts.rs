@@ -110,14 +110,15 @@ impl Parts {
         }));
         peer_certificates::listen(&replica, trust.clone());
         let connections = Connections::default();
+        let recovery = recoverability::start(config, &replica, &trust, &archiving, &mut background);
         let members = MemberRoutes(members::Settings {
+            keeper: recovery.as_ref().map(|it| it.keeper.clone()),
             trust: trust.clone(),
             connections: connections.clone(),
             flags: config.flags(),
             virtual_address: config.virtual_address(),
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
-        let recovery = recoverability::start(config, &replica, &trust, &archiving, &mut background);
         let (worlds, borrowers) = why::Worlds::channel(crate::plan::trial::sandbox);
         let history = HistoryRoutes {
             worlds: worlds.clone(),

@@ -1,10 +1,11 @@
 //! Keeps a server's bundle current, and copies of the others', so that any server can write a whole backup while another is down.
 
-use super::{Bundle, BundleEntry, BundleSet, Record, Sources};
+use super::needed::past_entries;
+use super::{Bundle, BundleEntry, BundleSet, CaKey, NeededKey, Record, Sources};
 use apiserver::secrets::records::State;
 use apiserver::server_write;
 use bytes::Bytes;
-use eventstore::{Digest, Key, VERSION_RECOVERY, View, decode, encode};
+use eventstore::{Digest, Key, VERSION_HANDOVER, VERSION_RECOVERY, View, decode, encode};
 use replica::Replica;
 use replica::membership::stored;
 use replica::peer_calls::{ask_peers, serve_peers};
@@ -18,7 +19,11 @@ use tokio::time::{Instant, sleep, timeout};
 /// Its file in the data directory. If that is lost, the bundles are sealed and fetched again.
 const FILE: &str = "recovery-bundles";
 /// Takes a digest, and returns that bundle or nothing.
-const METHOD_FETCH: &str = "recovery-bundle";
+pub(super) const METHOD_FETCH: &str = "recovery-bundle";
+/// Returns the ids of the keys that a server has, as the JSON of a [`BundleEntry`].
+pub(super) const METHOD_KEYS: &str = "recovery-keys";
+/// From this level on, the record identifies the CA, and no member drops a kept bundle.
+const VERSION_KEPT_KEYS: u32 = VERSION_HANDOVER;
 /// Between two checks: while a cluster starts, and afterwards.
 const STARTUP_INTERVAL: Duration = Duration::from_millis(50);
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -33,7 +38,7 @@ struct Held {
 }
 
 pub struct Keeper {
-    replica: Replica,
+    pub(super) replica: Replica,
     pub sources: Sources,
     held: Mutex<Held>,
     /// The configuration files as last read. It is locked for a whole update.
@@ -54,6 +59,10 @@ impl Keeper {
             keeper
                 .file(&String::from_utf8_lossy(digest))
                 .unwrap_or_default()
+        });
+        serve_peers(replica, METHOD_KEYS, &keeper, |keeper, _| {
+            let json = serde_json::to_vec(&keeper.own_keys());
+            json.unwrap_or_default().into()
         });
         keeper
     }
@@ -82,11 +91,33 @@ impl Keeper {
         let _ = timeout(TIMEOUT, self.update()).await;
         let view = self.replica.view();
         let revision = Record::revision(&view);
-        let record = Record::of(&view).filter(|_| revision > after)?;
+        let record = self.whole_record(&view).filter(|_| revision > after)?;
         let entries = record.bundles.values();
         let files = entries.map(|entry| (entry.file_name(), self.file(&entry.digest)));
         let files = files.collect();
         Some(BundleSet { revision, files })
+    }
+
+    /// The keys that this server has now.
+    pub(super) fn own_keys(&self) -> BundleEntry {
+        let view = self.replica.view();
+        let bundle = self.sources.bundle(&view, &mut BTreeMap::new());
+        self.sources.keys_of(&bundle, &view)
+    }
+
+    /// The record, with the needed bundles that a server before 0.5 or a recovery has dropped from it, as far as this server has them.
+    pub(super) fn whole_record(&self, view: &View) -> Option<Record> {
+        let mut record = Record::of(view)?;
+        let store = self.replica.store();
+        let key_id = record.key_id();
+        for key in record.needed_keys(view, store) {
+            if !record.has(&key) {
+                let mut dropped = Vec::from_iter(past_entries(view, store));
+                dropped.retain(|it| it.key_id == key_id && self.file(&it.digest).is_some());
+                record.keep(&key, &dropped);
+            }
+        }
+        Some(record)
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
@@ -146,8 +177,8 @@ impl Keeper {
         }
     }
 
-    /// The record with this server's present bundle, and without former members'. None: `view` has that, or no key. Without
-    /// `may_seal` it only finds out whether there is a change.
+    /// The record with this server's present bundle, and with a former bundle only for a key that no member has. None: `view` has that,
+    /// or no key. Without `may_seal` it only finds out whether there is a change.
     fn next_record(
         &self,
         view: &View,
@@ -155,40 +186,51 @@ impl Keeper {
         may_seal: bool,
     ) -> Result<Option<Record>, String> {
         let before = Record::of(view);
-        let mut record = before.clone().unwrap_or_default();
+        let has_level = view.level >= VERSION_KEPT_KEYS;
+        // A member before 0.5 would drop each bundle again that is put back.
+        let known = match has_level {
+            true => self.whole_record(view),
+            false => before.clone(),
+        };
+        let mut record = known.unwrap_or_default();
         if before.is_none() {
             let Some(public_key) = self.sources.first_public_key()? else {
                 return Ok(None);
             };
             record.public_key = public_key;
         }
-        record.bundles.retain(|name, _| self.is_member(name));
         let bundle = self.sources.bundle(view, files);
-        let sealed = self.sealed(bundle.fingerprint(&record.public_key));
-        let needed = Sources::needed_secrets_key(State::of(view));
-        let stays = record
-            .bundles
-            .get(self.replica.name())
-            .is_some_and(|entry| {
-                // With the key file lost, the old bundle may have the last copy of the key.
-                let has_lost_key =
-                    needed.is_some() && entry.secrets_key == needed && bundle.secrets_key.is_none();
-                has_lost_key || sealed.as_ref() == Some(&entry.digest)
-            });
-        if !stays {
-            let digest = match sealed {
-                Some(digest) => digest,
-                None if may_seal => self.seal(&bundle, &record.public_key)?,
-                None => return Ok(Some(record)),
-            };
-            let entry = BundleEntry {
-                after: view.revision,
-                digest,
-                key_id: record.key_id(),
-                ca: bundle.ca_digest(),
-                secrets_key: needed.filter(|_| bundle.secrets_key.is_some()),
-            };
-            record.bundles.insert(self.replica.name().to_owned(), entry);
+        let digest = match self.sealed(bundle.fingerprint(&record.public_key)) {
+            Some(digest) => digest,
+            None if may_seal => self.seal(&bundle, &record.public_key)?,
+            None => return Ok(Some(record)),
+        };
+        let earlier = Vec::from_iter(record.bundles.values().cloned());
+        let same_file = earlier.iter().find(|entry| entry.digest == digest);
+        let keys = self.sources.keys_of(&bundle, view);
+        let own = BundleEntry {
+            after: same_file.map_or(view.revision, |entry| entry.after),
+            digest,
+            key_id: record.key_id(),
+            ca_id: keys.ca_id.filter(|_| has_level),
+            ..keys
+        };
+        record.bundles.retain(|name, _| self.is_member(name));
+        let name = self.replica.name().to_owned();
+        let is_new = record.bundles.insert(name, own.clone()).as_ref() != Some(&own);
+        let store = self.replica.store();
+        if has_level {
+            let had_key = NeededKey::all(view, store).iter().any(NeededKey::is_ca);
+            record.follow_ca(&self.sources.trusted_cas(&bundle), had_key);
+            // While a CA is replaced, the bundle that was sealed last is furthest along.
+            if let Some(id) = own.ca_id
+                && (is_new || record.ca_key == Some(CaKey::External))
+            {
+                record.ca_key = Some(CaKey::Needed { id });
+            }
+        }
+        for key in record.needed_keys(view, store) {
+            record.keep(&key, &earlier);
         }
         Ok(Some(record).filter(|record| before.as_ref() != Some(record)))
     }
@@ -213,7 +255,8 @@ impl Keeper {
         let mut held = self.held().clone();
         let own = held.own.clone().map(|(_, digest)| digest);
         let wanted = |view: &View| {
-            let entries = Record::of(view).unwrap_or_default().bundles.into_values();
+            let record = self.whole_record(view).unwrap_or_default();
+            let entries = record.bundles.into_values();
             BTreeSet::from_iter(entries.map(|entry| entry.digest).chain(own.clone()))
         };
         if held.files.keys().eq(&wanted(&self.replica.view())) {

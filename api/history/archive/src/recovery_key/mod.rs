@@ -4,14 +4,18 @@
 //! because nothing can be erased from it, and a replaced key must stop opening the archive.
 
 mod bundle;
+mod holders;
 mod keeper;
 mod key;
+mod needed;
 mod record;
 pub mod route;
 mod sources;
 
 pub use bundle::{Bundle, BundleSet, ServerSettings};
+pub use holders::Holders;
 pub use keeper::Keeper;
 pub use key::RecoveryKey;
-pub use record::{BundleEntry, Record};
+pub use needed::NeededKey;
+pub use record::{BundleEntry, CaKey, Record};
 pub use sources::Sources;

@@ -1,4 +1,4 @@
-//! The hidden object `~recovery/cluster`: the public key, and each server's current bundle. None of it is secret.
+//! The hidden object `~recovery/cluster`: the public key, and the bundles that a backup must have. None of it is secret.
 
 use eventstore::{Digest, Intent, Key, Object, View};
 use replica::Draft;
@@ -13,8 +13,21 @@ pub struct Record {
     pub public_key: String,
     /// The cluster whose backups have the bundles.
     pub cluster: Uuid,
-    /// By the server's name.
+    /// Each server's current bundle, by the server's name. A bundle that is kept for a key that no server has is under a name with `~`.
     pub bundles: BTreeMap<String, BundleEntry>,
+    /// From level 9.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_key: Option<CaKey>,
+}
+
+/// Whether backups must have the CA's key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "state", rename_all = "camelCase")]
+pub enum CaKey {
+    /// A server has or had it. `id`: the digest of its public key.
+    Needed { id: String },
+    /// No server has ever had it: the operator issues the certificates.
+    External,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +41,9 @@ pub struct BundleEntry {
     pub key_id: String,
     /// See [`super::Bundle::ca_digest`].
     pub ca: Option<String>,
+    /// The digest of that CA's public key. From level 9.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub ca_id: Option<String>,
     /// The id of the wrapping key that it has.
     pub secrets_key: Option<String>,
 }
@@ -54,6 +70,13 @@ impl Record {
 
     pub fn key_id(&self) -> String {
         super::key::id(&self.public_key)
+    }
+
+    /// The servers' current bundles, without the kept ones.
+    pub fn servers(&self) -> impl Iterator<Item = (&String, &BundleEntry)> {
+        self.bundles
+            .iter()
+            .filter(|(name, _)| !name.starts_with('~'))
     }
 
     /// 0: there is none.

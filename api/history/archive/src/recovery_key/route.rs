@@ -1,6 +1,7 @@
 //! `POST /reckon/v1/recovery-key`: sets or replaces the public half of the recovery key.
 
-use super::{Record, Sources, key};
+use super::needed::secrets_key_id;
+use super::{Holders, Keeper, NeededKey, Record, key};
 use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::{self, State};
@@ -10,7 +11,7 @@ use protocol::{NewRecoveryKey, RecoveryKeyRequest};
 use serde_json::Value;
 use types::error::StatusError;
 
-pub async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
+pub async fn serve(call: &RequestContext, keeper: Option<&Keeper>) -> Result<Reply, StatusError> {
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
@@ -18,6 +19,11 @@ pub async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
         .map_err(|error| StatusError::bad_request(format!("invalid request body: {error}")))?;
     let public_key = key::validate(&asked.public_key).map_err(StatusError::bad_request)?;
     let conflict = |why: &str| StatusError::new(409, "Conflict", why, Value::Null);
+    let holders = match keeper {
+        Some(keeper) => Holders::ask(keeper).await,
+        None => Holders::default(),
+    };
+    let mut given_up = Vec::new();
     let plan = |view: &View| match Record::of(view) {
         _ if view.level < VERSION_RECOVERY => Err(conflict(
             "the format level has not been raised yet; upgrade every server, run 'reckon upgrade finish', and try again",
@@ -27,15 +33,33 @@ pub async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
             "the cluster already has a recovery key; use 'reckon recovery-key replace' to replace it",
         )),
         record => {
-            let record = Record {
-                public_key: public_key.clone(),
-                ..record.unwrap_or_default()
-            };
+            let mut record = record.unwrap_or_default();
+            // Only a server that has a key can encrypt it to the new recovery key.
+            given_up = holders.lacking_without(&[]);
+            let whole = keeper.and_then(|keeper| keeper.whole_record(view));
+            given_up.retain(|key| whole.as_ref().is_some_and(|whole| whole.has(key)));
+            if !given_up.is_empty() && !call.query.flag("force") {
+                return Err(conflict(&format!(
+                    "no reachable server has {}, and a new recovery key would delete the only copy from the backups. First start the \
+                     server that has it, or put it back with 'reckon backup restore-keys'. To give it up, use --force",
+                    NeededKey::list(&given_up)
+                )));
+            }
+            for key in &given_up {
+                record.bundles.retain(|_, entry| !key.is_in(entry));
+            }
+            record.public_key.clone_from(&public_key);
             Ok(Some(record.draft(view, "set the recovery key")))
         }
     };
     server_write::hidden(call.replica(), &mut call.request(), call.deadline, plan).await?;
-    let warnings = Vec::from_iter(shred_warning(&call.replica().view()));
+    let mut warnings = Vec::from_iter(shred_warning(&call.replica().view()));
+    warnings.extend(given_up.iter().map(|key| {
+        format!(
+            "backups lose {key}, so the cluster is not recoverable; {}",
+            key.remedy()
+        )
+    }));
     Ok(Reply::json(
         200,
         &NewRecoveryKey {
@@ -47,7 +71,7 @@ pub async fn serve(call: &RequestContext) -> Result<Reply, StatusError> {
 
 /// The new key gets the wrapping key in use, which opens every copy of the keyring since the last rotation.
 fn shred_warning(view: &View) -> Option<String> {
-    Sources::needed_secrets_key(State::of(view))?;
+    secrets_key_id(view)?;
     let rotated = view.get(&State::key())?.revision();
     (records::last_change(view) > rotated).then(|| {
         "Secrets were shredded since their key was last rotated, so this recovery key can open them with an earlier copy of a backup. \

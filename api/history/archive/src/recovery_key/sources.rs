@@ -1,8 +1,8 @@
 //! Reads a server's keys and configuration files for its bundle, and notices those that are lost.
 
-use super::{Bundle, RecoveryKey, ServerSettings};
-use apiserver::secrets::records::State;
-use apiserver::secrets::{KeyFile, Provider};
+use super::needed::secrets_key_id;
+use super::{Bundle, BundleEntry, RecoveryKey, ServerSettings};
+use apiserver::secrets::KeyFile;
 use eventstore::View;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -18,17 +18,24 @@ pub struct Sources {
     pub secrets_key_file: Option<KeyFile>,
     /// The CA's certificates and key that are in use, as PEM.
     pub ca: Box<dyn Fn() -> (String, Option<String>) + Send + Sync>,
+    /// The digest of each public key in such certificates. The first CA signs.
+    pub ca_ids: fn(&[u8]) -> Vec<String>,
 }
 
 impl Sources {
-    /// The id of the wrapping key that a recovery needs. None: Secrets are in clear, or under a KMS.
-    pub fn needed_secrets_key(state: State) -> Option<String> {
-        match state {
-            State::On(active) if active.provider == Provider::KeyFile => {
-                Some(active.wrapped.key_id)
-            }
-            State::On(_) | State::Off | State::Starting => None,
+    /// Names the keys that a bundle of `view` has.
+    pub(super) fn keys_of(&self, bundle: &Bundle, view: &View) -> BundleEntry {
+        let signer = self.trusted_cas(bundle).into_iter().next();
+        BundleEntry {
+            ca: bundle.ca_digest(),
+            ca_id: signer.filter(|_| bundle.ca_key.is_some()),
+            secrets_key: secrets_key_id(view).filter(|_| bundle.secrets_key.is_some()),
+            ..BundleEntry::default()
         }
+    }
+
+    pub(super) fn trusted_cas(&self, bundle: &Bundle) -> Vec<String> {
+        (self.ca_ids)(bundle.ca_certificate.as_bytes())
     }
 
     /// `files` has the configuration files as last read, so that one that is deleted stays in the bundle.
@@ -41,7 +48,7 @@ impl Sources {
             }
         }
         let (ca_certificate, ca_key) = (self.ca)();
-        let id = Self::needed_secrets_key(State::of(view));
+        let id = secrets_key_id(view);
         Bundle {
             settings: self.settings.clone(),
             files: files.clone(),
@@ -82,18 +89,18 @@ impl Sources {
 
     /// The key files that the next start would miss, each with its remedy.
     pub fn lost_keys(&self, view: &View) -> Vec<String> {
-        let id = Self::needed_secrets_key(State::of(view));
+        let id = secrets_key_id(view);
         let secrets = id.and_then(|id| self.secrets_key(&id).err()).map(|why| {
             format!(
-                "the key file of the Secrets is lost: {why}. Do not restart this server. Copy the file from another server; if none has it, \
-                 run 'reckon secrets new-key FILE', copy that file to every server, and run 'reckon secrets rotate'"
+                "the key file of the Secrets is lost: {why}. Do not restart this server. Copy the file from another server, or \
+                 run 'reckon backup restore-keys'; without either, run 'reckon secrets new-key FILE', copy that file to every server, and run 'reckon secrets rotate'"
             )
         });
         let ca = self.ca_key_file.as_ref().filter(|path| !path.exists());
         let ca = ca.map(|path| {
             format!(
-                "the CA's key file {} is lost. Do not restart this server. Copy the file from another server; if none has it, join a \
-                 new server with a server token, which gives it the key",
+                "the CA's key file {} is lost. Do not restart this server. Copy the file from another server, or run 'reckon \
+                 backup restore-keys'; without either, join a new server with a server token, which gives it the key",
                 path.display()
             )
         });

@@ -7,9 +7,6 @@ use std::path::Path;
 
 use anyhow::{Context, Result, bail};
 use archive::authority::Authority;
-use rcgen::KeyPair;
-use rustls_pki_types::CertificateDer;
-use rustls_pki_types::pem::PemObject;
 
 use crate::files;
 
@@ -23,23 +20,10 @@ pub fn read(pki: &Path) -> Result<Authority> {
         certificate: read("ca.crt")?,
         key: read("ca.key")?,
     };
-    if !is_in(&authority, authority.certificate.as_bytes()) {
+    if !authority.is_in(authority.certificate.as_bytes()) {
         bail!("ca.key in {} is not the key of ca.crt", pki.display());
     }
     Ok(authority)
-}
-
-/// Whether one of these PEM certificates has the authority's key. A renewed CA certificate keeps its key.
-pub fn is_in(authority: &Authority, certificates: &[u8]) -> bool {
-    let Ok(key) = KeyPair::from_pem(&authority.key) else {
-        return false;
-    };
-    let mut certificates = CertificateDer::pem_slice_iter(certificates).flatten();
-    certificates.any(|der| {
-        x509_parser::parse_x509_certificate(&der).is_ok_and(|(_, certificate)| {
-            *certificate.public_key().subject_public_key.data == *key.public_key_raw()
-        })
-    })
 }
 
 /// Fails if the directory has a different CA. Writes nothing.
@@ -51,13 +35,10 @@ pub fn check_fits(authority: &Authority, pki: &Path) -> Result<()> {
             Err(error).with_context(|| format!("failed to read {}", pki.join(name).display()))
         }
     };
-    let certificate_fits = existing("ca.crt")?.is_none_or(|pem| is_in(authority, pem.as_bytes()));
+    let certificate_fits = existing("ca.crt")?.is_none_or(|pem| authority.is_in(pem.as_bytes()));
     let key_fits = existing("ca.key")?.is_none_or(|key| {
         let certificate = String::new();
-        is_in(
-            &Authority { certificate, key },
-            authority.certificate.as_bytes(),
-        )
+        Authority { certificate, key }.is_in(authority.certificate.as_bytes())
     });
     if !(certificate_fits && key_fits) {
         bail!(

@@ -249,7 +249,7 @@ fn ca_and_passphrase(args: &Args) -> Result<(Authority, Vec<u8>)> {
         .context("failed to load the CA; run this on a server, and set --pki-dir if needed")?;
     let context = args.connection.context.as_deref();
     let config = kubeconfig::resolve(&kubeconfig::read(&paths)?, context)?;
-    if !saved::is_in(&ca, kubeconfig::authority_pem(&config).as_bytes()) {
+    if !ca.is_in(kubeconfig::authority_pem(&config).as_bytes()) {
         bail!(
             "the CA in {} is not the one that the kubeconfig trusts; set --pki-dir to this cluster's pki directory",
             pki.display()
