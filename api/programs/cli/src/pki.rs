@@ -85,8 +85,8 @@ impl Pki {
         let known = read(&directory, "ca.crt")?;
         if known.is_some() && read(&directory, "ca.key")?.is_none() {
             bail!(
-                "the CA key {} is missing: restore it from a backup. If it is lost, remove its directory to create a new CA; copied \
-                 kubeconfigs and servers on other machines will not trust the new one",
+                "the CA key {} is missing: copy it from another server, or run 'reckon backup restore-keys'. If it is lost, \
+                 remove its directory to create a new CA; copied kubeconfigs and servers on other machines will not trust the new one",
                 directory.path("pki/ca.key").display()
             );
         }

@@ -41,7 +41,7 @@ impl KeyArgs {
     pub fn config(&self, ca: &Path) -> Result<EncryptionConfig> {
         let path = match &self.secrets_key_file {
             Some(path) if !path.exists() => bail!(
-                "--secrets-key-file {0} does not exist; copy it from another server, or create one with 'reckon secrets new-key {0}'",
+                "--secrets-key-file {0} does not exist; copy it from another server, put it back with 'reckon backup restore-keys', or create one with 'reckon secrets new-key {0}'",
                 path.display()
             ),
             Some(path) => path.clone(),

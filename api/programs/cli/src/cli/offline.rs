@@ -158,7 +158,7 @@ fn recovered(made: &Recovery) -> String {
         "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
          {}).\n{uncertain}{earlier}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
          clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
-         member add NAME HOST:PORT --promote\n",
+         token create server\n",
         before.whole.time,
         before.whole.index,
         missing.unwrap_or_default(),
@@ -283,8 +283,8 @@ This server is fenced and serves no requests, because its state diverged from th
                      2026-11-21T08:00:27Z (log entry 40).\n{says}\n1000 revisions are skipped because they may already have been \
                      issued. New revisions start above 1027; clients at a skipped revision must relist.\n\nStart it with its usual \
                      command. It rejects the other old servers. Never start those again where clients can reach them,\nbecause they \
-                     could form a separate cluster.\nThen add new servers with empty data directories: reckon member add NAME HOST:PORT \
-                     --promote\n"
+                     could form a separate cluster.\nThen add new servers with empty data directories: reckon token create \
+                     server\n"
                 )
             );
         }

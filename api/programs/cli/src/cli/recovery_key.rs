@@ -36,8 +36,15 @@ Examples:
 Examples:
   reckon recovery-key replace new-recovery.key
 
-A backup needs the old key until it is written to again.")]
-    Replace(Target),
+A backup needs the old key until it is written to again. If only the backups have the CA's key or the key of the Secrets, first put it \
+back with 'reckon backup restore-keys'.")]
+    Replace {
+        #[command(flatten)]
+        target: Target,
+        /// Replace it even if the backups then lose a key that no reachable server has
+        #[arg(long)]
+        force: bool,
+    },
 }
 
 #[derive(clap::Args)]
@@ -50,8 +57,12 @@ struct Target {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let replace = matches!(args.command, Command::Replace(_));
-    let (Command::Create(target) | Command::Replace(target)) = args.command;
+    let replace = matches!(args.command, Command::Replace { .. });
+    let path = match args.command {
+        Command::Replace { force: true, .. } => "/reckon/v1/recovery-key?force=true",
+        Command::Replace { .. } | Command::Create(_) => "/reckon/v1/recovery-key",
+    };
+    let (Command::Create(target) | Command::Replace { target, .. }) = args.command;
     let (client, shown) = (target.connection.client()?, target.file.display());
     let status: Status = client.read("/reckon/v1/status").await?;
     status
@@ -63,7 +74,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         public_key: key.public_key(),
         replace,
     };
-    let answer: NewRecoveryKey = match client.post("/reckon/v1/recovery-key", &request).await {
+    let answer: NewRecoveryKey = match client.post(path, &request).await {
         Err(
             error @ RequestError::Rejected {
                 code: StatusCode::CONFLICT | StatusCode::FORBIDDEN,

@@ -4,6 +4,7 @@ mod create;
 mod currency;
 mod expire;
 mod list;
+mod restore_keys;
 mod source;
 mod verify;
 
@@ -29,6 +30,8 @@ enum Command {
     Expire(expire::Args),
     /// List the backups at a URL, and the range of history that each covers
     List(list::Args),
+    /// Put the CA's key and the key of the Secrets back on this server, from a backup
+    RestoreKeys(restore_keys::Args),
     /// Read a whole backup and verify every checksum, hash and digest
     Verify(verify::Args),
 }
@@ -38,6 +41,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Command::Create(args) => create::run(args).await,
         Command::Expire(args) => expire::run(args).await,
         Command::List(args) => list::run(args).await,
+        Command::RestoreKeys(args) => restore_keys::run(args).await,
         Command::Verify(args) => verify::run(args).await,
     }
 }

@@ -25,8 +25,8 @@ Reads every file, and needs temporary space for the history in $TMPDIR. Reports 
 archived. Fails if a file is corrupt, or is missing between other files, unless other files cover the same revisions. To repair a \
 backup, delete the corrupt files: 'reckon backup create', or a leader with --archive, rewrites the history that the cluster still has.
 
-Also fails without the keyring or a recovery bundle that the history needs, and warns if the backup has no CA. Given a key, it tries a \
-recovery too, and fails if that does.
+Also fails without the keyring or a recovery bundle that the history needs, or if the backup has lost the CA's key or the key of the \
+Secrets. It only warns if no server was given the CA's key. Given a key, it tries a recovery too, and fails if that does.
 
 {URLS}"))]
 pub struct Args {

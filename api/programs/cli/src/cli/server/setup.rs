@@ -46,9 +46,11 @@ pub async fn config(args: Args) -> Result<Config> {
         .virtual_ip
         .resolve(&membership, (&advertise, listen), own_ranges)?;
     let shared = virtual_ip.as_ref().map(|it| it.address);
+    // A server that joined without the CA's key may have got it from `reckon backup restore-keys`.
+    let has_key_file = args.ca_key.is_none() && args.data_dir.join("pki/ca.key").exists();
     let (files, ca_key) = match (given, &membership) {
         (Some(files), _) => (files, None),
-        (None, Some(membership)) if membership.has_authority_key => {
+        (None, Some(membership)) if membership.has_authority_key || has_key_file => {
             let names = Vec::from_iter(args.tls_san.iter().chain(&api_address).cloned());
             let ca_key = issue_own_credentials(&args.data_dir, listen, shared, &names, membership)?;
             (join::files(&args.data_dir), Some(ca_key))
@@ -214,7 +216,7 @@ pub(super) fn issue_own_credentials(
     // Without both files `Pki` would create another authority, which the cluster does not trust.
     if !ca.exists() && !ca.with_extension("key").exists() {
         bail!(
-            "{} and ca.key in the same directory are missing: copy them from another server or a backup",
+            "{} and ca.key in the same directory are missing: copy them from another server, or run 'reckon backup restore-keys'",
             ca.display()
         );
     }

@@ -19,7 +19,10 @@ Examples:
 
 Prints the command to run on the new machine, including the cluster-wide flags of the server that handled the request. The token in it \
 is valid only for this server until it expires, and is shown only once. The new server joins as a learner, which receives the log but \
-does not vote until it is promoted.")]
+does not vote until it is promoted.
+
+The new server does not get the CA's key, so it cannot admit machines or issue certificates. To add or replace a server with all keys, \
+use 'reckon token create server'.")]
 pub struct Args {
     /// The new server's name
     name: String,
@@ -84,6 +87,10 @@ fn text(added: &NewMember) -> String {
             "\nThe leader writes the archive, so the new server also needs the archive's credentials in its environment.\n",
         );
     }
+    text.push_str(
+        "\nThe new server does not get the CA's key, so it cannot admit machines or issue certificates, and cannot replace a\nserver that \
+         has the key. A server that joins with a token from 'reckon token create server' gets it.\n",
+    );
     if !added.signs {
         text.push_str(
             "\nThe server that handled this request cannot sign certificates, because it has no --ca-key. If no other server\nhas it, \
@@ -125,6 +132,7 @@ mod tests {
             --token 4.x.y \\\n      --archive=s3://b/r \\\n      --disk-reserve=5% \\\n      '--x=a b'\n\n";
         assert!(said.contains(command), "{said}");
         assert!(said.contains("credentials"), "{said}");
+        assert!(said.contains("does not get the CA's key"), "{said}");
         // One that tells none, as servers did before.
         for flags in [json!([]), json!(null)] {
             let said = text(&added(flags));

@@ -22,12 +22,11 @@ use crate::rest::RequestError;
 #[command(after_help = "\
 Examples:
   reckon member list
-  reckon member add server-4 10.0.0.4:6443 --promote
   reckon member remove server-2
   reckon member transfer-leader server-3
 
-To replace a dead server, remove it, add it again (the name can be reused; the id will be new), and start it with an empty data \
-directory. If a majority of the servers is permanently lost, see --recover-from-disk in 'reckon server --help'.")]
+To add a server, or to replace one, join it with a token from 'reckon token create server', which hands it the cluster's keys. Then \
+remove the old one. If a majority of the servers is permanently lost, see --recover-from-disk in 'reckon server --help'.")]
 pub struct Args {
     #[command(subcommand)]
     command: Command,
@@ -37,7 +36,7 @@ pub struct Args {
 enum Command {
     /// List the members and invited servers, with their role, address and replication lag
     List(list::Args),
-    /// Invite a new server, and print the command that starts it
+    /// Invite a server that is not to have the CA's key, and print the command that starts it
     Add(add::Args),
     /// Promote a learner that has caught up to a voter
     Promote(promote::Args),
@@ -73,6 +72,9 @@ async fn act(
         None => client.ask(Method::POST, path).await,
     };
     let members: Received<MemberList> = members.map_err(server_message)?;
+    for warning in &members.warnings {
+        output::eprint_line(&format!("warning: {}", output::escape(warning)));
+    }
     output::print(connection.output, &members, || {
         format!("{done}\n\n{}", text(&members))
     })?;
