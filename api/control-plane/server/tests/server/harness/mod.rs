@@ -50,6 +50,8 @@ pub(crate) struct Setup {
     /// How many bytes its disk holds, where that is not the real one.
     pub disk: Option<Arc<AtomicU64>>,
     pub security: security::config::SecurityConfig,
+    /// The highest format level that it supports.
+    pub max_level: u32,
 }
 
 impl Default for Setup {
@@ -64,6 +66,7 @@ impl Default for Setup {
             disk_reserve: DiskReserve::Bytes(0),
             disk: None,
             security: Default::default(),
+            max_level: eventstore::MAX_SUPPORTED_VERSION,
         }
     }
 }
@@ -184,7 +187,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         archive_policy: archive::Policy::default(),
         queue: setup.queue,
         disk_reserve: setup.disk_reserve,
-        max_supported_version: eventstore::MAX_SUPPORTED_VERSION,
+        max_supported_version: setup.max_level,
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         max_outcomes: 100,
         scrub_rate: Config::SCRUB_RATE,

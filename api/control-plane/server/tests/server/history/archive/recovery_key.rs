@@ -1,5 +1,7 @@
 //! The recovery key on whole servers: what it opens, what its replacement closes, damaged backups, and the status.
 
+mod kept_keys;
+
 use super::merge::{Unstored, with_unstored_writes};
 use super::*;
 use crate::harness::{Place, Setup, caller_as, kms, lead, start};
@@ -26,6 +28,7 @@ struct Scene {
     servers: Vec<Server>,
     hub: MemoryHub,
     folder: tempfile::TempDir,
+    ca_pem: String,
 }
 
 impl Scene {
@@ -34,6 +37,10 @@ impl Scene {
     }
 
     async fn start(names: &[&str], setup: Setup) -> Self {
+        Self::start_adjusted(names, setup, |_| {}).await
+    }
+
+    async fn start_adjusted(names: &[&str], setup: Setup, adjust: impl Fn(&mut Place)) -> Self {
         let (folder, hub) = (tempfile::tempdir().unwrap(), MemoryHub::default());
         let ca = rcgen::generate_simple_self_signed(Vec::new()).unwrap();
         let (ca_key, line) = (
@@ -46,20 +53,23 @@ impl Scene {
             fs::write(&file, &line).unwrap();
             let mut setup = setup.clone();
             setup.security.encryption.key_file = Some(KeyFile::Path(file));
-            start(Place {
+            let mut place = Place {
                 setup,
                 authority: (
                     ca.cert.pem(),
                     (Some(name) == names.last()).then(|| ca_key.clone()),
                 ),
                 ..Place::first(name, names, &hub)
-            })
+            };
+            adjust(&mut place);
+            start(place)
         });
         let servers = futures::future::join_all(starting).await;
         let scene = Self {
             servers,
             hub,
             folder,
+            ca_pem: ca.cert.pem(),
         };
         scene.servers[0].founded().await;
         scene.until(0, "/readyz", |text| text == "ok").await;
