@@ -8,6 +8,7 @@ mod lab;
 mod object_stores;
 mod oracle;
 mod read_memory;
+mod replaced_server;
 mod rollback;
 mod second_cluster;
 mod size_bound;
