@@ -9,6 +9,7 @@
 mod access;
 mod apply;
 mod causes;
+mod certificates;
 mod clock;
 mod compare;
 mod credentials;
@@ -39,6 +40,7 @@ mod verify;
 pub use access::*;
 pub use apply::*;
 pub use causes::*;
+pub use certificates::*;
 pub use clock::*;
 pub use compare::*;
 pub use credentials::*;

@@ -1,6 +1,6 @@
 //! A server's own state.
 
-use crate::{EncryptionSummary, HistorySize, RecoveryStatus};
+use crate::{CertificateStatus, EncryptionSummary, HistorySize, RecoveryStatus};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -72,6 +72,9 @@ pub struct Status {
     /// The background check of its stored data. Absent before 0.3.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub scrub: Option<ScrubStatus>,
+    /// Its CAs, its own certificate, and those of the 100 connected nodes that expire first. Absent before 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub certificates: Vec<CertificateStatus>,
     /// Present if it records another cluster.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub mirror: Option<crate::MirrorStatus>,

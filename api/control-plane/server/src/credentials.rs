@@ -173,6 +173,7 @@ impl Credentials {
             ca_pem: identity.ca_text(),
             authority,
             own,
+            chain_pem: identity.cert_pem.to_vec(),
         }));
     }
 }

@@ -6,6 +6,7 @@
 mod aggregation;
 mod api_endpoints;
 mod bootstrap;
+mod certificates;
 pub mod config;
 pub mod controller_loop;
 mod credentials;

@@ -23,6 +23,8 @@ pub struct HistoryRoutes {
     pub archiving: archive::SharedStatus,
     pub recovery: Option<Arc<Recoverability>>,
     pub worlds: why::Worlds,
+    /// Lists the certificates for the status.
+    pub certificates: Box<dyn Fn() -> Vec<protocol::CertificateStatus> + Send + Sync>,
 }
 
 impl Routes for HistoryRoutes {
@@ -57,7 +59,9 @@ async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, S
     }
     match path {
         "openapi.json" => return Ok(Reply::json(200, &*OPENAPI)),
-        "status" => return status::serve(call, &routes.archiving, recovery),
+        "status" => {
+            return status::serve(call, &routes.archiving, recovery, (routes.certificates)());
+        }
         "usage" => return retention::usage::serve(call).await,
         "verify" => return verify::serve(call).await,
         "revision" => return history::revision(call).await,

@@ -6,7 +6,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
 use archive::Recoverability;
-use protocol::{ArchiveStatus, Build, Peer, Status};
+use protocol::{ArchiveStatus, Build, CertificateStatus, Peer, Status};
 use replica::Replica;
 use types::conditions;
 use types::error::StatusError;
@@ -21,6 +21,7 @@ pub(crate) fn serve(
     call: &RequestContext,
     archiving: &archive::SharedStatus,
     recovery: Option<&Recoverability>,
+    certificates: Vec<CertificateStatus>,
 ) -> Result<Reply, StatusError> {
     let replica = call.replica();
     let (own, view) = (replica.status(), replica.view());
@@ -88,6 +89,7 @@ pub(crate) fn serve(
         archive,
         recovery: recovery.map(Recoverability::status),
         scrub: Some(crate::scrub_status::of(replica)),
+        certificates,
         mirror,
         build: own_build(),
     };

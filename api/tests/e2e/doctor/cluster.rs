@@ -63,7 +63,13 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
         "ok servers: server-3 responds",
         "ok majority: 3 voters",
         "ok clock: server-3's clock",
-        "ok certificates: server-2's certificate",
+        "ok certificates: server-2's certificate is valid until 20",
+        "ok certificates: serving.pem is valid until",
+        "ok certificates: ca.crt: the CA reckon-ca is valid until 20",
+        "ok certificates: the servers' CA reckon-ca is valid until 20",
+        "ok certificates: the kubeconfig's CA reckon-ca is valid until 20",
+        "ok certificates: the kubeconfig's certificate for admin is valid until 20",
+        "ok certificates: the certificate of system:node:worker is valid until 20",
         "ok recovery: recoverable up to",
         "ok nodes: 1 of 1",
     ];
@@ -146,6 +152,7 @@ fn an_expiring_certificate_a_missing_backup_and_a_full_disk_are_named() {
     let mut expected = vec![
         "finding certificates: server-1's certificate expires at",
         "finding recovery: there is no continuous archive",
+        "note certificates: the kubeconfig's certificate for admin expires at",
         "note majority: the loss of any voter",
         "note nodes: no nodes",
     ];

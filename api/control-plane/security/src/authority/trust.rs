@@ -11,6 +11,8 @@ pub struct Trust {
     pub authority: Option<Arc<Authority>>,
     /// This server's certificate. None without a listener, as in the simulation.
     pub own: Option<Issued>,
+    /// That certificate and its intermediates.
+    pub chain_pem: Vec<u8>,
 }
 
 pub type CurrentTrust = watch::Sender<Arc<Trust>>;

@@ -2,7 +2,7 @@
 //! when it is revoked, expires, or loses its CA.
 
 use super::{Revocation, RevocationList};
-use crate::authority::{Issued, check};
+use crate::authority::{Issued, NODE_USER_PREFIX, check};
 use eventstore::View;
 use replica::keys::REVOCATIONS;
 use rustls_pki_types::{CertificateDer, UnixTime};
@@ -92,6 +92,21 @@ impl Connections {
         let state = self.lock();
         let mut certificates = state.open.values().map(|open| &open.certificate);
         certificates.any(|certificate| certificate.name == user && revocation.covers(certificate))
+    }
+
+    /// The certificates of the connected nodes, each once: the `limit` that expire first, in that order.
+    pub fn node_certificates(&self, limit: usize) -> Vec<CertificateDer<'static>> {
+        let open = Vec::from_iter(self.lock().open.values().cloned());
+        let mut by_expiry = BTreeMap::new();
+        for open in &open {
+            let issued = &open.certificate;
+            if issued.name.starts_with(NODE_USER_PREFIX) {
+                let order = (issued.ends_s, &issued.name, &issued.serial);
+                by_expiry.insert(order, open.chain.first());
+            }
+        }
+        let certificates = by_expiry.into_values().flatten();
+        certificates.take(limit).cloned().collect()
     }
 
     /// Servers stay connected, because they need each other to renew their certificates.

@@ -1,6 +1,7 @@
 //! Starts a server's parts in order.
 
 use super::RunError;
+use crate::certificates::Certificates;
 use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError, LoopMetrics};
 use crate::members::{self, MemberRoutes, reachability};
 use crate::metrics::ServerCollector;
@@ -107,6 +108,7 @@ impl Parts {
             authority: authority_of(config, &root_ca_pem)?.map(Arc::new),
             ca_pem: root_ca_pem.clone(),
             own: None,
+            chain_pem: Vec::new(),
         }));
         peer_certificates::listen(&replica, trust.clone());
         let connections = Connections::default();
@@ -120,7 +122,13 @@ impl Parts {
             secrets_key_file: config.security.encryption.key_file.clone(),
         });
         let (worlds, borrowers) = why::Worlds::channel(crate::plan::trial::sandbox);
+        let certificates = Certificates {
+            trust: trust.clone(),
+            connections: connections.clone(),
+        };
+        let listed = certificates.clone();
         let history = HistoryRoutes {
+            certificates: Box::new(move || listed.list()),
             worlds: worlds.clone(),
             recovery: recovery.clone(),
             archiving: archiving.clone(),
@@ -159,7 +167,11 @@ impl Parts {
                 Box::new(CheckpointRoutes(config.identity_files())),
             ],
             readiness: vec![bootstrap::readiness()],
-            collectors: vec![Box::new(collector), Box::new(loop_metrics.clone())],
+            collectors: vec![
+                Box::new(collector),
+                Box::new(certificates),
+                Box::new(loop_metrics.clone()),
+            ],
         };
         if let Some(mirror) = &config.mirror {
             extensions.routes.extend(mirror.attach(&registry));

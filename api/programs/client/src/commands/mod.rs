@@ -4,6 +4,7 @@ pub mod access;
 pub mod apply;
 pub mod backup_flags;
 pub mod blame;
+pub mod certificate_note;
 pub mod checkpoint;
 pub mod clock;
 pub mod console;

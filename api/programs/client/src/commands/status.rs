@@ -267,6 +267,10 @@ fn text(summary: &Summary) -> String {
     {
         note(&scrub);
     }
+    let statuses = summary.members.iter().filter_map(Report::status);
+    if let Some(certificates) = super::certificate_note::note(statuses) {
+        note(&certificates);
+    }
     let mut shown = Vec::new();
     if let Some(recovery) = &summary.recovery
         && furthest.is_none_or(|it| it.mirror.is_none() || it.archive.is_some())

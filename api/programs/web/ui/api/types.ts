@@ -456,6 +456,41 @@ export interface CertificateRequest {
 }
 
 /**
+ * What a certificate is for.
+ */
+export type CertificateRole = "ca" | "intermediate" | "server" | "node";
+
+/**
+ * A certificate, and when it expires.
+ */
+export interface CertificateStatus {
+  /**
+   * What it is for.
+   */
+  role: CertificateRole;
+  /**
+   * Its common name, or its whole subject if it has none.
+   */
+  name: string;
+  /**
+   * The same of its issuer.
+   */
+  issuer: string;
+  /**
+   * Its serial number, in hexadecimal.
+   */
+  serial: string;
+  /**
+   * The start of its validity, in RFC 3339.
+   */
+  validFrom: string;
+  /**
+   * The end of its validity, in RFC 3339.
+   */
+  expires: string;
+}
+
+/**
  * A chain of causes.
  */
 export interface Chain {
@@ -3774,6 +3809,10 @@ export interface Status {
    * The background check of its stored data. Absent before 0.3.
    */
   scrub?: ScrubStatus | null;
+  /**
+   * Its CAs, its own certificate, and those of the 100 connected nodes that expire first. Absent before 0.5.
+   */
+  certificates?: CertificateStatus[];
   /**
    * Present if it records another cluster.
    */

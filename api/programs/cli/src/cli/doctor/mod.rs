@@ -4,6 +4,7 @@
 
 mod bundle;
 mod cluster;
+mod expiry;
 mod host;
 mod limits;
 mod program;

@@ -1,5 +1,6 @@
 //! The checks of a running cluster, from each server's status and metrics and from the Nodes.
 
+mod certificates;
 mod disks;
 mod members;
 mod metrics;
@@ -10,9 +11,8 @@ mod warnings;
 
 use anyhow::Result;
 use client::connection::Connection;
-use eventstore::Time;
 
-use super::limits::{CERTIFICATE_WARNING_S, Limits, offset_text};
+use super::limits::{Limits, offset_text};
 use super::report::{Check, Row};
 pub use survey::{Survey, within_timeout};
 
@@ -41,7 +41,8 @@ pub fn check(survey: &Result<Survey>, connection: &Connection, limits: &Limits) 
         }
     };
     let mut rows = members::reachability(survey);
-    rows.extend(authority(connection));
+    let now_s = chrono::Utc::now().timestamp();
+    rows.extend(certificates::of_kubeconfig(connection, now_s));
     if survey.statuses().next().is_none() {
         rows.extend(unanswered());
         return rows;
@@ -49,6 +50,7 @@ pub fn check(survey: &Result<Survey>, connection: &Connection, limits: &Limits) 
     rows.extend(members::majority(survey));
     rows.extend(members::versions(survey));
     rows.extend(warnings::check(survey));
+    rows.extend(certificates::of_servers(survey, now_s));
     rows.extend(clocks(survey, limits));
     rows.extend(disks::check(survey, limits));
     rows.extend(nodes::check(&survey.nodes));
@@ -79,23 +81,4 @@ fn clocks(survey: &Survey, limits: &Limits) -> Vec<Row> {
         }
     };
     survey.servers.iter().map(row).collect()
-}
-
-/// The CA that lasts longest counts, because a bundle holds the old and the new one while the CA is replaced.
-fn authority(connection: &Connection) -> Option<Row> {
-    let end_s = |der: &Vec<u8>| {
-        let (_, certificate) = x509_parser::parse_x509_certificate(der).ok()?;
-        Some(certificate.validity().not_after.timestamp())
-    };
-    let bundle = connection.config().ok()?.root_cert?;
-    let end_s = bundle.iter().filter_map(end_s).max()?;
-    let end = Time::from_s(end_s);
-    let expires_soon = end_s - chrono::Utc::now().timestamp() < CERTIFICATE_WARNING_S;
-    Some(match expires_soon {
-        true => Check::Certificates.finding(
-            format!("the kubeconfig's CA expires at {end}"),
-            "replace the CA as security/certificates.md in the manual describes",
-        ),
-        false => Check::Certificates.ok(format!("the kubeconfig's CA is valid until {end}")),
-    })
 }

@@ -1,5 +1,7 @@
 //! Turns the servers' own verdicts, which `reckon status` prints, into findings: faults, warnings and recoverability.
 
+use protocol::CertificateRole;
+
 use super::survey::{Server, Survey};
 use crate::cli::doctor::report::{Check, Row};
 
@@ -53,11 +55,17 @@ fn of_server(server: &Server) -> Vec<Row> {
             None => rows.push(Check::Health.finding(format!("{name}: {warning}"), OTHER_REMEDY)),
         }
     }
+    let mut certificates = status.certificates.iter();
+    let validity = match certificates.find(|it| it.role == CertificateRole::Server) {
+        Some(own) => format!("until {}", own.expires),
+        // Servers before 0.5 only warn.
+        None => "for over 30 days".to_owned(),
+    };
     for (check, message) in [
         (Check::Health, format!("{name} reports no fault or damage")),
         (
             Check::Certificates,
-            format!("{name}'s certificate is valid for over 30 days"),
+            format!("{name}'s certificate is valid {validity}"),
         ),
     ] {
         if !rows.iter().any(|row| row.check == check) {

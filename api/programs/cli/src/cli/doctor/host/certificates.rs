@@ -1,14 +1,16 @@
-//! The certificate of this machine's server or agent. It is read from its file, so the check works when no server accepts it.
+//! The certificates of this machine's server or agent. They are read from their files, so the check works when no server accepts them.
 
 use std::fs;
+use std::path::Path;
 
-use eventstore::Time;
+use protocol::CertificateRole;
 use rustls_pki_types::UnixTime;
 use security::authority::NODE_USER_PREFIX;
 use security::authority::check::{self, Usage};
+use security::authority::expiry::of_pem;
 
 use crate::address;
-use crate::cli::doctor::limits::CERTIFICATE_WARNING_S;
+use crate::cli::doctor::expiry;
 use crate::cli::doctor::report::{Check, Row};
 use crate::cli::{certificate, join};
 use crate::installation::{Installation, Part, Role};
@@ -45,28 +47,38 @@ pub fn check(installation: &Installation, part: &Part) -> Vec<Row> {
         },
     };
     let now = UnixTime::now();
-    let remedy = "check the clock, and read in the log why a renewal failed. Replace a certificate given with --cert yourself";
-    let finding = |cause: String| Check::Certificates.finding(format!("{shown}: {cause}"), remedy);
+    let now_s = now.as_secs() as i64;
     let causes = check::mismatches(&chain, &ca, usage, now);
-    let Some((start_s, end_s)) = validity(&chain).filter(|_| causes.is_empty()) else {
-        return causes.into_iter().map(finding).collect();
-    };
-    // A short-lived certificate is always near its end, and is renewed before its last tenth.
-    let warning_s = CERTIFICATE_WARNING_S.min((end_s - start_s) / 10);
-    let end = Time::from_s(end_s);
-    vec![match end_s - (now.as_secs() as i64) < warning_s {
-        true => finding(format!("it expires at {end}")),
-        false => Check::Certificates.ok(format!("{shown} is valid until {end}")),
-    }]
+    let mut rows = Vec::from_iter(causes.iter().map(|cause| finding(&files.cert, cause)));
+    if rows.is_empty() {
+        rows.extend(expiry_row(&files.cert, &chain, now_s));
+    }
+    if part.role == Role::Agent {
+        let given = part.setting("tls-cert-file");
+        let given = given.map(|path| installation.path(path));
+        let serving = given.unwrap_or_else(|| part.data_dir.join("serving.pem"));
+        // An agent without the kubelet's port has no such file.
+        let pem = fs::read(&serving).unwrap_or_default();
+        rows.extend(expiry_row(&serving, &pem, now_s));
+    }
+    let owner = format!("{}: the", files.ca.display());
+    let bundle = of_pem(&CertificateRole::Ca, &ca);
+    rows.extend(expiry::authorities(&owner, &bundle, now_s));
+    rows
 }
 
-/// In Unix seconds.
-fn validity(chain: &[u8]) -> Option<(i64, i64)> {
-    let (_, pem) = x509_parser::pem::parse_x509_pem(chain).ok()?;
-    let certificate = pem.parse_x509().ok()?;
-    let validity = certificate.validity();
-    Some((
-        validity.not_before.timestamp(),
-        validity.not_after.timestamp(),
-    ))
+fn finding(file: &Path, cause: &str) -> Row {
+    let remedy = "check the clock, and read in the log why a renewal failed. Replace a certificate given with --cert yourself";
+    Check::Certificates.finding(format!("{}: {cause}", file.display()), remedy)
+}
+
+/// For the file's first certificate.
+fn expiry_row(file: &Path, pem: &[u8], now_s: i64) -> Option<Row> {
+    let chain = of_pem(&CertificateRole::default(), pem);
+    let certificate = chain.first()?;
+    let expires = &certificate.expires;
+    Some(match expiry::is_overdue(certificate, now_s) {
+        true => finding(file, &format!("it expires at {expires}")),
+        false => Check::Certificates.ok(format!("{} is valid until {expires}", file.display())),
+    })
 }
