@@ -108,6 +108,8 @@ fn set_validity(params: &mut CertificateParams, unix_s: Range<i64>) {
 
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
+    /// Its subject, as DER.
+    name: Vec<u8>,
     ends_s: i64,
 }
 
@@ -136,7 +138,12 @@ impl Authority {
             return Err("the key does not match the CA certificate".to_owned());
         }
         let ends_s = certificate.validity().not_after.timestamp();
-        Ok(Self { issuer, ends_s })
+        let name = certificate.subject().as_raw().to_vec();
+        Ok(Self {
+            issuer,
+            name,
+            ends_s,
+        })
     }
 
     /// The authority's private key, for a server that joins with a server token.
@@ -199,10 +206,24 @@ impl Authority {
             .signed_by(&request.public_key, &self.issuer)
             .map_err(|error| error.to_string())?;
         let subject = subject::of(common_name, groups);
-        let der = subject::replace(unnamed.der(), &subject, self.issuer.key())?;
         Ok(Signed {
-            certificate_pem: certificate_pem(&der),
+            certificate_pem: self.with_names(unnamed.der(), &subject)?,
             key: Digest::of(&[request.public_key.der_bytes()]),
         })
+    }
+
+    /// A certificate (PEM) with exactly these parameters.
+    pub fn sign_params(&self, params: &CertificateParams, key: &KeyPair) -> Result<String, String> {
+        let signed = params.signed_by(key, &self.issuer);
+        let signed = signed.map_err(|error| error.to_string())?;
+        let parsed = x509_parser::parse_x509_certificate(signed.der());
+        let (_, certificate) = parsed.map_err(|error| error.to_string())?;
+        self.with_names(signed.der(), certificate.subject().as_raw())
+    }
+
+    /// `certificate` (DER) as PEM, with this subject and with the CA's exact name as its issuer.
+    fn with_names(&self, certificate: &[u8], subject: &[u8]) -> Result<String, String> {
+        let der = subject::replace(certificate, &self.name, subject, self.issuer.key())?;
+        Ok(certificate_pem(&der))
     }
 }

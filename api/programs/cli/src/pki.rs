@@ -15,13 +15,13 @@ use anyhow::{Context, Result, bail};
 use chrono::{DateTime, Utc};
 use rcgen::{
     BasicConstraints, CertificateParams, DistinguishedName, DnType, ExtendedKeyUsagePurpose, IsCa,
-    Issuer, KeyPair, KeyUsagePurpose,
+    KeyPair, KeyUsagePurpose,
 };
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
 use security::authority::issued::serial_number;
 use security::authority::renewal::is_issued_by;
-use security::authority::{RENEW_S, SERVED_NAMES, SERVERS_GROUP};
+use security::authority::{Authority, RENEW_S, SERVED_NAMES, SERVERS_GROUP};
 use x509_parser::extensions::GeneralName;
 
 use crate::files;
@@ -59,7 +59,7 @@ pub struct Pki {
     directory: Directory,
     now_s: i64,
     now_ms: i64,
-    authority: Issuer<'static, KeyPair>,
+    authority: Authority,
     authority_pem: String,
     /// The authority's end, and that of all that it signs.
     ends_s: i64,
@@ -120,8 +120,9 @@ impl Pki {
                 (pem, ends_s)
             }
         };
-        let authority =
-            Issuer::from_ca_cert_pem(&authority_pem, key).context("failed to load pki/ca.crt")?;
+        let authority = Authority::new(&authority_pem, &key.serialize_pem())
+            .map_err(anyhow::Error::msg)
+            .context("failed to load pki/ca.crt")?;
         Ok(Self {
             directory,
             now_s,
@@ -130,6 +131,22 @@ impl Pki {
             authority_pem,
             ends_s,
         })
+    }
+
+    /// For a new cluster, whose CA may be the operator's. Fails if clients would reject all that it signs.
+    pub fn check_authority(&self) -> Result<()> {
+        let path = self.authority();
+        let path = path.display();
+        if CertificateInfo::parse(&self.authority_pem).is_some_and(|info| !info.may_sign) {
+            bail!(
+                "{path} is not a CA certificate: it needs the basic constraint CA:TRUE, and keyCertSign if it has a key usage"
+            );
+        }
+        if self.ends_s <= self.now_s {
+            let end = eventstore::Time::from_s(self.ends_s);
+            bail!("the CA certificate {path} expired at {end}: renew it, or correct the clock");
+        }
+        Ok(())
     }
 
     pub fn authority(&self) -> PathBuf {
@@ -243,10 +260,11 @@ impl Pki {
                         .context("invalid server name for a certificate")?
                         .subject_alt_names;
                 }
-                let pem = params
-                    .signed_by(&key, &self.authority)
-                    .with_context(|| format!("failed to sign {certificate}"))?
-                    .pem();
+                let pem = self
+                    .authority
+                    .sign_params(&params, &key)
+                    .map_err(anyhow::Error::msg)
+                    .with_context(|| format!("failed to sign {certificate}"))?;
                 self.directory.write(&certificate, pem.as_bytes(), 0o644)?;
                 pem
             }
@@ -346,6 +364,8 @@ struct CertificateInfo {
     begins_s: i64,
     ends_s: i64,
     key: Vec<u8>,
+    /// Whether it may sign certificates.
+    may_sign: bool,
     /// In order.
     names: Vec<String>,
 }
@@ -368,7 +388,9 @@ impl CertificateInfo {
         let validity = certificate.validity();
         let common_name = certificate.subject().iter_common_name().next();
         let common_name = common_name.and_then(|name| name.as_str().ok());
+        let usage = certificate.key_usage().ok().flatten();
         Some(Self {
+            may_sign: certificate.is_ca() && usage.is_none_or(|it| it.value.key_cert_sign()),
             common_name: common_name.unwrap_or_default().to_owned(),
             begins_s: validity.not_before.timestamp(),
             ends_s: validity.not_after.timestamp(),

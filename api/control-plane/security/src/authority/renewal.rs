@@ -1,7 +1,7 @@
 //! When the certificate of a server or an agent is to be renewed, and its renewal by a server that has the CA's key.
 
 use super::request::{self, BACKDATE_S};
-use super::{Authority, certificate_pem, issued, set_validity, subject};
+use super::{Authority, issued, set_validity};
 use rcgen::{CertificateParams, ExtendedKeyUsagePurpose, KeyUsagePurpose, SubjectPublicKeyInfo};
 use rustls_pki_types::CertificateDer;
 use rustls_pki_types::pem::PemObject;
@@ -95,7 +95,6 @@ impl Authority {
         let key = SubjectPublicKeyInfo::from_der(old.public_key().raw);
         let unnamed = key.and_then(|key| params.signed_by(&key, &self.issuer));
         let unnamed = unnamed.map_err(|error| error.to_string())?;
-        let der = subject::replace(unnamed.der(), old.subject().as_raw(), self.issuer.key())?;
-        Ok(certificate_pem(&der))
+        self.with_names(unnamed.der(), old.subject().as_raw())
     }
 }

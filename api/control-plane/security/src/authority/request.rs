@@ -1,6 +1,6 @@
 //! Signs a CertificateSigningRequest. Unlike a join, it keeps the request's subject and alternative names, so the caller must check those.
 
-use super::{Authority, Now, certificate_pem, issued, set_validity, subject};
+use super::{Authority, Now, issued, set_validity};
 use rcgen::{
     CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType,
     SubjectPublicKeyInfo,
@@ -51,14 +51,12 @@ impl Authority {
         );
         let failed = |error: rcgen::Error| error.to_string();
         let key = SubjectPublicKeyInfo::from_der(info.subject_pki.raw).map_err(failed)?;
-        let signing_key = self.issuer.key();
         params.extended_key_usages = vec![match terms.purpose {
             Purpose::Client => ExtendedKeyUsagePurpose::ClientAuth,
             Purpose::Serving => ExtendedKeyUsagePurpose::ServerAuth,
         }];
         let unnamed = params.signed_by(&key, &self.issuer).map_err(failed)?;
-        let der = subject::replace(unnamed.der(), info.subject.as_raw(), signing_key)?;
-        Ok(certificate_pem(&der))
+        self.with_names(unnamed.der(), info.subject.as_raw())
     }
 }
 

@@ -1,4 +1,5 @@
-//! Gives a certificate a subject with any number of organisations, which are a user's groups. rcgen keeps one value per attribute type.
+//! Writes a certificate's subject and issuer exactly. rcgen keeps one value per attribute type, but a user has an organisation for each
+//! group, and a company's CA often has several domain components.
 
 use rcgen::SigningKey;
 use x509_parser::der_parser::asn1_rs::{Any, FromDer};
@@ -11,7 +12,8 @@ const SET: u8 = 0x31;
 /// 2.5.4.3 and 2.5.4.10
 const COMMON_NAME: [u8; 3] = [0x55, 0x04, 0x03];
 const ORGANIZATION: [u8; 3] = [0x55, 0x04, 0x0a];
-/// The position of the subject in a v3 TBSCertificate (RFC 5280, 4.1).
+/// The positions in a v3 TBSCertificate (RFC 5280, 4.1).
+const ISSUER_FIELD: usize = 3;
 const SUBJECT_FIELD: usize = 5;
 
 /// A subject as DER.
@@ -23,9 +25,10 @@ pub(super) fn of(common_name: &str, organizations: &[String]) -> Vec<u8> {
     encode(SEQUENCE, &[&attributes])
 }
 
-/// `certificate` (DER) with another subject, signed again with the issuer's `key`.
+/// `certificate` (DER) with other names, signed again with the issuer's `key`.
 pub(super) fn replace(
     certificate: &[u8],
+    issuer: &[u8],
     subject: &[u8],
     key: &impl SigningKey,
 ) -> Result<Vec<u8>, String> {
@@ -37,6 +40,7 @@ pub(super) fn replace(
     *fields
         .get_mut(SUBJECT_FIELD)
         .ok_or("the certificate has no subject")? = subject;
+    fields[ISSUER_FIELD] = issuer;
     let signed = encode(SEQUENCE, &fields);
     let signature = key.sign(&signed).map_err(|error| error.to_string())?;
     // A bit string starts with the number of unused bits.

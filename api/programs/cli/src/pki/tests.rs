@@ -54,7 +54,7 @@ fn what_ends_before_the_authority_is_signed_anew() {
     let pki = Pki::open(directory, None, now).unwrap();
     let key = KeyPair::from_pem(&pki.administrator().unwrap().key_pem).unwrap();
     let a_year = params("admin", None, pki.now_s, pki.now_s + 365 * DAY_S);
-    let a_year = a_year.signed_by(&key, &pki.authority).unwrap().pem();
+    let a_year = pki.authority.sign_params(&a_year, &key).unwrap();
     pki.directory
         .write("pki/admin.crt", a_year.as_bytes(), 0o644)
         .unwrap();
@@ -132,7 +132,8 @@ fn a_foreign_authority_is_not_renewed() {
     let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
     let pki = Pki::open(folder.path(), None, now).unwrap();
     let foreign = params("corporate-ca", None, pki.now_s, pki.now_s + DAY_S);
-    let foreign = foreign.self_signed(pki.authority.key()).unwrap().pem();
+    let ca_key = KeyPair::from_pem(&pki.authority.key_pem()).unwrap();
+    let foreign = foreign.self_signed(&ca_key).unwrap().pem();
     fs::write(pki.authority(), &foreign).unwrap();
     let pki = Pki::open(folder.path(), None, now).unwrap();
     assert_eq!(pki.authority_pem(), foreign);
@@ -170,5 +171,35 @@ fn keys_are_the_owners_alone() {
             "{}",
             path.display()
         );
+    }
+}
+
+#[test]
+fn a_given_ca_must_be_able_to_sign() {
+    let now = DateTime::from_timestamp(1_800_000_000, 0).unwrap();
+    let ca = IsCa::Ca(BasicConstraints::Unconstrained);
+    for (is_ca, key_usages, days_left, refusal) in [
+        (ca, vec![], 1, None),
+        (ca, vec![KeyUsagePurpose::KeyCertSign], 1, None),
+        (ca, vec![KeyUsagePurpose::CrlSign], 1, Some("is not a CA")),
+        (IsCa::ExplicitNoCa, vec![], 1, Some("is not a CA")),
+        (ca, vec![], 0, Some("expired at 2027-01-15T08:00:00Z")),
+    ] {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = folder.path().join("pki");
+        let now_s = now.timestamp();
+        let mut given = params("company", None, now_s, now_s + days_left * DAY_S);
+        given.is_ca = is_ca;
+        given.key_usages = key_usages;
+        let key = KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256).unwrap();
+        fs::create_dir(&pki).unwrap();
+        fs::write(pki.join("ca.crt"), given.self_signed(&key).unwrap().pem()).unwrap();
+        fs::write(pki.join("ca.key"), key.serialize_pem()).unwrap();
+        let opened = Pki::open(folder.path(), None, now).unwrap();
+        match (opened.check_authority(), refusal) {
+            (Ok(()), None) => {}
+            (Err(error), Some(part)) => assert!(error.to_string().contains(part), "{error}"),
+            (result, _) => panic!("{result:?}, but expected {refusal:?}"),
+        }
     }
 }

@@ -62,6 +62,9 @@ pub fn bootstrap(args: &Args) -> Result<Membership> {
     }
     let (name, address) = (name(args)?, advertised(args)?);
     let pki = Pki::open(directory, None, SystemTime::now().into())?;
+    if !is_restored {
+        pki.check_authority()?;
+    }
     if !args.tunables.security.encryption.is_given()
         && let Some(advice) = crate::secret_keys::create(&directory.join("pki"))?
     {
