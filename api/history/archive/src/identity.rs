@@ -55,14 +55,14 @@ pub(super) async fn is(archive: &Archive, cluster: Uuid, id: Uuid) -> Result<boo
     Ok(marker.read_version(1).await? == Some(id) || marker.read().await?.1 == Some(id))
 }
 
-/// Gives the archive an id unless it has one, and records that in the log. Its other files stay as they are.
+/// Gives the archive an id unless it has one, and records that and its URL in the log. Its other files stay as they are.
 pub(super) async fn adopt(
     archive: &Archive,
     replica: &Replica,
     url: &str,
 ) -> Result<(), ArchiveError> {
     let cluster = replica.view().cluster;
-    if let Some(recorded) = Identity::of(&replica.view())
+    if let Some(recorded) = Identity::of(&replica.view()).filter(|it| it.url == url)
         && is(archive, cluster, recorded.id).await?
     {
         return Ok(());
@@ -95,7 +95,7 @@ pub(super) async fn adopt(
             what: "record the archive's identity".into(),
         };
         before
-            .is_none_or(|it| it.id != id)
+            .is_none_or(|it| it.id != id || it.url != url)
             .then(|| Draft::objects(intent, vec![stored::unchanged(view, key())], vec![put]))
     };
     if plan(&replica.view()).is_some() {

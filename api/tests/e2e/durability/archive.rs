@@ -166,3 +166,20 @@ fn full_a_restart_does_not_create_an_unmounted_directory() {
     lab.sh("test ! -e archive; mv away archive");
     lab.proved(1);
 }
+
+#[test]
+#[ignore = "long"]
+fn full_a_restart_does_not_create_the_unmounted_directory_of_a_moved_archive() {
+    let mut lab = Lab::new(1, ARCHIVE).form(1);
+    lab.proved(1);
+    lab.stop(1);
+    lab.sh("mv archive moved");
+    lab.flags = "--archive file://$PWD/moved".to_owned();
+    lab.start(1);
+    lab.proved(1);
+    lab.stop(1);
+    lab.sh("mv moved away");
+    lab.start(1);
+    lab.eventually("reckon status", "no longer exists");
+    lab.sh("test ! -e moved");
+}
