@@ -51,6 +51,7 @@ mod kubectl_input;
 mod kubectl_plugin;
 mod kubectl_verbs;
 mod lagging;
+mod life;
 mod limits;
 mod log_format;
 mod logs;
