@@ -4,7 +4,6 @@
 //! the authority, because servers and agents of an earlier release do not renew theirs while they run.
 
 pub mod check;
-pub mod expiry;
 pub mod issued;
 pub mod renewal;
 pub mod request;

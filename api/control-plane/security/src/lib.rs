@@ -7,6 +7,7 @@ mod authentication;
 pub mod authentication_config;
 pub mod authority;
 mod authorization;
+pub mod certificate_expiry;
 pub mod checkpoint;
 pub mod config;
 pub mod delegated;

@@ -5,7 +5,8 @@ use prometheus_client::collector::Collector;
 use prometheus_client::encoding::DescriptorEncoder;
 use prometheus_client::metrics::MetricType;
 use protocol::CertificateStatus;
-use security::authority::{CurrentTrust, expiry};
+use security::authority::CurrentTrust;
+use security::certificate_expiry;
 use security::revocation::Connections;
 use std::collections::BTreeMap;
 use std::fmt;
@@ -19,7 +20,7 @@ pub(crate) struct Certificates {
 impl Certificates {
     pub fn list(&self) -> Vec<CertificateStatus> {
         let trust = self.trust.borrow().clone();
-        expiry::of_server(&trust, &self.connections)
+        certificate_expiry::of_server(&trust, &self.connections)
     }
 }
 

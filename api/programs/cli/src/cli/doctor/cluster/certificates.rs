@@ -6,7 +6,7 @@ use base64::{Engine, engine::general_purpose::STANDARD};
 use client::commands::certificate_note::{NODES_SHOWN, distinct};
 use client::connection::Connection;
 use protocol::{CertificateRole, CertificateStatus};
-use security::authority::expiry::{of_der, of_pem};
+use security::certificate_expiry::{of_der, of_pem};
 
 use super::survey::Survey;
 use crate::cli::doctor::expiry;

@@ -7,7 +7,7 @@ use protocol::CertificateRole;
 use rustls_pki_types::UnixTime;
 use security::authority::NODE_USER_PREFIX;
 use security::authority::check::{self, Usage};
-use security::authority::expiry::of_pem;
+use security::certificate_expiry::of_pem;
 
 use crate::address;
 use crate::cli::doctor::expiry;

@@ -1,6 +1,6 @@
 //! Lists certificates with their expiry dates, for the status, the metrics and `reckon doctor`.
 
-use super::{Issued, Trust};
+use crate::authority::{Issued, Trust};
 use crate::revocation::Connections;
 use eventstore::Time;
 use protocol::{CertificateRole, CertificateStatus};
@@ -60,8 +60,8 @@ fn short_name(name: &X509Name) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::testing::{NOW, NOW_S, YEAR_S, authority, request};
     use super::*;
+    use crate::authority::testing::{NOW, NOW_S, YEAR_S, authority, request};
     use tokio_util::sync::CancellationToken;
 
     #[test]
