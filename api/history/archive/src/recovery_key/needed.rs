@@ -65,8 +65,8 @@ impl NeededKey {
     /// The record's name for a bundle that stays only for this key. No server can have that name.
     fn kept_name(&self) -> &'static str {
         match self {
-            Self::Ca { .. } => "~ca",
-            Self::Secrets { .. } => "~secrets-key",
+            Self::Ca { .. } => "(ca)",
+            Self::Secrets { .. } => "(secrets-key)",
         }
     }
 }
@@ -201,7 +201,7 @@ mod tests {
             let mut record = Record::default();
             record.bundles.insert("s1".to_owned(), entry(server));
             record.keep(&key, &Vec::from_iter(earlier.iter().copied().map(entry)));
-            let kept = record.bundles.remove("~ca");
+            let kept = record.bundles.remove("(ca)");
             assert_eq!(kept, expected.map(entry), "{server}, {earlier:?}");
         }
     }

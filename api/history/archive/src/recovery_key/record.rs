@@ -76,7 +76,7 @@ impl Record {
     pub fn servers(&self) -> impl Iterator<Item = (&String, &BundleEntry)> {
         self.bundles
             .iter()
-            .filter(|(name, _)| !name.starts_with('~'))
+            .filter(|(name, _)| !name.starts_with('('))
     }
 
     /// 0: there is none.

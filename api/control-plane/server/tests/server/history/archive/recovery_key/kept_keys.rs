@@ -333,15 +333,15 @@ async fn a_forced_recovery_key_loses_the_key_and_both_verdicts_say_so() {
 async fn a_bundle_that_an_old_member_drops_is_archived_and_recorded_again() {
     let cluster = Cluster::start(with_old_member).await;
     cluster.remove("s3", "?force=true").await;
-    let kept = cluster.record().bundles["~ca"].file_name();
+    let kept = cluster.record().bundles["(ca)"].file_name();
     cluster
-        .rewrite_record(|record| drop(record.bundles.remove("~ca")))
+        .rewrite_record(|record| drop(record.bundles.remove("(ca)")))
         .await;
     let name = format!("{}/recovery/{kept}", cluster.scene.id());
     cluster.archive.store.delete(&name.into()).await.unwrap();
     cluster.settle().await;
     // Recording it now would start an endless exchange with the old member.
-    assert!(!cluster.record().bundles.contains_key("~ca"));
+    assert!(!cluster.record().bundles.contains_key("(ca)"));
     cluster.assert_whole(&cluster.archive, &["s1", "s2"]).await;
     cluster.new_recovery_key_is_refused("the CA's key").await;
 
