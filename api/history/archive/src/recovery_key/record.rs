@@ -13,7 +13,7 @@ pub struct Record {
     pub public_key: String,
     /// The cluster whose backups have the bundles.
     pub cluster: Uuid,
-    /// Each server's current bundle, by the server's name. A bundle that is kept for a key that no server has is under a name with `~`.
+    /// Each server's current bundle, by the server's name. A bundle that is kept for a key that no server has has a name in parentheses.
     pub bundles: BTreeMap<String, BundleEntry>,
     /// From level 9.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -30,8 +30,10 @@ pub struct Args {
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
-    let query = if args.force { "?force=true" } else { "" };
-    let path = format!("/reckon/v1/members/{}/remove{query}", escape(&args.name));
+    let mut path = format!("/reckon/v1/members/{}/remove", escape(&args.name));
+    if args.force {
+        path += "?force=true";
+    }
     let done = format!("{} was removed from the cluster.", args.name);
     act(&args.connection, &path, None, &done).await
 }
