@@ -86,7 +86,11 @@ def replace_pods(target: Target) -> None:
     node = cluster.kubectl("get pod shared-0 -o jsonpath={.spec.nodeName}")
     cluster.kubectl(f"cordon {node}")
     rollout(target)
-    cluster.kubectl("delete pod local-0 shared-0")
+    uids = "-o jsonpath='{.items[*].metadata.uid}'"
+    old = set(cluster.kubectl(f"get pods local-0 shared-0 {uids}").split())
+    # kubectl's own wait never ends if a pod of the same name appears between its read and its watch.
+    cluster.kubectl("delete pod local-0 shared-0 --wait=false")
+    until("the end of the old pods", lambda: old.isdisjoint(cluster.kubectl(f"get pods {uids}").split()))
     until("the move", lambda: cluster.kubectl("get pod shared-0 -o jsonpath={.spec.nodeName}"))
     cluster.kubectl(f"uncordon {node}")
 

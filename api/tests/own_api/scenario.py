@@ -18,14 +18,14 @@ RECORDED_DECISIONS = [
 SPEED = "seconds roundsPerSecond"
 
 
-def run(session: Session, *more: Callable[[Session], None]) -> None:
-    """`more` runs before the members change."""
+def run(session: Session, *more: Callable[[Session], None], first: Callable[[Session], None] = lambda _: None) -> None:
+    """`first` runs once server-1 leads, and `more` before the members change."""
     # Twice, so that the same is written whichever server was elected.
     leader = session.do("GET members")["leader"]
     for name in ["server-3" if leader == "server-2" else "server-2", "server-1"]:
         session.wait("GET members", is_healthy)
         session.do("POST members/transfer-leader", {"to": name})
-    for part in [released_history, state, writes, decisions, restricted_user, credentials, encryption, *more, membership]:
+    for part in [first, released_history, state, writes, decisions, restricted_user, credentials, encryption, *more, membership]:
         part(session)
 
 

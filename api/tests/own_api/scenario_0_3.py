@@ -16,7 +16,13 @@ VARYING = "version commit supportedLevel history.bytes ageS growthBytesPerDay la
 def run(session: Session, *more: Callable[[Session], None]) -> None:
     session.varying += VARYING.split()
     session.wait("GET status", lambda it: it["level"] >= LEVEL and it["scrub"]["lastPass"] and not it["scrub"]["running"])
-    scenario.run(session, investigation, undo, *more, administration)
+    scenario.run(session, investigation, undo, *more, administration, first=wait_for_default_roles)
+
+
+def wait_for_default_roles(session: Session) -> None:
+    """A new leader updates them within ten seconds."""
+    path = "/apis/rbac.authorization.k8s.io/v1/clusterroles/reckon:basic-user"
+    session.wait(f"GET {path}", lambda it: any("plans" in rule.get("resources", []) for rule in it["rules"]))
 
 
 def investigation(session: Session) -> None:
