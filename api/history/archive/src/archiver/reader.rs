@@ -60,8 +60,12 @@ impl Reader {
             *self = Self::default();
             abandoned = &[Lane::Proof, Lane::Audit];
         }
+        let is_named = |it: &Assignment| it.prover == context.replica.name();
+        if self.assignment.as_ref().is_some_and(is_named) && !is_named(&assignment) {
+            abandoned = &[Lane::Audit];
+        }
         let is_readable = !matches!(self.place, Place::Unreadable(_));
-        self.is_proving = assignment.prover == context.replica.name() && is_readable;
+        self.is_proving = is_named(&assignment) && is_readable;
         self.list_from = self.list_from.min(assignment.list_from);
         if let Some(prover) = self.prover.as_mut().filter(|_| !self.is_proving) {
             prover.finding = None;
