@@ -96,7 +96,7 @@ impl Victim {
             &file,
             "corrupt",
             "reckon member remove server-3",
-            "reckon member add NAME HOST:PORT",
+            "reckon token create server",
             "empty directory",
             "reckon recover --backup URL --data-dir DIR",
         ];

@@ -325,8 +325,8 @@ fn a_wiped_server_is_refused_and_comes_back_as_it_is_told() {
     let folder = cluster.path("server-2");
     fs::remove_dir_all(&folder).unwrap();
     let (well, said) = Process::start_first(&cluster, 2, "server-2").end(60);
-    let way_out = "server 2 came back with another disk and has lost its votes and log: remove it with 'reckon member remove 2', add it \
-     under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that command describes; \
+    let way_out = "server 2 came back with another disk and has lost its votes and log: remove it with 'reckon member remove 2', and start \
+     it with an empty directory, --join and a token from 'reckon token create server'; \
      if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that still has its disk";
     assert!(!well && said.contains(way_out), "{said}");
     fs::remove_dir_all(&folder).unwrap();

@@ -40,8 +40,8 @@ impl KnownPeers {
         if other.cluster != self.me.cluster {
             let recovered = self.me.cluster.contains(RECOVERED_SEPARATOR);
             let advice = if recovered && has_base_id(&self.me.cluster, base_id(&other.cluster)) {
-                ": it was recovered from one server's disk, so its former members cannot rejoin; add each again with 'reckon member add \
-                 NAME HOST:PORT' and an empty directory. If the recovery was a mistake, stop the recovered server and restart the former \
+                ": it was recovered from one server's disk, so its former members cannot rejoin; join each again with an empty \
+                 directory and a token from 'reckon token create server'. If the recovery was a mistake, stop the recovered server and restart the former \
                  members with --ignore-other-cluster"
             } else {
                 ""

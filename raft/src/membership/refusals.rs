@@ -66,8 +66,7 @@ impl Rejection {
 
 pub(crate) fn removed(id: NodeId) -> String {
     format!(
-        "server {id} {REMOVED}; to rejoin, add it under a new id with 'reckon member add NAME HOST:PORT' and start it with an \
-         empty directory"
+        "server {id} {REMOVED}; to rejoin, start it with an empty directory, --join and a token from 'reckon token create server'"
     )
 }
 
@@ -82,8 +81,8 @@ pub(super) fn disk_mismatch_message(id: NodeId) -> String {
 /// Instructions for rebuilding a server from its peers. `server` is its name or id.
 pub fn how_to_rebuild(server: impl Display) -> String {
     format!(
-        "remove it with 'reckon member remove {server}', add it under a new id with 'reckon member add NAME HOST:PORT', and start \
-         it with an empty directory as that command describes"
+        "remove it with 'reckon member remove {server}', and start it with an empty directory, --join and a token from \
+         'reckon token create server'"
     )
 }
 
@@ -102,7 +101,8 @@ mod tests {
         use RefusalCode::{Forbidden, Unavailable};
         use RejectionKind::{ClusterIdMismatch, Other, Removed};
 
-        let removal = "server 2 was removed from the cluster; to rejoin, add it under a new id";
+        let removal =
+            "server 2 was removed from the cluster; to rejoin, start it with an empty directory";
         let revoked = "server-2 was removed from the cluster, and its certificate was revoked";
         let lost_disk = disk_mismatch_message(2);
         for (code, message, kind) in [

@@ -169,8 +169,8 @@ async fn known_id_with_an_empty_disk_is_refused() {
     // peer.
     let advice = format!(
         "server {wiped} came back with another disk and has lost its votes and log: remove it with 'reckon member remove \
-         {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an empty directory as that \
-         command describes; if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that \
+         {wiped}', and start it with an empty directory, --join and a token from \
+         'reckon token create server'; if a majority has lost its disks, first run 'reckon server --recover-from-disk' on a server that \
          still has its disk"
     );
     let failed = status.failed.unwrap();
@@ -205,8 +205,8 @@ async fn known_id_with_an_empty_disk_is_refused() {
             refused.to_string(),
             format!(
                 "failed to open the Raft log: this server has used the data directory before, but its Raft log is missing: remove it with \
-                 'reckon member remove {wiped}', add it under a new id with 'reckon member add NAME HOST:PORT', and start it with an \
-                 empty directory as that command describes"
+                 'reckon member remove {wiped}', and start it with an empty directory, --join and a token from \
+                 'reckon token create server'"
             ),
             "emptied: {emptied}"
         );

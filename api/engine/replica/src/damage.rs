@@ -116,7 +116,7 @@ mod tests {
         for part in [
             "not served",
             "reckon member remove server-2",
-            "reckon member add NAME HOST:PORT",
+            "reckon token create server",
             "empty directory",
             "reckon recover --backup URL --data-dir DIR",
         ] {

@@ -190,7 +190,7 @@ impl Succession {
         };
         Err(format!(
             "its cluster was recovered as {successor}, so its former members cannot rejoin. If the recovery was a mistake or a drill, stop that cluster \
-             and start the former members once with --ignore-other-cluster. Otherwise add each again with 'reckon member add NAME HOST:PORT' and an empty directory"
+             and start the former members once with --ignore-other-cluster. Otherwise join each again with an empty directory and a token from 'reckon token create server'"
         ))
     }
 
