@@ -151,6 +151,7 @@ def replace_recovery_key(cluster: Cluster) -> None:
     cluster.follow(replace)
     cluster.wait_until_recoverable()
     cluster.follow(check)
+    until("the old key to be retired", lambda: "previous recovery key" not in cluster.run("reckon status"), PATIENCE_S)
     expect_refusal(cluster, f"reckon recover --dry-run --backup {cluster.url} --recovery-key-file old-recovery.key", "wrong recovery key")
 
 

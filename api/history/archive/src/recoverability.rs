@@ -84,11 +84,12 @@ impl Recoverability {
         if self.replica.node().status().leads() {
             let needed = NeededKey::all(&view, self.replica.store());
             messages.extend(record.iter().flat_map(|it| record_warnings(it, &needed)));
-            messages.extend(
-                crate::status(&self.replica, &self.archiving)
-                    .iter()
-                    .flat_map(|it| it.warnings(&self.replica)),
-            );
+            if let Some(archive) = crate::status(&self.replica, &self.archiving) {
+                messages.extend(archive.warnings(&self.replica));
+                if let (Some(record), Some(Ok(archived))) = (&record, &archive.archived_keys) {
+                    messages.extend(previous_key_warning(record, &archived.record));
+                }
+            }
         }
         let warnings = messages.into_iter().map(|message| RecoveryWarning {
             server: self.replica.name().to_owned(),
@@ -152,6 +153,18 @@ impl Recoverability {
     }
 }
 
+/// Present from the time that a bundle is sealed with a new recovery key until the archive has replaced it.
+fn previous_key_warning(current: &Record, archived: &Record) -> Option<String> {
+    let key_id = current.key_id();
+    let mut bundles = archived.bundles.iter();
+    let has_replaced_bundle = bundles
+        .any(|(name, entry)| entry.key_id != key_id && current.bundles.get(name) != Some(entry));
+    has_replaced_bundle.then(|| {
+        "the previous recovery key still opens the archive, until the new bundles are written to it"
+            .to_owned()
+    })
+}
+
 fn record_warnings(record: &Record, needed: &[NeededKey]) -> Vec<String> {
     let key_id = record.key_id();
     let stale = record.servers().filter(|(_, entry)| entry.key_id != key_id);
@@ -170,4 +183,41 @@ fn record_warnings(record: &Record, needed: &[NeededKey]) -> Vec<String> {
         warnings.push("no server was given the CA's key, so backups are made without it; a recovery needs your own certificates for the servers".to_owned());
     }
     warnings
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::recovery_key::BundleEntry;
+
+    /// A letter for each server's bundle: `n` is for the new recovery key, `o` for the old one.
+    fn record(bundles: &str) -> Record {
+        let mut record = Record::default();
+        for (number, letter) in bundles.chars().enumerate() {
+            let key_id = match letter {
+                'n' => record.key_id(),
+                _ => "old".to_owned(),
+            };
+            let entry = BundleEntry {
+                key_id,
+                ..BundleEntry::default()
+            };
+            record.bundles.insert(format!("server-{number}"), entry);
+        }
+        record
+    }
+
+    #[test]
+    fn a_replaced_bundle_is_reported_while_the_archive_has_it() {
+        for (current, archived, warns) in [
+            ("nnn", "nnn", false),
+            ("nnn", "nno", true),
+            ("nn", "nno", true),
+            // `record_warnings` names that server.
+            ("nno", "nno", false),
+        ] {
+            let warning = previous_key_warning(&record(current), &record(archived));
+            assert_eq!(warning.is_some(), warns, "{current}, {archived}");
+        }
+    }
 }
