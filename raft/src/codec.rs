@@ -10,6 +10,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use crate::term::Term;
 use crate::types::{
     Address, Entry, EntryPayload, LogId, Membership, Payload, Position, StoredMembership, Vote,
 };
@@ -102,7 +103,7 @@ impl From<&Vote> for WireVote {
     fn from(vote: &Vote) -> Self {
         let leader = vote.leader_id();
         Self {
-            term: leader.term,
+            term: leader.term.0,
             node: leader.voted_for,
             committed: vote.is_committed(),
         }
@@ -112,9 +113,9 @@ impl From<&Vote> for WireVote {
 impl From<WireVote> for Vote {
     fn from(wire: WireVote) -> Self {
         if wire.committed {
-            Vote::new_committed(wire.term, wire.node)
+            Vote::new_committed(Term(wire.term), wire.node)
         } else {
-            Vote::new(wire.term, wire.node)
+            Vote::new(Term(wire.term), wire.node)
         }
     }
 }
@@ -380,7 +381,7 @@ mod tests {
         let none = StoredMembership::default();
         assert_eq!(decode_membership(&encode_membership(&none)).unwrap(), none);
         assert_eq!(decode_membership(&Bytes::new()).unwrap(), none);
-        for vote in [Vote::new(4, 2), Vote::new_committed(4, 2)] {
+        for vote in [Vote::new(Term(4), 2), Vote::new_committed(Term(4), 2)] {
             let bytes = encode(&WireVote::from(&vote));
             assert_eq!(Vote::from(decode::<WireVote>(&bytes).unwrap()), vote);
             assert!(decode::<WireVote>(&[&bytes[..], b"x"].concat()).is_err());

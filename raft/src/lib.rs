@@ -16,13 +16,15 @@
 //! |---|---|
 //! | `node` | the public API, start-up, background tasks, the handler of incoming RPCs, and rebuilding a damaged state |
 //! | `read_index` | linearizable reads |
-//! | `transport` | RPC messages and their sending side |
+//! | `transport` | RPC messages and their sending side, the exchange between peers, and which messages may pass |
 //! | `election` | when this server may campaign |
 //! | `membership` | identities, the authorization of peers, and which membership changes are safe |
 //! | `clock` | the log's clock, which the leader stamps on entries |
 //! | `state_machine` | the [`Machine`] trait, and applying committed entries to it |
 //! | `snapshot` | keeping, reading and receiving snapshots |
 //! | `log_store` | the durable log and vote |
+//! | `ancestry` | whether two servers share a history |
+//! | `term` | terms with a random id |
 //! | `offline` | reading a stopped server's log, and recovery after a lost quorum |
 //!
 //! Imports point down the table, except that `offline` stands on top. Disk, network, wall clock, threads and randomness come from
@@ -32,6 +34,7 @@
 #[cfg(test)]
 extern crate self as raft;
 
+mod ancestry;
 mod clock;
 mod codec;
 mod durations;
@@ -45,19 +48,24 @@ mod read_index;
 mod snapshot;
 mod state_machine;
 mod status;
+mod term;
 mod transport;
 mod types;
 
+pub use ancestry::Ancestry;
 pub use clock::{COUNTED_STOP_MS, MajorityOffset, resume_ms};
 pub use durations::{DurationHistogram, HistogramSnapshot};
 pub use election::Rollback;
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Node, NodeConfig,
-    NodeMetrics, RebuildError, StartError, StateCopy, Timings, TransferError,
+    NodeMetrics, PeerView, RebuildError, StartError, StateCopy, Timings, TransferError,
 };
 pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;
-pub use state_machine::{Applied, CalendarOffset, Committed, Flusher, Machine, MachineError};
+pub use state_machine::{
+    Applied, CalendarOffset, Committed, Flusher, Machine, MachineError, Reporter,
+};
 pub use status::{Role, Status};
+pub use term::{AllowsTermIds, term_number};
 pub use types::{Member, NodeId, Position};

@@ -13,11 +13,13 @@ use seams::{Batch, Directory, Disk, DiskOptions, Entropy, Synced};
 
 use crate::codec::{self, WireVote, decode_membership};
 use crate::log_store::stored::{
-    self, AFTER_ENTRIES, PURGED_KEY, VOTE_KEY, entry_key, entry_value, removed_key,
+    self, ACKNOWLEDGED_KEY, AFTER_ENTRIES, AHEAD_KEY, LINEAGE_KEY, PURGED_KEY, VOTE_KEY, entry_key,
+    entry_value, removed_key,
 };
 use crate::log_store::{self, LOG};
 use crate::membership::{Identity, RECOVERED_SEPARATOR, base_id, invalid_data};
 use crate::state_machine::{Applied, Committed, committed};
+use crate::term::{Term, first_after};
 use crate::types::{
     Address, Entry, EntryPayload, LogId, Member, Membership, NodeId, Payload, Position, Vote,
 };
@@ -102,7 +104,7 @@ impl Offline {
 
     /// The last term that this server has voted in or heard of.
     pub fn term(&self) -> u64 {
-        self.vote.map_or(0, |vote| vote.leader_id().term)
+        self.vote.map_or(0, |vote| vote.leader_id().term.0)
     }
 
     /// The last entry of the log, committed or not.
@@ -162,11 +164,20 @@ impl Offline {
 
     /// The position at which [`Self::recover`] writes the new membership. Its payloads follow from the next index.
     pub fn recovery_position(&self, applied: &Applied) -> Position {
-        let before = self.last.max(applied.position);
+        let before = match self.is_behind(applied) {
+            true => applied.position,
+            false => self.last,
+        };
         Position {
-            term: self.term().max(before.map_or(0, |before| before.term)) + 1,
+            term: first_after(self.term().max(before.map_or(0, |before| before.term))),
             index: before.map_or(0, |before| before.index + 1),
         }
+    }
+
+    /// An uncommitted tail can have a higher term than a snapshot that replaces it, so the terms do not tell.
+    fn is_behind(&self, applied: &Applied) -> bool {
+        let index = |position: Option<Position>| position.map(|it| it.index);
+        self.last < applied.position || index(self.last) < index(applied.position)
     }
 
     /// Gives this server a new cluster id, and returns it. It is the first step of [`Self::recover`].
@@ -211,7 +222,11 @@ impl Offline {
         let payloads = payloads.map(EntryPayload::Normal);
         let entries = (index..).zip(once(EntryPayload::Membership(single_voter)).chain(payloads));
         let mut batch = Batch::new();
-        if self.last < applied.position {
+        // What the former members had acknowledged would keep the new cluster waiting for them.
+        for key in [ACKNOWLEDGED_KEY, AHEAD_KEY, LINEAGE_KEY] {
+            batch.delete(key);
+        }
+        if self.is_behind(applied) {
             // A snapshot was installed, but the log was not purged yet.
             batch.delete_range(entry_key(0), AFTER_ENTRIES);
             batch.put(
@@ -221,7 +236,7 @@ impl Offline {
         }
         batch.put(
             VOTE_KEY,
-            codec::encode(&WireVote::from(&Vote::new(term, id))),
+            codec::encode(&WireVote::from(&Vote::new(Term(term), id))),
         );
         for (index, payload) in entries {
             let log_id = LogId::from(Position { term, index });
@@ -257,7 +272,8 @@ pub fn bootstrap_from_state(
         BTreeMap::from([(me.id, Address::from(me))]),
     )
     .map_err(io::Error::other)?;
-    let (term, index) = (applied.term + 1, applied.index + 1);
+    let term = first_after(applied.term);
+    let index = applied.index + 1;
     let entry = Entry {
         log_id: LogId::from(Position { term, index }),
         payload: EntryPayload::Membership(single_voter),
@@ -266,7 +282,7 @@ pub fn bootstrap_from_state(
     batch.put(PURGED_KEY, codec::encode(&applied));
     batch.put(
         VOTE_KEY,
-        codec::encode(&WireVote::from(&Vote::new(term, me.id))),
+        codec::encode(&WireVote::from(&Vote::new(Term(term), me.id))),
     );
     batch.put(entry_key(index), entry_value(&entry));
     let disk = directory

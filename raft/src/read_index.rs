@@ -130,8 +130,17 @@ impl ReadIndex {
     pub(crate) async fn for_member(&self, member: NodeId, vote: Vote) -> Result<u64, ReadError> {
         match self.index_by_vote(member, vote).await? {
             Some(index) => Ok(index),
+            // The member may remember this server as the leader of another history, in which the index means something else.
+            None if !self.is_own_term(vote) => Err(ReadError::NoLeader(
+                "the caller does not follow this server's term".to_owned(),
+            )),
             None => self.as_leader().await,
         }
+    }
+
+    fn is_own_term(&self, vote: Vote) -> bool {
+        let own = self.log.vote().map(|own| own.leader_id().term);
+        own == Some(vote.leader_id().term)
     }
 
     pub(crate) fn own_vote(&self) -> Option<WireVote> {
@@ -269,7 +278,7 @@ impl ReadIndex {
         }
         let follower = self.follower(asked.failures)?;
         let index = async {
-            self.transport.rollback.may_lead(follower.id).ok()?;
+            self.transport.may_lead(follower.id).ok()?;
             let call = self
                 .transport
                 .probe(&follower, READ_VOTE, self.own_vote()?, ROUND_DEADLINE);
@@ -337,11 +346,12 @@ fn are_majority(members: &BTreeSet<NodeId>, configurations: &[BTreeSet<NodeId>])
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::term::Term;
 
     #[test]
     fn fast_path_needs_matching_votes_and_a_commit_in_this_term() {
         let committed = |term| LogId::from(Position { term, index: 9 });
-        let (mine, voted) = (Vote::new_committed(4, 1), Vote::new(4, 1));
+        let (mine, voted) = (Vote::new_committed(Term(4), 1), Vote::new(Term(4), 1));
         for (mine, others, term, expected) in [
             (mine, mine, 4, true),
             // The follower has voted, but does not know the result yet.
@@ -351,18 +361,18 @@ mod tests {
             // The leader has restarted, so its vote is no longer committed.
             (voted, mine, 4, false),
             // The follower has voted for a later leader, or heard from one.
-            (mine, Vote::new(5, 3), 4, false),
-            (mine, Vote::new_committed(5, 3), 4, false),
+            (mine, Vote::new(Term(5), 3), 4, false),
+            (mine, Vote::new_committed(Term(5), 3), 4, false),
             // The follower still follows an earlier leader.
-            (mine, Vote::new_committed(3, 2), 4, false),
+            (mine, Vote::new_committed(Term(3), 2), 4, false),
             // This server is a follower.
             (
-                Vote::new_committed(4, 2),
-                Vote::new_committed(4, 2),
+                Vote::new_committed(Term(4), 2),
+                Vote::new_committed(Term(4), 2),
                 4,
                 false,
             ),
-            (Vote::new(5, 3), mine, 4, false),
+            (Vote::new(Term(5), 3), mine, 4, false),
         ] {
             assert_eq!(
                 leads(1, &mine, &others, committed(term)),

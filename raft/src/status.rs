@@ -10,6 +10,7 @@ use crate::types::{LogId, Member, NodeId, Position, StoredMembership, Types};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Status {
     pub id: NodeId,
+    /// Users see its [`crate::term_number`].
     pub term: u64,
     pub role: Role,
     /// The leader of this term, if known.
@@ -116,9 +117,9 @@ impl Status {
         if !same_leader {
             self.leader = leads.map(|(id, address)| address.peer(id));
         }
-        if !same_leader || (self.term, self.role) != (metrics.current_term, role) {
+        if !same_leader || (self.term, self.role) != (metrics.current_term.0, role) {
             self.since = Instant::now();
-            (self.term, self.role) = (metrics.current_term, role);
+            (self.term, self.role) = (metrics.current_term.0, role);
             changed = true;
         }
         let last_leadership = self.leader.as_ref().map(|leader| (self.term, leader.id));

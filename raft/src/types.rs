@@ -1,16 +1,18 @@
 //! openraft's type configuration, and the types that replace openraft's in the public API.
 //!
-//! As in standard Raft, a term has at most one leader, so (term, index) identifies an entry. openraft's randomness, which sets its election
+//! As in standard Raft, a term has at most one leader, so (term, index) identifies an entry ([`crate::term`]). openraft's randomness, which sets its election
 //! timeouts, is seeded from the server's [`seams::Entropy`] when the node starts.
 
 use std::fmt;
 
 use bytes::Bytes;
-use openraft::impls::{TokioRuntime, leader_id_std};
+use openraft::impls::leader_id_std;
 use openraft::rt::deterministic_rng::DeterministicRng;
 use openraft::type_config::alias::CommittedLeaderIdOf;
 use seams::Peer;
 use serde::{Deserialize, Serialize};
+
+use crate::term::{Term, WithTermSource};
 
 /// A server's id. It is never reused for another disk, even after the server's removal.
 pub type NodeId = u64;
@@ -27,7 +29,7 @@ pub struct Position {
 
 impl fmt::Display for Position {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}.{}", self.term, self.index)
+        write!(f, "{}.{}", Term(self.term), self.index)
     }
 }
 
@@ -81,12 +83,13 @@ openraft::declare_raft_types!(
         R = (),
         NodeId = NodeId,
         Node = Address,
-        LeaderId = leader_id_std::LeaderId<u64, u64>,
+        Term = Term,
+        LeaderId = leader_id_std::LeaderId<Term, NodeId>,
         AsyncRuntime = Seeded,
 );
 
 /// The runtime, with randomness that is seeded when the node starts.
-pub(crate) type Seeded = DeterministicRng<TokioRuntime>;
+pub(crate) type Seeded = DeterministicRng<WithTermSource>;
 
 pub(crate) type LogId = openraft::type_config::alias::LogIdOf<Types>;
 pub(crate) type Vote = openraft::type_config::alias::VoteOf<Types>;
@@ -101,7 +104,7 @@ pub(crate) type Metrics =
 impl From<LogId> for Position {
     fn from(id: LogId) -> Self {
         Self {
-            term: id.leader_id.term,
+            term: id.leader_id.term.0,
             index: id.index,
         }
     }
@@ -110,7 +113,7 @@ impl From<LogId> for Position {
 impl From<Position> for LogId {
     fn from(position: Position) -> Self {
         LogId::new(
-            CommittedLeaderIdOf::<Types>::new(position.term),
+            CommittedLeaderIdOf::<Types>::new(Term(position.term)),
             position.index,
         )
     }

@@ -365,7 +365,8 @@ impl SimCluster {
     pub fn leader(&self) -> Option<usize> {
         let leaders = self.alive().filter_map(|(index, _, parts)| {
             let status = parts.replica.status();
-            (status.leader.as_deref() == Some(parts.replica.name())).then_some((status.term, index))
+            let term = parts.replica.node().status().term;
+            (status.leader.as_deref() == Some(parts.replica.name())).then_some((term, index))
         });
         leaders.max().map(|(_, index)| index)
     }

@@ -157,7 +157,8 @@ impl Checker {
             let status = parts.replica.status();
             if status.leader.as_deref() == Some(server.name.as_str()) && status.role == LEADER_ROLE
             {
-                self.leaders.observe(&server.name, status.term)?;
+                let term = parts.replica.node().status().term;
+                self.leaders.observe(&server.name, term)?;
                 let members = status.members.iter();
                 let members = members.map(|member| &*member.name);
                 let members = members.map(|name| (name, cluster.supported_version(name)));

@@ -12,3 +12,4 @@ mod replaced_server;
 mod rollback;
 mod second_cluster;
 mod size_bound;
+mod third_returns;

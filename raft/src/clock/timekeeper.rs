@@ -62,7 +62,7 @@ impl Timekeeper {
             }
             let membership = metrics.membership_config.clone();
             self.with(|clock, _| clock.retain_members(|id| membership.get_node(&id).is_some()));
-            metrics.current_term
+            metrics.current_term.0
         };
         let (wall_ms, last) = (self.wall.wall_ms(), self.last_entry());
         Some(self.with(|clock, at| clock.advance_as_leader(term, at, wall_ms, last)))

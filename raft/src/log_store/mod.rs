@@ -15,6 +15,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
 
+use crate::ancestry::Lineage;
 use crate::codec::{self, WireVote, entry_bytes};
 use crate::durations::DurationHistogram;
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
@@ -30,12 +31,14 @@ mod entries;
 mod log_retention;
 mod storage;
 pub(crate) mod stored;
+mod terms;
 #[cfg(test)]
 mod tests;
 mod vote_grace;
 mod write_queue;
 
 pub(crate) use log_retention::LogRetention;
+pub(crate) use terms::TERMS_KEPT;
 pub(crate) use vote_grace::VoteGrace;
 
 /// The name of the log's database in the data directory.
@@ -91,8 +94,8 @@ pub(crate) struct Log {
     /// When the commit index last changed, if that change is not on disk yet.
     commit_changed_at: Option<Instant>,
     acknowledged: acknowledged::Acknowledged,
-    /// False until the log's level allows it.
-    stores_acknowledged: bool,
+    lineage: Lineage,
+    terms_kept: Option<usize>,
     /// The last entry, or the purge point if the log is empty.
     pub(crate) last: Option<LogId>,
     /// The index of the oldest entry, if there is one.
@@ -342,6 +345,7 @@ impl Log {
         self.bytes_up_to.push_back(total + bytes as u64);
         self.cache_bytes += bytes;
         self.last = Some(entry.log_id);
+        self.lineage.push(entry.log_id.into());
         self.cache.insert(entry.log_id.index, entry);
     }
 
@@ -356,6 +360,7 @@ impl Log {
         // Truncating after the end changes nothing.
         if self.last.is_some_and(|id| id.index >= keep_to) {
             self.last = last.or(self.purged);
+            self.lineage = self.lineage_up_to(self.last.map(Position::from));
         }
     }
 
@@ -389,7 +394,10 @@ impl Log {
         }
         self.first = self.first.max(upto.index + 1);
         self.purged = self.purged.max(Some(upto));
-        self.last = self.last.max(self.purged);
+        // By index, because a snapshot also replaces an uncommitted tail of a higher term.
+        if self.last.is_none_or(|last| last.index <= upto.index) {
+            self.last = self.purged;
+        }
     }
 }
 
@@ -410,10 +418,8 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
         log.committed =
             decode_metadata::<Option<Position>>(COMMITTED_KEY, &bytes)?.map(LogId::from);
     }
-    if let Some(bytes) = metadata(stored::ACKNOWLEDGED_KEY)? {
-        log.acknowledged = decode_metadata(stored::ACKNOWLEDGED_KEY, &bytes)?;
-        log.stores_acknowledged = true;
-    }
+    log.acknowledged = acknowledged::Acknowledged::load(disk)?;
+    log.lineage = terms::load(disk, log.purged.map(Position::from))?;
     log.last = log.purged;
     log.first = log.purged.map_or(0, |id| id.index + 1);
     let range = Range::new(entry_key(log.first), AFTER_ENTRIES);
@@ -427,6 +433,7 @@ pub(crate) fn load(disk: &dyn Disk) -> io::Result<Log> {
         log.add(entry);
         log.evict();
     }
+    log.follow_commit();
     Ok(log)
 }
 

@@ -145,7 +145,17 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
-        self.shared.inner.lock().truncate(last_log_id);
+        {
+            let mut log = self.shared.inner.lock();
+            let index = |id: Option<LogId>| id.map(|id| id.index);
+            // The admission of leaders prevents this. If it ever failed, stopping keeps the disk intact.
+            if index(last_log_id) < index(log.committed).min(index(log.last)) {
+                return Err(io::Error::other(
+                    "a leader tried to overwrite committed entries",
+                ));
+            }
+            log.truncate(last_log_id);
+        }
         let mut batch = Batch::new();
         batch.delete_range(
             entry_key(last_log_id.map_or(0, |id| id.index + 1)),
@@ -156,8 +166,12 @@ impl RaftLogStorage<Types> for LogStore {
 
     /// Does not wait for the write: if a crash loses it, the entries merely remain.
     async fn purge(&mut self, log_id: LogId) -> Result<(), io::Error> {
-        self.shared.inner.lock().purge(log_id);
         let mut batch = Batch::new();
+        {
+            let mut log = self.shared.inner.lock();
+            log.purge(log_id);
+            log.purge_lineage(&mut batch);
+        }
         batch.put(PURGED_KEY, codec::encode(&Position::from(log_id)));
         batch.delete_range(entry_key(0), entry_key(log_id.index + 1));
         self.shared.enqueue(Write {

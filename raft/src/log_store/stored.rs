@@ -17,6 +17,9 @@ pub(crate) const VOTE_KEY: &[u8] = b"m/vote";
 pub(crate) const PURGED_KEY: &[u8] = b"m/purged";
 pub(crate) const COMMITTED_KEY: &[u8] = b"m/committed";
 pub(crate) const ACKNOWLEDGED_KEY: &[u8] = b"m/acknowledged";
+/// From level 9: the lineage of the entries that peers have committed beyond this server's, and that of the purged entries.
+pub(crate) const AHEAD_KEY: &[u8] = b"m/ahead";
+pub(crate) const LINEAGE_KEY: &[u8] = b"m/lineage";
 pub(crate) const KNOWN_DISK_PREFIX: &[u8] = b"m/known/";
 const REMOVED_PREFIX: &[u8] = b"m/gone/";
 /// The prefix of all keys that are not entries.

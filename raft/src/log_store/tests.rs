@@ -16,6 +16,7 @@ use tempfile::TempDir;
 use super::stored::entry_value;
 use super::*;
 use crate::state_machine::Applier;
+use crate::term::Term;
 use crate::types::{EntryPayload, Payload, Seeded};
 
 #[path = "../../tests/cluster/machine.rs"]
@@ -118,7 +119,9 @@ async fn log_state_survives_reopening() {
         .await
         .unwrap()
         .unwrap();
-    log.save_vote(&Vote::new_committed(3, 2)).await.unwrap();
+    log.save_vote(&Vote::new_committed(Term(3), 2))
+        .await
+        .unwrap();
     log.save_committed(Some(entry(7).log_id)).await.unwrap();
     log.purge(entry(3).log_id).await.unwrap();
     log.truncate_after(Some(entry(8).log_id)).await.unwrap();
@@ -139,8 +142,11 @@ async fn log_state_survives_reopening() {
         (state.last_purged_log_id, state.last_log_id),
         (Some(entry(3).log_id), Some(entry(8).log_id))
     );
-    assert_eq!(again.vote(), Some(Vote::new_committed(3, 2)));
-    assert_eq!(again.read_vote().await.unwrap(), Some(Vote::new(3, 2)));
+    assert_eq!(again.vote(), Some(Vote::new_committed(Term(3), 2)));
+    assert_eq!(
+        again.read_vote().await.unwrap(),
+        Some(Vote::new(Term(3), 2))
+    );
     assert_eq!(again.read_committed().await.unwrap(), Some(entry(7).log_id));
     assert_eq!(
         again.try_get_log_entries(..).await.unwrap(),
@@ -494,7 +500,7 @@ async fn after_a_failed_write_nothing_is_written_any_more() {
         .await
         .unwrap()
         .unwrap_err();
-    log.save_vote(&Vote::new(2, 1)).await.unwrap_err();
+    log.save_vote(&Vote::new(Term(2), 1)).await.unwrap_err();
     assert_eq!(disk.control.lock().unwrap().writes, 1);
     assert_eq!(
         disk.inner.scan(&Range::all(), Order::Ascending, 9).unwrap(),

@@ -7,7 +7,7 @@ use seams::{Batch, DiskError, Synced};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-use super::stored::{ACKNOWLEDGED_KEY, COMMITTED_KEY};
+use super::stored::COMMITTED_KEY;
 use super::{Completion, Log, LogInner, Shared, Write};
 use crate::codec;
 use crate::types::Position;
@@ -118,11 +118,7 @@ impl LogInner {
         if log.queue.is_empty() && log.commit_changed_at.take().is_some() {
             let committed = codec::encode(&log.committed.map(Position::from));
             group[0].batch.put(COMMITTED_KEY, committed);
-            if log.stores_acknowledged {
-                group[0]
-                    .batch
-                    .put(ACKNOWLEDGED_KEY, codec::encode(&log.acknowledged));
-            }
+            log.acknowledged.write(&mut group[0].batch);
         }
         log.in_flight = group.iter().filter_map(|write| write.first_index).min();
         log.write_started = Some(Instant::now());

@@ -58,6 +58,12 @@ impl KnownPeers {
         }
     }
 
+    /// Whether a server of this cluster has been seen under this id with another disk.
+    pub(crate) fn knows_other_disk(&self, other: &Identity) -> bool {
+        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        other.cluster == self.me.cluster && known.get(&other.id).is_some_and(|it| *it != other.disk)
+    }
+
     /// The highest server id ever seen, or 0.
     pub(crate) fn last_known(&self) -> NodeId {
         let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);

@@ -7,11 +7,13 @@ use futures::future::BoxFuture;
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, ForwardReason, ForwardToLeader};
 use openraft::impls::ProgressResponder;
+use openraft::type_config::alias::CommittedLeaderIdOf;
 use seams::Peer;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 
 use super::Node;
+use crate::term::Term;
 use crate::types::{Payload, Position, Types};
 
 /// The largest payload of an entry, in bytes.
@@ -123,7 +125,7 @@ impl Node {
         let (responder, done) = ProgressResponder::<Types, _>::complete_only();
         let mut write = self.raft().write(Payload(payload)).responder(responder);
         if let Some(term) = term {
-            write = write.with_leader(term);
+            write = write.with_leader(CommittedLeaderIdOf::<Types>::new(Term(term)));
         }
         write.await.map_err(|_| AppendError::Stopped)?;
         match done.await {
@@ -144,7 +146,7 @@ impl Node {
         if forward.reason == ForwardReason::LeaseExpired {
             return AttemptError::Unconfirmed;
         }
-        let term = self.raft().metrics().borrow_watched().current_term;
+        let term = self.raft().metrics().borrow_watched().current_term.0;
         let error = match asked {
             Some(asked) if asked != term => AppendError::TermChanged { asked, term },
             _ => AppendError::NotLeader {

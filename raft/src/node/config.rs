@@ -6,6 +6,7 @@ use std::sync::atomic::AtomicU64;
 
 use seams::Peer;
 
+use crate::log_store::TERMS_KEPT;
 use crate::types::NodeId;
 
 /// The log between snapshots, before a snapshot, and for a lagging follower takes at most the disk's size divided by these.
@@ -32,6 +33,8 @@ pub struct NodeConfig {
     /// The most bytes of log that the leader also retains for a follower that lags further or is down. Beyond that, the follower needs a
     /// snapshot. A start after a crash reads all retained entries.
     pub keep_lagging_bytes: u64,
+    /// The most purged terms that are remembered. A server that has missed more cannot prove its ancestry, and must be replaced.
+    pub keep_terms: usize,
     /// Starts as if [`crate::Node::step_down`] had been called. The first election can end before a caller could do that.
     pub stepped_down: bool,
     /// Follows a leader, but helps to elect none until [`crate::Node::allow_elections`].
@@ -54,6 +57,7 @@ impl NodeConfig {
             keep_entries: 5_000,
             keep_bytes: 32 << 20,
             keep_lagging_bytes: 512 << 20,
+            keep_terms: TERMS_KEPT,
             stepped_down: false,
             holds_elections: false,
 

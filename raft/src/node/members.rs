@@ -73,7 +73,7 @@ impl Node {
             let metrics = self.raft().metrics();
             let metrics = metrics.borrow_watched();
             // Until a member has an entry of this term, the leader is still searching for where its log ends.
-            let found = |id: LogId| Position::from(id).term == metrics.current_term;
+            let found = |id: LogId| Position::from(id).term == metrics.current_term.0;
             let mut members = metrics.replication.iter().flatten();
             members.any(|(_, matched)| !matched.is_some_and(found))
         };

@@ -8,13 +8,13 @@ mod fetch_copy;
 mod handler_slot;
 mod install_copy;
 mod members;
+mod peers;
 mod publisher;
 mod removal;
 mod rpc_handler;
 mod slow_disk;
 mod start;
 mod transfer;
-mod witness;
 
 use std::io;
 use std::sync::atomic::Ordering;
@@ -44,6 +44,7 @@ pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
 pub use config::{NodeConfig, Timings};
 pub use fetch_copy::{RebuildError, StateCopy};
 pub use members::ChangeError;
+pub use peers::PeerView;
 pub use start::StartError;
 pub use transfer::TransferError;
 
@@ -75,6 +76,7 @@ pub(crate) struct Inner {
     keep_on_stop: LogSize,
     pub(crate) transport: Arc<TransportShared>,
     reads: ReadIndex,
+    rounds: Arc<peers::Rounds>,
     handlers: Handlers,
     callers: Arc<CallerAuthorizer>,
     network: Arc<dyn Network>,
@@ -125,7 +127,7 @@ impl Node {
     /// Waits until this server sees a later term, or stops. New entries do not wake it, so it is cheap enough for every proposal.
     pub async fn term_ended(&self, term: u64) {
         let mut votes = self.inner.raft.watch_vote_progress();
-        let later = votes.wait_until(|vote| vote.is_some_and(|it| it.leader_id().term > term));
+        let later = votes.wait_until(|vote| vote.is_some_and(|it| it.leader_id().term.0 > term));
         // This fails only if the node has stopped.
         let _ = later.await;
     }

@@ -84,7 +84,7 @@ impl Publisher {
 
     fn update(&mut self) {
         let metrics = self.metrics.borrow_and_update();
-        super::witness::observe(&self.log, &metrics);
+        super::peers::observe(&self.log, &metrics);
         let failed = self.failed.borrow_and_update().clone();
         let log_failed = self.log_failed.borrow_and_update().clone();
         let refused = self.refused.borrow_and_update().clone();

@@ -17,6 +17,7 @@ use tokio::time::sleep;
 use crate::codec;
 use crate::membership::{Rejection, RejectionKind};
 use crate::state_machine::Raft;
+use crate::term::{Term, first_after};
 use crate::transport::TransportShared;
 use crate::transport::messages::{Message, PRE_VOTE, RequestVote};
 use crate::types::{NodeId, Vote};
@@ -70,7 +71,7 @@ fn probe_request(
     let others = members.filter(|(other, _)| **other != id);
     let others = others.map(|(other, node)| node.peer(*other)).collect();
     // The next term, like a candidate's, so that a leader of an older term, whose membership may be stale, reports no removal.
-    let vote = Vote::new(metrics.current_term + 1, id);
+    let vote = Vote::new(Term(first_after(metrics.current_term.0)), id);
     let request = RequestVote {
         vote: (&vote).into(),
         // Claims an empty log, so that no vote is granted.

@@ -17,19 +17,22 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::donor::Donor;
-use super::witness::{WITNESS, Witness};
+use super::peers::Rounds;
+use crate::ancestry::{Ancestry, Denied, Lineage, compare};
 use crate::codec::{self, WireVote};
 use crate::log_store::LogStore;
 use crate::membership::{CallerAuthorizer, Rejection, RejectionKind, removed};
 use crate::read_index::ReadIndex;
 use crate::snapshot::{Chunk, Snapshot};
 use crate::state_machine::Raft;
-use crate::transport::TransportShared;
+use crate::term::{has_id, term_number};
 use crate::transport::messages::{
-    APPEND, Append, AppendOutcome, AppendReply, COPY_BEGIN, COPY_END, COPY_READ, MAY_LEAD, Message,
-    PRE_VOTE, READ, READ_VOTE, READ_WITH_VOTE, RequestVote, SNAPSHOT_BEGIN, SNAPSHOT_CHUNK,
-    SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer, TransferReply, VOTE, VoteReply,
+    APPEND, Append, AppendOutcome, AppendReply, COPY_BEGIN, COPY_END, COPY_READ, EXCHANGE,
+    MAY_LEAD, Message, PRE_VOTE, READ, READ_VOTE, READ_WITH_VOTE, RequestVote, SNAPSHOT_BEGIN,
+    SNAPSHOT_CHUNK, SNAPSHOT_END, SnapshotBegin, SnapshotEnd, TRANSFER, Transfer, TransferReply,
+    VOTE, VoteReply, WITNESS,
 };
+use crate::transport::{Summary, TransportShared};
 use crate::types::{Entry, LogId, NodeId, Position, Types, Vote};
 
 /// Methods of upper layers, by name.
@@ -45,7 +48,7 @@ pub(crate) struct RpcHandler {
     /// The thread that writes incoming snapshot files.
     pub(crate) files: Box<dyn Worker>,
     pub(crate) donor: Donor,
-    pub(crate) witness: Arc<Witness>,
+    pub(crate) rounds: Arc<Rounds>,
 }
 
 #[async_trait]
@@ -59,7 +62,8 @@ impl Handler for RpcHandler {
                     return Ok(response);
                 }
                 let (leader, append) = self.check_sender(from, message)?;
-                self.may_follow(leader, append.vote).await?;
+                self.admit_leader(leader, append.vote, &[append.previous, append.committed])
+                    .await?;
                 self.append((from, leader), append, entries, body.len())
                     .await
             }
@@ -71,9 +75,14 @@ impl Handler for RpcHandler {
                 let (candidate, ballot) = self.check_sender(from, message)?;
                 self.vote(candidate, ballot, method == PRE_VOTE).await
             }
+            EXCHANGE => {
+                self.exchange(from, codec::decode(&body).map_err(invalid)?)
+                    .await
+            }
             WITNESS => {
-                let (caller, evidence) = self.decode_with_sender(from, &body)?;
-                Ok(self.reply(self.witness.answer(caller, evidence).await))
+                let message = codec::decode(&body).map_err(invalid)?;
+                let (caller, theirs) = self.identify(from, message)?;
+                Ok(self.reply(self.transport.answer_witness(caller, theirs).await))
             }
             TRANSFER => {
                 let transfer = self.decode(from, &body)?;
@@ -95,13 +104,15 @@ impl Handler for RpcHandler {
                 Ok(self.reply(index))
             }
             READ_VOTE => {
-                let (leader, vote) = self.decode_with_sender(from, &body)?;
-                self.may_follow(leader, vote).await?;
+                let (leader, vote) = self.decode_with_sender::<WireVote>(from, &body)?;
+                self.transport.admit_leader(leader, vote.term, &[]).await?;
                 Ok(self.reply(self.reads.own_vote()))
             }
             SNAPSHOT_BEGIN => {
                 let (leader, begin) = self.decode_with_sender::<SnapshotBegin>(from, &body)?;
-                self.may_follow(leader, begin.vote).await?;
+                self.admit_leader(leader, begin.vote, &[begin.meta.last])
+                    .await?;
+                self.transport.admit_snapshot(begin.meta.last)?;
                 self.snapshot_begin(begin).await
             }
             SNAPSHOT_CHUNK => {
@@ -109,7 +120,8 @@ impl Handler for RpcHandler {
                 self.snapshot_chunk(chunk).await
             }
             SNAPSHOT_END => {
-                let end = self.decode(from, &body)?;
+                let (leader, end) = self.decode_with_sender::<SnapshotEnd>(from, &body)?;
+                self.admit_leader(leader, end.vote, &[]).await?;
                 self.snapshot_end(end).await
             }
             COPY_BEGIN => {
@@ -183,7 +195,10 @@ impl RpcHandler {
         use openraft::async_runtime::watch::WatchReceiver;
         self.callers.check_raft(from).err()?;
         let mine = self.raft.metrics().borrow_watched().vote;
-        (self.is_own_cluster(message) && mine > Vote::from(message.body.vote)).then(|| {
+        let theirs = Lineage::ending_at(message.body.committed);
+        let has_diverged = compare(&self.log.committed_lineage(), &theirs) == Ancestry::Diverged;
+        let is_stale = mine > Vote::from(message.body.vote);
+        (self.is_own_cluster(message) && is_stale && !has_diverged).then(|| {
             self.reply(AppendReply {
                 wall_ms: self.transport.time.wall_ms(),
                 outcome: AppendOutcome::HigherVote((&mine).into()),
@@ -191,8 +206,21 @@ impl RpcHandler {
         })
     }
 
-    /// Authorizes and identifies the sender. Every Raft message passes through here.
+    /// Identifies the sender, and refuses one of another history. Every Raft message but the exchange passes through here.
     fn check_sender<T>(
+        &self,
+        from: &PeerIdentity,
+        message: Message<T>,
+    ) -> Result<(NodeId, T), Refusal> {
+        let (sender, body) = self.identify(from, message)?;
+        match self.transport.has_diverged(sender) {
+            true => Err(Denied::Diverged.into()),
+            false => Ok((sender, body)),
+        }
+    }
+
+    /// Authorizes and identifies the sender.
+    fn identify<T>(
         &self,
         from: &PeerIdentity,
         message: Message<T>,
@@ -220,17 +248,21 @@ impl RpcHandler {
             && metrics
                 .last_applied
                 .is_some_and(|id| id.leader_id.term == metrics.current_term);
-        let candidate_term = Vote::from(ballot.vote).leader_id().term;
+        let is_later = term_number(ballot.vote.term) > term_number(metrics.current_term.0) + 1;
         let member = [
             &metrics.membership_config,
             &metrics.committed_membership_config,
         ]
         .iter()
         .any(|membership| membership.get_node(&from).is_some());
-        if !established || member || candidate_term > metrics.current_term + 1 {
+        if !established || member || is_later {
             return Ok(());
         }
-        Err(Refusal::new(RefusalCode::Forbidden, removed(from)))
+        let mut message = removed(from);
+        if ballot.last.is_some_and(|last| self.log.lacks(last)) {
+            message += ". Its log has entries that the cluster lacks: if other servers' disks were rolled back, first keep a copy of its data directory";
+        }
+        Err(Refusal::new(RefusalCode::Forbidden, message))
     }
 
     fn reply<T: Serialize>(&self, body: T) -> Bytes {
@@ -247,6 +279,9 @@ impl RpcHandler {
         method: &str,
     ) -> Result<Arc<dyn Handler>, Refusal> {
         self.callers.check(from, method)?;
+        if self.rounds.has_diverged(&from.name) {
+            return Err(Denied::Diverged.into());
+        }
         let handlers = self.handlers.read().unwrap_or_else(PoisonError::into_inner);
         handlers
             .get(method)
@@ -254,13 +289,49 @@ impl RpcHandler {
             .ok_or_else(|| Refusal::new(RefusalCode::UnknownMethod, method))
     }
 
-    async fn may_follow(&self, leader: NodeId, vote: WireVote) -> Result<(), Refusal> {
-        let guard = &self.transport.rollback;
-        self.witness
-            .before_call(leader)
-            .await
-            .map_err(unavailable)?;
-        guard.may_follow(leader, vote.term).map_err(unavailable)
+    async fn exchange(
+        &self,
+        from: &PeerIdentity,
+        message: Message<Summary>,
+    ) -> Result<Bytes, Refusal> {
+        if self.transport.known_peers.knows_other_disk(&message.from) {
+            self.callers.check_raft(from)?;
+            if let Some(reply) = self.transport.answer_namesake(&message.body).await {
+                return Ok(self.reply(reply));
+            }
+        }
+        let (caller, theirs) = self.identify(from, message)?;
+        Ok(self.reply(self.transport.answer_exchange(caller, theirs).await))
+    }
+
+    /// `entries` are any that the leader is known to have.
+    async fn admit_leader(
+        &self,
+        leader: NodeId,
+        vote: WireVote,
+        entries: &[Option<Position>],
+    ) -> Result<(), Refusal> {
+        let admit = || self.transport.admit_leader(leader, vote.term, entries);
+        admit().await?;
+        if has_id(vote.term) && self.log.vote() < Some(vote.into()) {
+            // An earlier leader can commit more until this server has accepted the new one's vote. So accept only that, and check again.
+            self.heartbeat(vote, None).await?;
+            admit().await?;
+        }
+        Ok(())
+    }
+
+    /// Tells Raft that the leader has `previous`. Raft truncates an entry that conflicts with it.
+    async fn heartbeat(&self, vote: WireVote, previous: Option<Position>) -> Result<(), Refusal> {
+        let request = AppendEntriesRequest {
+            vote: vote.into(),
+            prev_log_id: previous.map(LogId::from),
+            entries: Vec::new(),
+            leader_commit: None,
+        };
+        // The leader's own message gets the same rejection.
+        let _ = self.raft.append_entries(request).await.map_err(failed)?;
+        Ok(())
     }
 
     async fn append(
@@ -296,7 +367,7 @@ impl RpcHandler {
         let outcome = match response {
             Ok(_) => AppendOutcome::Success,
             Err(AppendError::Conflict { .. }) => {
-                self.witness.on_conflict(leader_id).await;
+                self.rounds.on_conflict(leader_id).await;
                 AppendOutcome::Conflict
             }
             Err(AppendError::HigherVote(vote)) => AppendOutcome::HigherVote((&vote).into()),
@@ -322,17 +393,15 @@ impl RpcHandler {
     }
 
     async fn vote(&self, from: NodeId, ballot: RequestVote, pre: bool) -> Result<Bytes, Refusal> {
-        let guard = &self.transport.rollback;
-        self.witness.before_call(from).await.map_err(unavailable)?;
-        guard
-            .may_vote(from, ballot.vote.term, ballot.last)
-            .map_err(unavailable)?;
+        let admitted = self
+            .transport
+            .admit_candidate(from, ballot.vote.term, ballot.last);
+        let last = admitted.await?.map(LogId::from);
         if self.transport.step_down.is_held() && !self.transport.id_mismatch.has_seen_leader() {
             return Err(unavailable(
                 "this server's cluster may have been replaced by a recovery",
             ));
         }
-        let last = ballot.last.map(LogId::from);
         let mut request = VoteRequest::new(Vote::from(ballot.vote), last);
         if ballot.transfer {
             request.leadership_transfer_from = self.leader_before(ballot.vote.term).await?;
@@ -375,7 +444,8 @@ impl RpcHandler {
     async fn leader_before(&self, term: u64) -> Result<Option<Vote>, Refusal> {
         let vote = self.raft.with_raft_state(|state| *state.vote_ref()).await;
         let vote = vote.map_err(unavailable)?;
-        Ok((vote.leader_id().term + 1 == term).then_some(vote))
+        let is_next = term_number(vote.leader_id().term.0) + 1 == term_number(term);
+        Ok(is_next.then_some(vote))
     }
 
     async fn transfer(&self, transfer: Transfer) -> Result<Bytes, Refusal> {
@@ -449,6 +519,16 @@ impl RpcHandler {
         Ok(self.reply(()))
     }
 
+    /// openraft expects a snapshot's term to be at least that of the entries that it replaces. If the uncommitted tail has a higher one,
+    /// this returns a position that conflicts with the first entry of that term.
+    fn conflict_before(&self, snapshot: Option<Position>) -> Option<Position> {
+        let snapshot = snapshot.filter(|it| Some(*it) > self.log.committed())?;
+        let index = self
+            .log
+            .with_lineage(|it| it.first_index_after(snapshot.term))?;
+        (index <= snapshot.index).then_some(Position { index, ..snapshot })
+    }
+
     async fn snapshot_end(&self, end: SnapshotEnd) -> Result<Bytes, Refusal> {
         let snapshots = self.transport.snapshots.clone();
         let received = seams::run(&*self.files, move || snapshots.finish_receive(end.transfer))
@@ -456,6 +536,13 @@ impl RpcHandler {
             .map_err(unavailable)?;
         let (meta, data) =
             received.map_err(|error| Refusal::new(RefusalCode::Failed, error.to_string()))?;
+        let last = meta.last_log_id.map(Position::from);
+        self.transport.admit_snapshot(last)?;
+        // The snapshot's lineage must be durable before the snapshot is.
+        self.log.flush().await.map_err(unavailable)?;
+        if let Some(conflict) = self.conflict_before(last) {
+            self.heartbeat(end.vote, Some(conflict)).await?;
+        }
         let snapshot = SnapshotOf::<Types, Snapshot> {
             meta,
             snapshot: data,

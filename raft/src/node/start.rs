@@ -19,9 +19,9 @@ use super::append::Limits;
 use super::config::{NodeConfig, Timings};
 use super::donor::Donor;
 use super::handler_slot::HandlerSlot;
+use super::peers::Rounds;
 use super::publisher::Publisher;
 use super::rpc_handler::{Handlers, RpcHandler};
-use super::witness::Witness;
 use super::{Inner, Node, check_quorum, removal, slow_disk};
 use crate::clock::Timekeeper;
 use crate::election::{ClusterIdMismatch, RollbackGuard, StepDown, TieBreak, campaign_at_start};
@@ -31,9 +31,10 @@ use crate::membership::{
 };
 use crate::min_free_space::MinFreeSpace;
 use crate::read_index::ReadIndex;
-use crate::state_machine::{Applier, Machine, MachineHandle, Raft};
+use crate::state_machine::{Applier, Machine, MachineHandle, Raft, Reporter};
 use crate::status::Status;
-use crate::transport::{ClientFactory, Redirecting, TransportShared};
+use crate::term::TermSource;
+use crate::transport::{ClientFactory, PeerTable, Redirecting, TransportShared};
 use crate::types::{Address, NodeId, Seeded};
 
 /// The most entries in one AppendEntries request. The log store also limits their bytes.
@@ -94,6 +95,12 @@ impl Node {
         }
         let (log, identity) = open_log(&config, &seams)?;
         let raft_config = Arc::new(raft_config(&config, &identity.cluster)?);
+        log.set_terms_kept(config.keep_terms);
+        let terms = TermSource {
+            is_allowed: machine.allows_term_ids(),
+            entropy: seams.entropy.clone(),
+        };
+        let reporter = machine.reporter();
         let applier = Applier::new(
             machine,
             seams.directory.clone(),
@@ -101,7 +108,7 @@ impl Node {
             log.clone(),
         )?;
         let machine = applier.shared();
-        let transport = transport(&config, &seams, identity, &log, &machine)?;
+        let transport = transport(&config, &seams, identity, &log, &machine, reporter)?;
         transport.step_down.set_held(config.holds_elections);
         let clients = ClientFactory {
             transport: transport.clone(),
@@ -109,7 +116,7 @@ impl Node {
         };
         let seed = seams.entropy.next_u64();
         let starting = Raft::new(config.id, raft_config, clients, log.clone(), applier);
-        let started = Seeded::scope(seed, starting).await;
+        let started = terms.scope(Seeded::scope(seed, starting)).await;
         let raft = started.map_err(|error| {
             let found = log.damages().count() + machine.snapshots().damages().count();
             match found {
@@ -120,6 +127,7 @@ impl Node {
         transport.time.set_metrics(raft.metrics());
 
         let applied = machine.applied();
+        log.raise_committed(*applied.borrow());
         let reads = ReadIndex::new(
             config.id,
             raft.clone(),
@@ -129,9 +137,9 @@ impl Node {
         );
         let handlers = Handlers::default();
         let callers = Arc::new(CallerAuthorizer::new(raft.clone()));
-        let witness = Witness::new(raft.clone(), log.clone(), transport.clone());
+        let rounds = Rounds::new(raft.clone(), transport.clone());
         let handler_slot = HandlerSlot::new(RpcHandler {
-            witness: witness.clone(),
+            rounds: rounds.clone(),
             callers: callers.clone(),
             log: log.clone(),
             raft: raft.clone(),
@@ -156,6 +164,7 @@ impl Node {
             machine,
             transport,
             reads,
+            rounds: rounds.clone(),
             handlers,
             callers,
             handler_slot,
@@ -164,7 +173,7 @@ impl Node {
             tasks: Mutex::default(),
         });
         let mut tasks = inner.spawn_tasks(config, publish);
-        tasks.push(tokio::spawn(tasks::finite("raft-witness", witness.run())));
+        tasks.push(tokio::spawn(tasks::finite("raft-exchange", rounds.run())));
         inner.tasks().extend(tasks);
         Ok(Self { inner })
     }
@@ -250,9 +259,13 @@ fn transport(
     identity: Identity,
     log: &LogStore,
     machine: &Arc<MachineHandle>,
+    reporter: Option<Arc<dyn Reporter>>,
 ) -> Result<Arc<TransportShared>, StartError> {
     Ok(Arc::new(TransportShared {
         network: Redirecting::new(seams.network.clone()),
+        log: log.clone(),
+        peers: PeerTable::default(),
+        reporter,
         rollback: RollbackGuard::new(
             config.id,
             config.holds_elections,

@@ -17,6 +17,7 @@ use tokio::time::timeout;
 use super::{Inner, Node};
 use crate::state_machine::Raft;
 use crate::status::Status;
+use crate::term::{Term, first_after};
 use crate::transport::messages::MAY_LEAD;
 use crate::types::{LogId, NodeId, Types, Vote};
 
@@ -165,7 +166,7 @@ impl OutgoingLeader {
         let own_term = move |state: &RaftState<Types>| {
             let vote = *state.vote_ref();
             let term = vote.leader_id().term;
-            (vote == Vote::new_committed(term, id)).then_some(term)
+            (vote == Vote::new_committed(term, id)).then_some(term.0)
         };
         self.raft.with_raft_state(own_term).await.ok().flatten()
     }
@@ -173,14 +174,14 @@ impl OutgoingLeader {
     /// Ends `term` if this server still leads it, by voting for the target as if it had asked. Returns whether it did. The target may still
     /// win; if no server does, this one campaigns like any follower.
     async fn end_term(&self, term: u64, target: NodeId) -> bool {
-        let own = Vote::new_committed(term, self.id);
+        let own = Vote::new_committed(Term(term), self.id);
         let last = move |state: &RaftState<Types>| {
             (*state.vote_ref() == own).then(|| state.log_ids.last().copied())
         };
         let Ok(Some(last)) = self.raft.with_raft_state(last).await else {
             return false;
         };
-        let mut request = VoteRequest::new(Vote::new(term + 1, target), last);
+        let mut request = VoteRequest::new(Vote::new(Term(first_after(term)), target), last);
         // Otherwise the leader's lease would reject the vote.
         request.leadership_transfer_from = Some(own);
         if let Err(error) = self.raft.vote(request).await {

@@ -10,7 +10,7 @@ use crate::types::{LogId, Position, SnapshotMeta};
 /// The last entry and the membership that a snapshot covers.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct WireSnapshotMeta {
-    last: Option<Position>,
+    pub(crate) last: Option<Position>,
     membership: WireStoredMembership,
 }
 

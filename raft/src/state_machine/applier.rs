@@ -181,6 +181,16 @@ impl MachineHandle {
         let Some(last) = batch.last().map(|committed| committed.position) else {
             return Ok(());
         };
+        // The state may outlive unsynced entries in a crash. The log must then still have their term, for its lineage.
+        let is_new_term = self.applied.borrow().is_none_or(|at| at.term != last.term);
+        if is_new_term
+            && self
+                .log
+                .unsynced_from()
+                .is_some_and(|from| from <= last.index)
+        {
+            self.log.flush().await?;
+        }
         let _advancing = self.advancing.lock().await;
         let small = batch.len() <= INLINE_ENTRIES_MAX && bytes <= INLINE_BYTES_MAX;
         let (clock, applies) = (self.clock_ms.clone(), self.applies.clone());

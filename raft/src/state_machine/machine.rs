@@ -2,9 +2,12 @@
 //!
 //! Any error is final: the machine may then differ from its replicas, so the node stops and reports why.
 
+use std::sync::Arc;
+
 use bytes::Bytes;
 use seams::DiskError;
 
+use crate::term::AllowsTermIds;
 use crate::types::Position;
 
 /// A deterministic state machine, to which every server applies the entries in log order.
@@ -30,6 +33,16 @@ pub trait Machine: Send + 'static {
         Box::new(|| None)
     }
 
+    /// Returns a function that tells from any thread whether new terms may have ids.
+    fn allows_term_ids(&self) -> AllowsTermIds {
+        Box::new(|| true)
+    }
+
+    /// Its part of the exchange between peers.
+    fn reporter(&self) -> Option<Arc<dyn Reporter>> {
+        None
+    }
+
     /// Makes all that was applied durable.
     fn flush(&mut self) -> Result<(), MachineError>;
 
@@ -45,6 +58,16 @@ pub trait Machine: Send + 'static {
     /// Replaces the state with the verified and synced snapshot `from`, and takes ownership of that database. The switch must be atomic
     /// under a crash, and durable on return. In a rebuild, `from` is at the position that is already applied.
     fn install(&mut self, from: &str) -> Result<(), MachineError>;
+}
+
+/// What the layer above adds to the exchange between peers. Its methods may read the disk.
+pub trait Reporter: Send + Sync {
+    /// This server's report to a peer, whose last report is `theirs`.
+    fn report(&self, theirs: Option<&[u8]>) -> Bytes;
+
+    /// Whether the peer's report shows that it has applied other entries than this server. None if this server cannot tell. It is asked
+    /// only about history whose terms have no ids.
+    fn has_other_entries(&self, theirs: &[u8]) -> Option<bool>;
 }
 
 /// Reads calendar time minus the log's clock at the last applied entry, in milliseconds. `None` while the log cannot record steps.

@@ -4,4 +4,4 @@ mod applier;
 mod machine;
 
 pub(crate) use applier::{Applier, MachineHandle, Raft, committed};
-pub use machine::{Applied, CalendarOffset, Committed, Flusher, Machine, MachineError};
+pub use machine::{Applied, CalendarOffset, Committed, Flusher, Machine, MachineError, Reporter};

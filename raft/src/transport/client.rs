@@ -18,7 +18,7 @@ use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
 use seams::Peer;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::messages::{
     APPEND, AppendOutcome, AppendReply, PRE_VOTE, RequestVote, TRANSFER, Transfer, TransferReply,
@@ -87,18 +87,9 @@ impl PeerClient {
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, Unreachable<Types>> {
-        self.transport
-            .rollback
-            .peers_asked()
-            .await
-            .map_err(Unreachable::from_string)?;
-        self.transport
-            .rollback
-            .may_lead(self.to.id)
-            .map_err(Unreachable::from_string)?;
         // Every failure, even a refusal or a timeout, counts as unreachable, so that openraft backs off.
         self.transport
-            .call_encoded(&self.to, method, message, deadline)
+            .call_as_leader(&self.to, method, message, deadline)
             .await
             .map_err(|error| {
                 tracing::debug!(%error, method, "failed to call peer");
@@ -193,8 +184,9 @@ impl RaftNetworkV2<Types> for PeerClient {
             .map_err(Unreachable::from_string)?;
         // openraft credits a response to whichever pre-vote is current, so the call must not outlast its own round.
         let asked = self.request_vote(PRE_VOTE, rpc, option.hard_ttl());
+        let asked = timeout(option.hard_ttl(), asked);
         let (response, yielded) = self.transport.tie_break.during(asked).await;
-        let mut response = response?;
+        let mut response = response.map_err(|elapsed| Unreachable::new(&elapsed))??;
         response.vote_granted &= !yielded;
         Ok(response)
     }

@@ -13,6 +13,9 @@ pub(crate) const PRE_VOTE: &str = "raft.pre-vote";
 pub(crate) const TRANSFER: &str = "raft.transfer";
 /// Asks whether a server would accept a leadership transfer.
 pub(crate) const MAY_LEAD: &str = "raft.may-lead";
+/// The exchange between peers, and that of release 0.4.
+pub(crate) const EXCHANGE: &str = "raft.exchange";
+pub(crate) const WITNESS: &str = "raft.witness";
 pub(crate) const READ: &str = "raft.read";
 /// Like `READ`, with the requesting member's vote.
 pub(crate) const READ_WITH_VOTE: &str = "raft.read-by";

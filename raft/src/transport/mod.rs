@@ -3,14 +3,16 @@
 //! Every request and response carries its sender's identity, which the receiver checks. AppendEntries also carries the log's clock, and
 //! its response the follower's wall clock.
 
+mod admission;
 mod client;
-
+mod exchange;
 pub(crate) mod messages;
+mod peer_table;
 mod redirect;
 mod send_snapshot;
 mod shared;
 
 pub(crate) use client::ClientFactory;
-
+pub(crate) use peer_table::{PeerTable, Summary};
 pub(crate) use redirect::Redirecting;
 pub(crate) use shared::TransportShared;

@@ -51,9 +51,10 @@ impl PeerClient {
                 .map(|file| (file.name.clone(), file.len))
                 .collect(),
         };
-        let started = self
-            .transport
-            .call(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
+        let begin = codec::encode(&self.transport.envelope(begin));
+        let started =
+            self.transport
+                .call_as_leader(&self.to, SNAPSHOT_BEGIN, begin, CHUNK_DEADLINE);
         let peer_vote: WireVote = match started.await {
             Ok(peer_vote) => peer_vote,
             Err(error) => {

@@ -15,10 +15,11 @@ use super::messages::{Append, Message};
 use crate::clock::Timekeeper;
 use crate::codec;
 use crate::election::{ClusterIdMismatch, StepDown, TieBreak};
-use crate::log_store::{LogRetention, VoteGrace};
+use crate::log_store::{LogRetention, LogStore, VoteGrace};
 use crate::membership::{KnownPeers, Rejection, RejectionKind};
 use crate::min_free_space::MinFreeSpace;
 use crate::snapshot::Snapshots;
+use crate::state_machine::Reporter;
 use crate::types::{Position, Types};
 
 /// The deadline for an append without entries, other than a heartbeat.
@@ -27,6 +28,9 @@ pub(super) const EMPTY_APPEND_DEADLINE: Duration = Duration::from_secs(1);
 /// The state shared by all of this server's Raft connections.
 pub(crate) struct TransportShared {
     pub(crate) network: Arc<super::Redirecting>,
+    pub(crate) log: LogStore,
+    pub(crate) peers: super::PeerTable,
+    pub(crate) reporter: Option<Arc<dyn Reporter>>,
     pub(crate) rollback: crate::election::RollbackGuard,
     /// See [`crate::Node::become_drill`].
     pub(crate) is_drill: AtomicBool,
@@ -97,7 +101,15 @@ impl TransportShared {
         message: Bytes,
         deadline: Duration,
     ) -> Result<A, NetworkError> {
-        let response = self.network.call(to, method, message, deadline).await;
+        self.receive(to, self.network.call(to, method, message, deadline).await)
+    }
+
+    /// Decodes a response, and reports a permanent refusal.
+    pub(super) fn receive<A: DeserializeOwned>(
+        &self,
+        to: &Peer,
+        response: Result<Bytes, NetworkError>,
+    ) -> Result<A, NetworkError> {
         if let Some(rejection) = response.as_ref().err().and_then(Rejection::from_error) {
             let is_fatal = match rejection.kind {
                 RejectionKind::ClusterIdMismatch => {

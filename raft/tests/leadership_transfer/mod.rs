@@ -140,7 +140,11 @@ async fn a_transfer_just_after_the_start_reaches_its_target() {
         is_slow.store(false, Ordering::SeqCst);
     };
     let (moved, ()) = tokio::join!(node.transfer_leadership(Some(target)), restore);
-    assert_eq!((moved, node.status().term), (Ok(target), term + 1));
+    assert_eq!(moved, Ok(target));
+    assert_eq!(
+        raft::term_number(node.status().term),
+        raft::term_number(term) + 1
+    );
 }
 
 #[tokio::test(start_paused = true)]

@@ -61,3 +61,49 @@ async fn the_mark_survives_a_restart_and_only_a_candidate_with_the_entries_wins(
         Some(peer(leader))
     );
 }
+
+/// Server 3 is down while the others have `elections` leaders and purge their logs. Returns whether it catches up afterwards.
+async fn catches_up_after(elections: usize) -> bool {
+    let mut cluster = Cluster::start(3, |config| {
+        config.keep_terms = 3;
+        config.snapshot_log_bytes = 1;
+        config.keep_entries = 0;
+        config.keep_lagging_bytes = 0;
+    })
+    .await;
+    cluster.applied(cluster.append("early").await.index).await;
+    sleep(Duration::from_secs(1)).await;
+    cluster.kill(3);
+    for _ in 0..elections {
+        let leader = cluster.node(cluster.leader().await);
+        leader
+            .transfer_leadership(Some(3 - leader.id()))
+            .await
+            .unwrap();
+        cluster.applied(cluster.append("late").await.index).await;
+        sleep(Duration::from_secs(3)).await;
+    }
+    // The lineage of the purged entries must come from the disk.
+    for id in [1, 2] {
+        assert!(cluster.node(id).status().purged.is_some());
+        cluster.kill(id);
+        cluster.run(id, None).await.unwrap();
+    }
+    cluster.run(3, None).await.unwrap();
+    let last = cluster.append("last").await;
+    sleep(Duration::from_secs(15)).await;
+    let has_caught_up = cluster.node(3).status().applied >= Some(last);
+    let peers = cluster.node(3).peers();
+    assert!(
+        peers.iter().all(|it| it.lacks_proof != has_caught_up),
+        "{peers:?}"
+    );
+    cluster.append("the others go on").await;
+    has_caught_up
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_a_server_that_has_missed_too_many_terms_is_held_back() {
+    assert!(catches_up_after(1).await);
+    assert!(!catches_up_after(6).await);
+}

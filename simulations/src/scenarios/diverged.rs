@@ -10,8 +10,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
-/// Digests are compared every 10 s, and the compared revision may be another 10 s old.
-const FENCED_WITHIN_S: u64 = 25;
+/// Digests are compared every 2 s, and the compared revision may be two rounds old.
+const FENCED_WITHIN_S: u64 = 10;
 const DIFFERING: &str = "reckon_digest_checks_total{result=\"differing\"} ";
 const UNCLEAR: &str = "reckon_digest_unclear ";
 

@@ -362,7 +362,7 @@ fn comparison(page: &mut Page, replica: &Replica) -> fmt::Result {
     page.gauge(
         "reckon_digest_unclear",
         "1 if a peer's history differs and no majority agrees on one, else 0",
-        u64::from(compared.inconclusive.is_some()),
+        u64::from(replica.diverges().is_some()),
     )?;
     page.gauge(
         "reckon_fenced",

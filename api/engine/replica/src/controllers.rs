@@ -1,6 +1,6 @@
-//! The health of a server's controllers, and the transfer of leadership to a server whose controllers are healthier.
+//! The health of a server's controllers.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,7 +14,6 @@ use crate::peer_calls::serve_peers;
 /// Returns an optional [`Fault`] as JSON.
 const METHOD: &str = "controllers";
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
-const HANDOVER_INTERVAL: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Fault {
@@ -89,7 +88,7 @@ pub async fn leader_fault(replica: &Replica) -> Option<(String, Fault)> {
 }
 
 /// None: no answer.
-async fn ask(replica: &Replica, peer: &Peer) -> Option<Option<Fault>> {
+pub(crate) async fn ask(replica: &Replica, peer: &Peer) -> Option<Option<Fault>> {
     match replica
         .node()
         .call(peer, METHOD, Bytes::new(), RPC_TIMEOUT)
@@ -105,40 +104,11 @@ async fn ask(replica: &Replica, peer: &Peer) -> Option<Option<Fault>> {
     }
 }
 
-/// Never returns.
-pub async fn run(replica: Replica) {
-    let health: &Arc<Health> = replica.controllers();
-    serve_peers(&replica, METHOD, health, |health, _| {
+/// Answers [`ask`].
+pub(crate) fn serve(replica: &Replica) {
+    serve_peers(replica, METHOD, replica.controllers(), |health, _| {
         serde_json::to_vec(&health.fault())
             .unwrap_or_default()
             .into()
     });
-    let severity = |fault: Option<Fault>| fault.map(|it| it.stops_controllers());
-    loop {
-        tokio::time::sleep(HANDOVER_INTERVAL).await;
-        let (own, status) = (severity(health.fault()), replica.node().status());
-        if own.is_none() || !status.leads() {
-            continue;
-        }
-        for member in &status.members {
-            let peer = &member.peer;
-            if member.voter
-                && peer.id != status.id
-                && ask(&replica, peer)
-                    .await
-                    .is_some_and(|theirs| severity(theirs) < own)
-                && replica
-                    .node()
-                    .transfer_leadership(Some(peer.id))
-                    .await
-                    .is_ok()
-            {
-                tracing::warn!(
-                    to = peer.name,
-                    "transferred leadership to a server with healthier controllers"
-                );
-                break;
-            }
-        }
-    }
 }

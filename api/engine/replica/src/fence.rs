@@ -1,7 +1,7 @@
 //! Fencing: a server whose state has diverged serves no reads or writes, and does not lead.
 //!
-//! The reason is stored in the data directory, so it survives a restart. The server still votes and stores entries, because its log is
-//! intact and the others need the majority. Only the recovery of a whole cluster from this disk removes the fence.
+//! The reason is stored in the data directory, so it survives a restart. After a fault of apply the server still votes and stores
+//! entries, because its log is intact and the others need the majority. Only the recovery of a whole cluster from this disk removes the fence.
 
 use crate::Replica;
 use seams::Directory;
@@ -53,9 +53,10 @@ impl Replica {
         self.0.fence.why()
     }
 
-    /// Describes a difference between the servers' histories that no majority resolves, if there is one.
+    /// Describes a difference between the servers' histories for which no server is fenced, if there is one.
     pub fn diverges(&self) -> Option<String> {
-        self.comparisons().read().inconclusive
+        let compared = self.comparisons().read();
+        compared.divergence.or(compared.inconclusive)
     }
 
     pub fn fence(&self) -> &Fence {

@@ -4,29 +4,37 @@
 //! reported.
 
 use crate::Replica;
+use crate::divergence::has_diverged;
+use crate::report::Report;
 use bytes::Bytes;
 use eventstore::{Digest, decode, encode};
-use raft::how_to_rebuild;
+use eventstore_disk::{Recorded, Store};
+use futures::future::join_all;
+use raft::{PeerView, how_to_rebuild};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
-use tokio::time::sleep;
 
-/// The peer RPC that returns a server's digest at a revision.
+/// The peer RPC that returns a server's digest at a revision. Only releases before 0.5 need it.
 pub const METHOD_DIGEST: &str = "digest";
 
-const COMPARE_INTERVAL: Duration = Duration::from_secs(10);
 const RPC_TIMEOUT: Duration = Duration::from_secs(2);
-/// The shorter interval until the first comparison succeeds, because the other servers may be starting too.
-const INITIAL_INTERVAL: Duration = Duration::from_secs(1);
-/// The interval at which a fenced leader retries transferring leadership.
-const TRANSFER_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The last revision and the digest of the event that contains a given revision.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct RevisionDigest {
-    last: u64,
+pub(crate) struct RevisionDigest {
+    pub(crate) last: u64,
     digest: Digest,
+}
+
+impl RevisionDigest {
+    pub(crate) fn of(event: &Recorded) -> Self {
+        Self {
+            last: event.revision(),
+            digest: event.digest,
+        }
+    }
 }
 
 impl std::fmt::Display for RevisionDigest {
@@ -40,7 +48,7 @@ impl std::fmt::Display for RevisionDigest {
 /// The result of one round of comparisons.
 #[derive(Debug, PartialEq, Eq)]
 enum Verdict {
-    /// No server that answered has a different digest.
+    /// No server that answered has a different digest, or a majority has this server's.
     Consistent,
     /// Digests differ, but no majority agrees on one that differs from this server's.
     Inconclusive(String),
@@ -48,92 +56,48 @@ enum Verdict {
     Diverged(String),
 }
 
-/// Compares until this server is fenced, and from then on keeps it from leading. Never returns.
-pub async fn run(replica: Replica) {
-    let mut pause = INITIAL_INTERVAL;
-    while replica.fenced().is_none() {
-        // Most servers will have applied this revision after the pause.
-        let revision = replica.view().revision;
-        for _ in 0..pause.as_secs() {
-            sleep(Duration::from_secs(1)).await;
-            check_logs(&replica);
-        }
-        if replica.fenced().is_none() && round(&replica, revision).await {
-            pause = COMPARE_INTERVAL;
-        }
-    }
-    // A fenced server does not campaign, but it may already be the leader, or have just won an election.
-    loop {
-        if replica.node().status().leads()
-            && let Err(error) = replica.node().transfer_leadership(None).await
-        {
-            tracing::warn!(%error, "failed to transfer leadership away from this fenced server");
-        }
-        sleep(TRANSFER_INTERVAL).await;
-    }
-}
-
-/// Raft compares the committed entries. That also finds a server that is ahead of the majority, whose digest no peer can confirm.
-fn check_logs(replica: &Replica) {
-    let (node, name) = (replica.node(), replica.name());
-    if replica.view().level >= eventstore::VERSION_OWNERSHIP {
-        node.store_acknowledgements();
-    }
-    let voters = |members: Vec<raft::Member>| {
-        Vec::from_iter(
-            members
-                .into_iter()
-                .filter(|it| it.voter)
-                .map(|it| it.peer.name),
-        )
-    };
-    let differing = voters(node.diverged_members());
-    if differing.len() * 2 > voters(node.status().members).len() && replica.fenced().is_none() {
-        replica.raise_fence(format!("{name} has diverged from a majority of the servers: {} have committed other entries, as after a rollback of a disk. It serves no \
- reads or writes. It may have writes that they lack, so keep a copy of its data directory. To rebuild it, {}", differing.join(" and "), how_to_rebuild(name)));
-    }
-}
-
 /// Handles the digest RPC.
 pub fn answer(replica: &Replica, body: &[u8]) -> Result<Bytes, eventstore::CodecError> {
     let revision: u64 = decode(body)?;
-    Ok(encode(&digest_at(replica, revision)).into())
+    Ok(encode(&digest_at(replica.store(), revision)).into())
 }
 
 /// `None` if the revision is not applied yet, pruned or unreadable.
-fn digest_at(replica: &Replica, revision: u64) -> Option<RevisionDigest> {
-    let recorded = replica.store().recorded_at(revision).ok().flatten()?;
-    Some(RevisionDigest {
-        last: recorded.revision(),
-        digest: recorded.digest,
-    })
+pub(crate) fn digest_at(store: &Store, revision: u64) -> Option<RevisionDigest> {
+    let event = store.recorded_at(revision).ok()??;
+    Some(RevisionDigest::of(&event))
 }
 
-/// Compares the digest at a revision with the other voters'. Returns false if no comparison was possible and one is needed.
-async fn round(replica: &Replica, revision: u64) -> bool {
-    let Some(own) = digest_at(replica, revision) else {
-        return false;
+/// The peer's digest at `revision`, which this server has asked for in the last round.
+async fn digest_of(replica: &Replica, peer: &PeerView, revision: u64) -> Option<RevisionDigest> {
+    if peer.report.is_some() || !peer.is_heard {
+        let answer = Report::of(peer)?.answer?;
+        return (answer.asked == revision).then_some(answer.digest);
+    }
+    let request = encode(&revision).into();
+    let node = replica.node();
+    let call = node.call(&peer.member.peer, METHOD_DIGEST, request, RPC_TIMEOUT);
+    decode(&call.await.ok()?).ok()?
+}
+
+/// Compares the digests of the round that has ended, and asks for the current revision. Most servers will have it by the next round.
+pub(crate) async fn check(replica: &Replica, peers: &[PeerView]) {
+    let asked = &replica.reports().asked;
+    let revision = asked.swap(replica.view().revision, Ordering::Relaxed);
+    let own = digest_at(replica.store(), revision);
+    let Some(own) = own.filter(|_| replica.fenced().is_none()) else {
+        return;
     };
-    let status = replica.node().status();
-    let voters = status.members.iter().filter(|member| member.voter).count();
-    let others = status
-        .members
-        .iter()
-        .filter(|member| member.voter && member.peer.id != status.id);
-    let call = others.map(|member| async {
-        let request = encode(&revision).into();
-        let call = replica
-            .node()
-            .call(&member.peer, METHOD_DIGEST, request, RPC_TIMEOUT)
-            .await;
-        let answer: Option<RevisionDigest> = call
-            .ok()
-            .and_then(|bytes| decode::<Option<RevisionDigest>>(&bytes).ok())
-            .flatten();
-        (member.peer.name.clone(), answer)
+    let members = replica.node().status().members;
+    let voters = members.iter().filter(|member| member.voter).count();
+    let others = peers.iter().filter(|it| it.member.voter);
+    let is_voter = others.clone().count() < voters;
+    let digests = others.filter(|it| !has_diverged(it)).map(async |peer| {
+        let digest = digest_of(replica, peer, revision).await;
+        (peer.member.peer.name.clone(), digest)
     });
-    let answers = futures::future::join_all(call).await;
-    let verdict = judge(replica.name(), own, &answers, voters);
+    let answers = join_all(digests).await;
+    let verdict = judge(replica.name(), own, &answers, voters, is_voter);
     let comparisons = replica.comparisons();
     let mut compared = comparisons.lock();
     for (_, answer) in &answers {
@@ -146,7 +110,11 @@ async fn round(replica: &Replica, revision: u64) -> bool {
     let differing = answers
         .iter()
         .filter(|(_, answer)| answer.is_some_and(|answer| answer != own));
-    compared.differing_members = differing.map(|(name, _)| name.clone()).collect();
+    let differing = differing.map(|(name, _)| name);
+    let diverged = peers.iter().filter(|it| has_diverged(it));
+    let diverged = diverged.map(|it| &it.member.peer.name);
+    compared.differing_members = differing.chain(diverged).cloned().collect();
+    let was_inconclusive = compared.inconclusive.is_some();
     compared.inconclusive = match &verdict {
         Verdict::Inconclusive(why) => Some(why.clone()),
         Verdict::Consistent | Verdict::Diverged(_) => None,
@@ -154,10 +122,10 @@ async fn round(replica: &Replica, revision: u64) -> bool {
     drop(compared);
     match verdict {
         Verdict::Consistent => {}
+        Verdict::Inconclusive(_) if was_inconclusive => {}
         Verdict::Inconclusive(why) => tracing::error!(why, "the servers' histories differ"),
         Verdict::Diverged(why) => replica.raise_fence(why),
     }
-    status.members.len() == 1 || answers.iter().any(|(_, answer)| answer.is_some())
 }
 
 /// `voters` is the total number of voters, including this server if it votes.
@@ -166,6 +134,7 @@ fn judge(
     own: RevisionDigest,
     answers: &[(String, Option<RevisionDigest>)],
     voters: usize,
+    is_voter: bool,
 ) -> Verdict {
     let mut differing: BTreeMap<RevisionDigest, Vec<&str>> = BTreeMap::new();
     for (other, answer) in answers {
@@ -180,7 +149,9 @@ fn judge(
         .map(|(digest, servers)| format!("{digest} on {}", servers.join(" and ")))
         .collect();
     let summary = summary.join(", ");
-    if differing.is_empty() {
+    let agreeing = answers.iter().filter(|(_, answer)| *answer == Some(own));
+    let agreeing = agreeing.count() + usize::from(is_voter);
+    if differing.is_empty() || agreeing * 2 > voters {
         Verdict::Consistent
     } else if differing.values().any(|servers| servers.len() * 2 > voters) {
         Verdict::Diverged(format!(
@@ -216,7 +187,7 @@ mod tests {
                 .zip(2..)
                 .map(|(answer, number)| (format!("server-{number}"), answer.map(at)))
                 .collect();
-            let word = match judge("server-1", at(1), &answers, voters) {
+            let word = match judge("server-1", at(1), &answers, voters, answers.len() < voters) {
                 Verdict::Consistent => "consistent",
                 Verdict::Inconclusive(_) => "inconclusive",
                 Verdict::Diverged(_) => "diverged",
@@ -228,8 +199,9 @@ mod tests {
         check(&[None, None], 3, "consistent");
         check(&[Some(1), None], 3, "consistent");
         check(&[Some(2), Some(2)], 3, "diverged");
-        // No other digest has a majority.
-        check(&[Some(2), Some(1)], 3, "inconclusive");
+        check(&[Some(2), Some(1)], 3, "consistent");
+        // No digest has a majority.
+        check(&[Some(2), Some(1), Some(2)], 4, "inconclusive");
         check(&[Some(2), None], 3, "inconclusive");
         check(&[Some(2), Some(3)], 3, "inconclusive");
         check(&[Some(2)], 2, "inconclusive");
@@ -246,7 +218,7 @@ mod tests {
             ("server-2".to_owned(), Some(at(2))),
             ("server-3".to_owned(), Some(at(2))),
         ];
-        let Verdict::Diverged(why) = judge("server-1", at(1), &answers, 3) else {
+        let Verdict::Diverged(why) = judge("server-1", at(1), &answers, 3, true) else {
             panic!("not fenced")
         };
         for part in [

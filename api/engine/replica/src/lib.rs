@@ -1,6 +1,6 @@
 //! One member of the control plane: Raft and the event store, without sockets and with no knowledge of kinds.
 //!
-//! [`Replica`] proposes and reads. Background loops watch disk space, compact history, compare digests, check and rebuild stored data, raise the log version and
+//! [`Replica`] proposes and reads. Background loops watch disk space, compact history, act on the exchange between peers, check and rebuild stored data, raise the log version and
 //! change the membership.
 
 mod audit_id;
@@ -12,8 +12,10 @@ pub mod controllers;
 pub mod damage;
 pub mod disk_check;
 pub mod disk_space;
+mod divergence;
 mod fence;
 pub mod forward;
+mod handover;
 pub mod hash_check;
 mod id_generator;
 pub mod keys;
@@ -26,12 +28,15 @@ pub mod membership;
 mod notices;
 pub mod packing;
 pub mod peer_calls;
+mod peers;
 pub mod pins;
+mod positions;
 mod propose;
 mod queue;
 pub mod rebuild;
 pub mod rebuild_status;
 mod replica;
+mod report;
 mod request;
 pub mod retention;
 pub mod retention_state;
@@ -48,7 +53,9 @@ pub use id_generator::IdGenerator;
 pub use leadership::{METHOD_REPLICATION_STATUS, METHOD_TRANSFER_LEADERSHIP};
 pub use machine::{current_database, set_current_database};
 pub use notices::Topic;
+pub use peers::PeerHealth;
 pub use queue::QueueLimits;
+pub use raft::term_number;
 pub use replica::{Replica, ReplicaConfig, StartError, Tamper};
 pub use request::{ATTEMPTS_MAX, Draft, ProposeError, Request, TooLarge, Unavailable};
 pub use status::{MemberStatus, Status};

@@ -4,7 +4,7 @@ use crate::Tamper;
 use bytes::Bytes;
 use eventstore::Position;
 use eventstore_disk::{Retired, Store, StoreError};
-use raft::{Applied, Committed, Flusher, Machine, MachineError};
+use raft::{Applied, Committed, Flusher, Machine, MachineError, Reporter};
 use seams::{Directory, DiskError};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -23,6 +23,7 @@ pub(crate) struct StoreMachine {
     /// The membership of the cluster's initial entry, at index 0. The store's indexes start at 1, so it is written with the next entry.
     first_membership: Option<Bytes>,
     installed: Arc<AtomicU64>,
+    reporter: Option<Arc<dyn Reporter>>,
 }
 
 /// The name of the database in use.
@@ -70,7 +71,13 @@ impl StoreMachine {
             tamper,
             first_membership: None,
             installed: Arc::default(),
+            reporter: None,
         }
+    }
+
+    pub fn reporting(mut self, reporter: Arc<dyn Reporter>) -> Self {
+        self.reporter = Some(reporter);
+        self
     }
 
     /// Counts the snapshots that are installed.
@@ -170,6 +177,15 @@ impl Machine for StoreMachine {
             let has_steps = view.level >= eventstore::VERSION_RETENTION;
             has_steps.then(|| view.settings.calendar.offset_ms())
         })
+    }
+
+    fn allows_term_ids(&self) -> raft::AllowsTermIds {
+        let store = self.store.clone();
+        Box::new(move || store.view().level >= eventstore::VERSION_HANDOVER)
+    }
+
+    fn reporter(&self) -> Option<Arc<dyn Reporter>> {
+        self.reporter.clone()
     }
 
     fn clock_ms(&self) -> u64 {

@@ -4,14 +4,14 @@ use crate::membership::reconcile;
 use crate::rebuild::{self, handover};
 use crate::retention::budget;
 use crate::{
-    Replica, clock, compaction, controllers, disk_check, hash_check, log_version, packing, scrub,
+    Replica, clock, compaction, controllers, disk_check, log_version, packing, peers, scrub,
 };
 use tokio::task::AbortHandle;
 
 /// `scrub_rate` is in bytes a second.
 pub fn spawn(replica: &Replica, manual_upgrade: bool, scrub_rate: u64) -> Vec<AbortHandle> {
+    controllers::serve(replica);
     vec![
-        tasks::spawn("controller-handover", controllers::run(replica.clone())),
         tasks::spawn("membership", reconcile::run(replica.clone())),
         tasks::spawn("clock", clock::run(replica.clone())),
         tasks::spawn(
@@ -22,7 +22,7 @@ pub fn spawn(replica: &Replica, manual_upgrade: bool, scrub_rate: u64) -> Vec<Ab
         tasks::spawn("namespace-budgets", budget::run(replica.clone())),
         tasks::spawn("pruning", compaction::prune(replica.clone())),
         tasks::spawn("packing", packing::run(replica.clone())),
-        tasks::spawn("digest-check", hash_check::run(replica.clone())),
+        tasks::spawn("peers", peers::run(replica.clone())),
         tasks::spawn("scrub", scrub::run(replica.clone(), scrub_rate)),
         tasks::spawn("damage-handover", handover::run(replica.clone())),
         tasks::spawn("rebuild", rebuild::run(replica.clone())),

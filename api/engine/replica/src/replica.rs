@@ -10,6 +10,7 @@ use crate::notices::Notices;
 use crate::pins::Pins;
 use crate::queue::{Queue, QueueLimits};
 use crate::rebuild_status::Rebuild;
+use crate::report::Reports;
 use crate::retention_state::RetentionState;
 use crate::scrub::Scrub;
 use crate::stats::{CompactionStats, HashCheckStats, ProposalStats};
@@ -55,7 +56,7 @@ pub(crate) struct Inner {
     disk_monitor: DiskMonitor,
     pins: Pins,
     notices: Notices,
-    controllers: Arc<Health>,
+    reports: Arc<Reports>,
     retention: RetentionState,
     pub(crate) majority_lost: MajorityLost,
     pub(crate) scrub: Scrub,
@@ -96,7 +97,9 @@ impl Replica {
         let store = Store::open(seams.directory.clone(), &database, config.store)?;
         machine::remove_replaced(&*seams.directory, &database);
         let directory = seams.directory.clone();
+        let reports = Reports::new(store.clone(), fence.clone());
         let machine = machine::StoreMachine::new(store.clone(), directory, database, config.tamper);
+        let machine = machine.reporting(reports.clone());
         let snapshots_installed = machine.installed();
         let machine = Box::new(machine);
         let disk_monitor =
@@ -137,7 +140,7 @@ impl Replica {
             disk_monitor,
             pins: Pins::default(),
             notices: Notices::default(),
-            controllers: Arc::default(),
+            reports,
             retention: RetentionState::default(),
             majority_lost: MajorityLost::default(),
             scrub,
@@ -215,7 +218,11 @@ impl Replica {
     }
 
     pub fn controllers(&self) -> &Arc<Health> {
-        &self.0.controllers
+        &self.0.reports.controllers
+    }
+
+    pub(crate) fn reports(&self) -> &Reports {
+        &self.0.reports
     }
 
     pub fn retention(&self) -> &RetentionState {

@@ -123,6 +123,8 @@ pub struct HashCheckResults {
     pub unknown: u64,
     /// A difference in the last round that no majority resolves.
     pub inconclusive: Option<String>,
+    /// Describes the members that have committed other entries, until one side is fenced.
+    pub divergence: Option<String>,
     /// The members whose digest differed from this server's in the last round.
     pub differing_members: Vec<String>,
 }

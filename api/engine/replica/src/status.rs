@@ -15,6 +15,7 @@ pub struct Status {
     pub name: String,
     pub id: u64,
     pub leader: Option<String>,
+    /// Without the term's id.
     pub term: u64,
     pub role: String,
     pub revision: u64,
@@ -110,6 +111,7 @@ impl Replica {
             .map(|it| it.describe(self.name()));
         let worst = worst
             .chain(self.diverges())
+            .chain(self.held_back_warning())
             .chain(self.rollback_warning())
             .chain(controllers)
             .chain(self.notices().current());
@@ -126,7 +128,7 @@ impl Replica {
             name: self.name().to_owned(),
             id: raft.id,
             leader: raft.leader.map(|leader| leader.name),
-            term: raft.term,
+            term: raft::term_number(raft.term),
             role: role(raft.role).to_owned(),
             revision: view.revision,
             applied: view.position.index,

@@ -178,7 +178,7 @@ pub(super) fn actor(actor: &Actor) -> protocol::Actor {
             ..named(ActorKind::User, user)
         },
         Actor::Reconciler { name, term } => protocol::Actor {
-            term: Some(*term),
+            term: Some(replica::term_number(*term)),
             ..named(ActorKind::Reconciler, name)
         },
         Actor::Agent { node, epoch } => protocol::Actor {

@@ -8,6 +8,7 @@ use seams::{Batch, Directory, MemoryHub, Synced, SystemClock, SystemEntropy, Thr
 
 use super::*;
 use crate::codec::{self, WireVote};
+use crate::term::Term;
 use crate::types::Vote;
 
 /// Returns the start-up error, or an empty string on success.
@@ -36,7 +37,7 @@ fn log_initialized(folder: &Path) {
 
 fn voted(folder: &Path) {
     let mut batch = Batch::new();
-    let vote = codec::encode(&WireVote::from(&Vote::new(1, 1)));
+    let vote = codec::encode(&WireVote::from(&Vote::new(Term(1), 1)));
     batch.put(stored::VOTE_KEY, vote);
     log(folder).write(batch, Synced::Yes).unwrap();
 }

@@ -3,7 +3,7 @@
 use super::RunError;
 use crate::certificates::Certificates;
 use crate::controller_loop::{self, BrokenDecisions, DeathRecorder, LeaderError, LoopMetrics};
-use crate::members::{self, MemberRoutes, reachability};
+use crate::members::{self, MemberRoutes};
 use crate::metrics::ServerCollector;
 use crate::peers::Peers;
 use crate::succession::Succession;
@@ -207,7 +207,6 @@ impl Parts {
         background.extend([
             admission.abort_handle(),
             tasks::spawn("succession", succession.run()),
-            tasks::spawn("reachability", reachability::run(replica.clone())),
             tokio::spawn(tasks::finite(
                 "address-changes",
                 moves::run(replica.clone(), moved),

@@ -1,0 +1,209 @@
+//! One exchange with a peer: each side sends its [`Summary`], and learns from the other's.
+//!
+//! It carries ancestry, the evidence of rollbacks, reachability, and the report of the layer above.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use seams::{NetworkError, Peer, RefusalCode};
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::TransportShared;
+use super::messages::{EXCHANGE, WITNESS};
+use super::peer_table::Summary;
+use crate::ancestry::{Ancestry, Evidence, Lineage, compare};
+use crate::state_machine::Reporter;
+use crate::types::{NodeId, Position};
+
+/// Long enough for a new connection at the longest supported round trip.
+const DEADLINE: Duration = Duration::from_secs(2);
+/// The reporter reads the disk. If that hangs, Raft's own part of the exchange must go on.
+const REPORTER_DEADLINE: Duration = Duration::from_millis(250);
+
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Reply {
+    summary: Summary,
+    /// The result of [`Reporter::has_other_entries`] for the request.
+    has_other_entries: Option<bool>,
+}
+
+/// The request and the reply of [`WITNESS`], which is the exchange of release 0.4.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Witness {
+    term: u64,
+    applied: Option<Position>,
+    /// The sender has committed other entries than the caller.
+    differs: bool,
+    acknowledged: BTreeMap<NodeId, Position>,
+}
+
+impl From<Witness> for Summary {
+    fn from(witness: Witness) -> Self {
+        Self {
+            term: witness.term,
+            committed: Lineage::ending_at(witness.applied),
+            evidence: Evidence::of_positions(witness.acknowledged),
+            ..Self::default()
+        }
+    }
+}
+
+impl TransportShared {
+    /// A refusal never stops this node.
+    pub(crate) async fn exchange(&self, peer: &Peer) -> Result<(), NetworkError> {
+        let known = self.peers.get(peer.id).summary;
+        let request = self.summary(known).await;
+        match self
+            .probe::<_, Reply>(peer, EXCHANGE, request, DEADLINE)
+            .await
+        {
+            Ok(reply) => {
+                let summary = Arc::new(reply.summary);
+                let differs = self.has_other_entries(&summary).await;
+                self.learn(peer.id, summary, reply.has_other_entries.max(differs))
+                    .await;
+                Ok(())
+            }
+            // An earlier release forbids an unknown method to a server that it does not know as a member.
+            Err(NetworkError::Refused {
+                code: RefusalCode::UnknownMethod | RefusalCode::Forbidden,
+                ..
+            }) => self.ask_witness(peer).await,
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) async fn answer_exchange(&self, caller: NodeId, theirs: Summary) -> Reply {
+        let theirs = Arc::new(theirs);
+        let has_other_entries = self.has_other_entries(&theirs).await;
+        self.learn(caller, theirs.clone(), has_other_entries).await;
+        Reply {
+            summary: self.summary(Some(theirs)).await,
+            has_other_entries,
+        }
+    }
+
+    /// Answers a caller of another history without recording it, because this history has given its id to another server.
+    pub(crate) async fn answer_namesake(&self, theirs: &Summary) -> Option<Reply> {
+        if compare(&self.log.committed_lineage(), &theirs.committed) != Ancestry::Diverged {
+            return None;
+        }
+        Some(Reply {
+            summary: self.summary(None).await,
+            has_other_entries: None,
+        })
+    }
+
+    async fn ask_witness(&self, peer: &Peer) -> Result<(), NetworkError> {
+        let request = self.witness(false);
+        match self
+            .probe::<_, Witness>(peer, WITNESS, request, DEADLINE)
+            .await
+        {
+            Ok(reply) => {
+                let differs = Some(reply.differs);
+                self.learn(peer.id, Arc::new(reply.into()), differs).await;
+                Ok(())
+            }
+            Err(NetworkError::Refused {
+                code: RefusalCode::UnknownMethod,
+                ..
+            }) => {
+                self.peers.update(peer.id, |record| {
+                    record.summary = None;
+                    record.is_silent_release = true;
+                });
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    pub(crate) async fn answer_witness(&self, caller: NodeId, theirs: Witness) -> Witness {
+        self.learn(caller, Arc::new(theirs.into()), None).await;
+        self.witness(self.has_diverged(caller))
+    }
+
+    /// Whether the peer is known to have committed other entries than this server.
+    pub(crate) fn has_diverged(&self, peer: NodeId) -> bool {
+        let ancestry = self.peers.get(peer).ancestry(&self.log.committed_lineage());
+        ancestry == Some(Ancestry::Diverged)
+    }
+
+    fn term(&self) -> u64 {
+        self.log.vote().map_or(0, |vote| vote.leader_id().term.0)
+    }
+
+    async fn summary(&self, theirs: Option<Arc<Summary>>) -> Summary {
+        let report = self
+            .ask_reporter(move |reporter| reporter.report(theirs.as_ref().map(|it| &it.report[..])))
+            .await;
+        let evidence = self.log.evidence();
+        Summary {
+            term: self.term(),
+            committed: self.log.committed_lineage(),
+            log: Some(self.log.with_lineage(Lineage::clone)),
+            evidence,
+            unreached: self.peers.unreached(),
+            report: report.unwrap_or_default(),
+        }
+    }
+
+    fn witness(&self, differs: bool) -> Witness {
+        Witness {
+            term: self.term(),
+            applied: self.log.committed(),
+            differs,
+            acknowledged: self.log.evidence().members,
+        }
+    }
+
+    /// Asks the digests, unless the terms' ids give the answer.
+    async fn has_other_entries(&self, theirs: &Arc<Summary>) -> Option<bool> {
+        if theirs.committed.has_ids() && self.log.committed_lineage().has_ids() {
+            return Some(false);
+        }
+        let report = theirs.report.clone();
+        self.ask_reporter(move |reporter| reporter.has_other_entries(&report))
+            .await?
+    }
+
+    async fn ask_reporter<T: Send + 'static>(
+        &self,
+        ask: impl FnOnce(&dyn Reporter) -> T + Send + 'static,
+    ) -> Option<T> {
+        let reporter = self.reporter.clone()?;
+        let asked = tokio::spawn(async move { ask(&*reporter) });
+        timeout(REPORTER_DEADLINE, asked).await.ok()?.ok()
+    }
+
+    /// Without `has_other_entries`, the last finding stands.
+    async fn learn(&self, peer: NodeId, theirs: Arc<Summary>, has_other_entries: Option<bool>) {
+        let had_diverged = self.has_diverged(peer);
+        let record = self.peers.update(peer, |record| {
+            record.set_summary(theirs.clone());
+            record.has_other_entries = has_other_entries.unwrap_or(record.has_other_entries);
+            record.clone()
+        });
+        self.log.update_evidence(|evidence, own| {
+            if record.ancestry(own) != Some(Ancestry::Diverged) {
+                evidence.merge(own, &theirs.committed, &theirs.evidence);
+            } else if !evidence.ahead.iter().any(Lineage::has_ids) {
+                // Without ids, nothing shows that the evidence has not come from this peer.
+                evidence.forget_beyond(own);
+            }
+        });
+        if !had_diverged && self.has_diverged(peer) {
+            tracing::error!(
+                peer,
+                "a peer has committed other entries than this server; ignoring it"
+            );
+        }
+        if self.rollback.check(theirs.term) {
+            // A failed write stops the node.
+            let _ = self.log.flush().await;
+        }
+    }
+}
