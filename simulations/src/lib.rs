@@ -13,7 +13,6 @@ compile_error!(
 mod agents;
 mod cli;
 mod cluster;
-pub mod fakes;
 mod faults;
 mod history;
 mod injected_bugs;
@@ -30,6 +29,7 @@ mod undo_workload;
 mod workload;
 
 pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
+pub use fakes;
 pub use faults::counts::FaultCounts;
 pub use injected_bugs::InjectedBug;
 pub use options::Options;

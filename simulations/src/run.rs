@@ -36,9 +36,10 @@ use replay::Rounds;
 use replica::config::Retain;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::time::Duration;
-use tokio::runtime::{Builder, Runtime};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
+
+pub(crate) use fakes::seeded_runtime as runtime;
 
 /// The result of a run that violated no invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -79,17 +80,6 @@ const COMPARED_REVISIONS: u64 = 100;
 const NODE_GRACE_S: u64 = 8;
 const INFORMERS: u64 = 2;
 const CANDIDATES: u64 = 2;
-
-/// A single-threaded runtime with a paused clock and seeded `select!` order.
-pub(crate) fn runtime(seed: u64) -> Runtime {
-    let mut builder = Builder::new_current_thread();
-    #[cfg(tokio_unstable)]
-    builder.rng_seed(tokio::runtime::RngSeed::from_bytes(&seed.to_le_bytes()));
-    #[cfg(not(tokio_unstable))]
-    let _ = seed;
-    let runtime = builder.enable_time().start_paused(true).build();
-    runtime.expect("a current-thread runtime without I/O needs no resource that can fail")
-}
 
 /// Runs one seed on a runtime of its own.
 pub fn run(options: &Options) -> Result<Report, Failure> {

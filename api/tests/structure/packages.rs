@@ -85,9 +85,10 @@ const LAYERS: &[(&str, &str)] = &[
         "server",
         "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks types why",
     ),
+    ("fakes", "seams"),
     (
         "simulations",
-        "agent apiserver archive eventstore eventstore-disk nodes raft recovery replay replica seams security server types",
+        "agent apiserver archive eventstore eventstore-disk fakes nodes raft recovery replay replica seams security server types",
     ),
     ("benchmarks", ""),
     (

@@ -23,7 +23,7 @@ pub struct SimRuntime {
 }
 
 impl SimRuntime {
-    /// A runtime that injects [`crate::InjectedBug::ToldEarly`].
+    /// A runtime that acknowledges log writes before they are synced, as an injected bug.
     pub fn with_early_ack(disks: SimDisks) -> Self {
         Self {
             early_ack: Some(disks),

@@ -2,12 +2,15 @@
 
 mod clock;
 mod disk;
+mod executor;
 mod network;
+pub mod panics;
 mod rng;
 mod runtime;
 
 pub use clock::{EPOCH_MS, SimClock};
 pub use disk::{DEFAULT_SPACE, DiskCounts, DiskFaults, SimDisks};
+pub use executor::seeded_runtime;
 pub use network::{Delivery, NetCounts, NetFaults, NetHandle, SimNet};
 pub use rng::SimRng;
 pub use runtime::SimRuntime;
