@@ -86,6 +86,11 @@ const LAYERS: &[(&str, &str)] = &[
         "admission agent-protocol apiserver archive audit checkpoint diagnosis encoding eventstore eventstore-disk history kinds nodes outbound protocol raft raft-grpc raft-storage reconcilers recovery replay replica seams security shares tasks types why",
     ),
     ("fakes", "seams"),
+    ("seed-runner", "fakes seams"),
+    (
+        "consensus-simulation",
+        "eventstore eventstore-disk fakes raft replica seams seed-runner tasks",
+    ),
     (
         "simulations",
         "agent apiserver archive eventstore eventstore-disk fakes nodes raft recovery replay replica seams security server types",

@@ -1,0 +1,137 @@
+//! The end of a run: the faults stop, and an operator carries out the printed remedies until every member serves.
+
+use crate::faults::{heal, shuffled, start_in_any_order};
+use crate::invariants::remedies::{self, Remedy};
+use crate::invariants::{availability, fencing};
+use crate::members;
+use crate::survey::Survey;
+use crate::world::World;
+use fakes::SimRng;
+use seed_runner::Violation;
+use std::time::Duration;
+use tokio::time::Instant;
+
+/// How long servers have to serve, or to print a remedy. Digests are compared every 10 s.
+const PATIENCE: Duration = Duration::from_secs(30);
+/// More than one for each server, and a recovery.
+const REMEDIES_MAX: usize = 10;
+
+/// Returns the remedies that were needed.
+pub async fn run(world: &mut World, rng: &SimRng) -> Result<Vec<Remedy>, Violation> {
+    world.clients.set_paused(true);
+    heal(world);
+    // The cluster is judged first with a minority still off, and again when that has returned.
+    let mut starting = shuffled(rng, world.cluster.stopped());
+    let minority = world.cluster.in_use().len().saturating_sub(1) / 2;
+    let staying_off = rng.one_of(&[0, minority]);
+    starting.truncate(starting.len().saturating_sub(staying_off));
+    start_in_any_order(world, rng, starting).await?;
+    let mut survey = judge(world).await?;
+    if !world.cluster.stopped().is_empty() {
+        remedies::check_while_some_are_off(&survey)?;
+        world.trace.note("start the other servers");
+        start_in_any_order(world, rng, world.cluster.stopped()).await?;
+        survey = judge(world).await?;
+    }
+    let mut carried_out = Vec::new();
+    while let Some(&remedy) = rng.pick(&remedies::printed(&world.history, &survey)?) {
+        if carried_out.len() == REMEDIES_MAX {
+            return Err(remedies::failed(remedy, &"too many remedies were needed"));
+        }
+        world.note_states();
+        world.step += 1;
+        carried_out.push(remedy);
+        let restored = match remedy {
+            Remedy::Rebuild { machine, through } => rebuild(world, machine, through).await?,
+            Remedy::Recover { machine } => recover(world, machine).await?,
+        };
+        survey = settle(world).await?;
+        remedies::check_restored(remedy, &survey, &restored)?;
+        check(world, &survey)?;
+    }
+    Ok(carried_out)
+}
+
+async fn judge(world: &mut World) -> Result<Survey, Violation> {
+    let survey = settle(world).await?;
+    check(world, &survey)?;
+    Ok(survey)
+}
+
+fn check(world: &World, survey: &Survey) -> Result<(), Violation> {
+    fencing::check(&world.history, survey)?;
+    availability::check(&world.history, survey)
+}
+
+/// Waits until every running server serves, or is fenced while others serve. Returns the last survey.
+async fn settle(world: &mut World) -> Result<Survey, Violation> {
+    let deadline = Instant::now() + PATIENCE;
+    // Servers that have just met need time to notice each other.
+    world.wait_ms(3_000).await?;
+    loop {
+        let survey = Survey::take(world).await?;
+        let mut servers = survey.servers.iter();
+        let is_settled = survey.serving().is_some()
+            && servers.all(|server| server.serves() || server.record.fenced_at.is_some());
+        if is_settled || Instant::now() >= deadline {
+            return Ok(survey);
+        }
+        world.wait_ms(2_000).await?;
+    }
+}
+
+/// Removes a server, and joins an empty one under its name. Returns the machines that must serve.
+async fn rebuild(
+    world: &mut World,
+    machine: usize,
+    through: usize,
+) -> Result<Vec<usize>, Violation> {
+    let remedy = Remedy::Rebuild { machine, through };
+    let mut endpoints = world.cluster.endpoints().into_iter();
+    let endpoint = endpoints.find(|endpoint| endpoint.id.machine == through);
+    let endpoint = endpoint.expect("no time has passed since the survey found it serving");
+    let peer = world.cluster.machines[machine].peer.clone();
+    let removal = members::remove(world, &endpoint, machine).await?;
+    removal.map_err(|error| remedies::failed(remedy, &error))?;
+    let deadline = Instant::now() + PATIENCE;
+    while endpoint
+        .replica
+        .status()
+        .members
+        .iter()
+        .any(|it| it.id == peer.id)
+    {
+        if Instant::now() >= deadline {
+            return Err(remedies::failed(remedy, &"the server is still a member"));
+        }
+        world.wait_ms(500).await?;
+    }
+    world.retire(machine)?;
+    let joined = members::join(world, &endpoint, Some(peer.name)).await?;
+    let joined = joined.map_err(|error| remedies::failed(remedy, &error))?;
+    Ok(vec![through, joined])
+}
+
+/// Stops all servers, recovers the cluster from one disk, and joins an empty server. Returns the machines that must serve.
+async fn recover(world: &mut World, machine: usize) -> Result<Vec<usize>, Violation> {
+    let remedy = Remedy::Recover { machine };
+    world.crash(machine)?;
+    for other in world.cluster.in_use() {
+        if other != machine {
+            world.retire(other)?;
+        }
+    }
+    let name = world.cluster.name(machine);
+    world.trace.note(format_args!("recover from {name}'s disk"));
+    world.history.may_fork = true;
+    world.has_changed_members = true;
+    let recovered = members::recover_from_disk(&world.cluster.machines[machine]);
+    recovered.map_err(|error| remedies::failed(remedy, &error))?;
+    world.cluster.machines[machine].record.fenced_at = None;
+    world.start(machine).await?;
+    remedies::check_restored(remedy, &settle(world).await?, &[machine])?;
+    let endpoint = world.cluster.endpoints().remove(0);
+    let joined = members::join(world, &endpoint, None).await?;
+    let joined = joined.map_err(|error| remedies::failed(remedy, &error))?;
+    Ok(vec![machine, joined])
+}

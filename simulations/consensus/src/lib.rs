@@ -1,0 +1,23 @@
+//! The cheap simulation: Raft, the replica and the store, with disk rollbacks that overlap other faults.
+//!
+//! `run` executes one seed. `faults` disturbs the `cluster` while `clients` write and read, and `ending` then acts as the operator who
+//! carries out the printed remedies. The `invariants` judge by `history`, a tree of all events that any server has applied, and never by a
+//! server's opinion about its ancestry.
+
+mod clients;
+mod cluster;
+mod ending;
+mod faults;
+mod history;
+mod invariants;
+mod members;
+mod options;
+mod peers;
+mod process;
+mod run;
+mod survey;
+mod trace;
+mod witnessed;
+mod world;
+
+pub use run::{Report, run};
