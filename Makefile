@@ -48,7 +48,7 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up demo test test-system check-tiers test-full test-seeds test-outages test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
 	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
@@ -59,6 +59,7 @@ help:
 	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
 	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
 	@echo "make test-seeds        run 100 seeds of the simulation and its injected bugs, optimised (RECKON_SEEDS=from..to: others)"
+	@echo "make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
 	@echo "make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
 	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
 	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
@@ -126,6 +127,10 @@ test-full: build-tests
 test-seeds: configure
 	@$(FETCH) nextest
 	@.ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(SEEDS)'
+
+simulate: configure
+	@cargo build --locked --profile seeds --package reckon
+	@$(CARGO_TARGET_DIR)/seeds/reckon simulate $(or $(ARGS),--budget 10m)
 
 test-outages: build packages-run packages-test sudo
 	@$(FETCH) kubectl containerd postgres

@@ -28,7 +28,7 @@ mod scenarios;
 mod undo_workload;
 mod workload;
 
-pub use cli::{REPRODUCIBLE, SimulateArguments, simulate};
+pub use cli::{Mode, REPRODUCIBLE, SeedsFailed, SimulateArguments, simulate};
 pub use fakes;
 pub use faults::counts::FaultCounts;
 pub use injected_bugs::InjectedBug;

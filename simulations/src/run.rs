@@ -40,6 +40,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 pub(crate) use fakes::seeded_runtime as runtime;
+pub use seed_runner::Failure;
 
 /// The result of a run that violated no invariant.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,16 +58,6 @@ pub struct Report {
     pub revision: u64,
     pub digest: String,
     pub faults: FaultCounts,
-}
-
-/// A run that broke an invariant.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("seed {seed}, step {step}: {violation}")]
-pub struct Failure {
-    pub seed: u64,
-    /// The number of steps that reproduces the failure.
-    pub step: u64,
-    pub violation: Violation,
 }
 
 /// How often the servers are checked within a step.

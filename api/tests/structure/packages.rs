@@ -93,7 +93,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "simulations",
-        "agent apiserver archive eventstore eventstore-disk fakes nodes raft recovery replay replica seams security server types",
+        "agent apiserver archive consensus-simulation eventstore eventstore-disk fakes nodes raft recovery replay replica seams security seed-runner server types",
     ),
     ("benchmarks", ""),
     (

@@ -30,22 +30,7 @@ pub mod workloads;
 
 use eventstore::Event;
 
-/// A violated invariant: its name, and a description of the evidence.
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("{invariant}: {detail}")]
-pub struct Violation {
-    pub invariant: &'static str,
-    pub detail: String,
-}
-
-impl Violation {
-    pub fn new(invariant: &'static str, detail: impl Into<String>) -> Self {
-        Self {
-            invariant,
-            detail: detail.into(),
-        }
-    }
-}
+pub use seed_runner::Violation;
 
 /// An invariant that receives every event of the history, in order.
 pub trait HistoryInvariant {

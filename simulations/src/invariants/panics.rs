@@ -8,7 +8,7 @@ pub use fakes::panics::start_recording;
 pub fn check() -> Result<(), Violation> {
     match fakes::panics::first() {
         None => Ok(()),
-        Some(message) => Err(Violation::new("no panics", message)),
+        Some(message) => Err(Violation::new(seed_runner::NO_PANICS, message)),
     }
 }
 

@@ -1,11 +1,9 @@
 //! Random runs violate no invariant. Each lasts ten virtual minutes, with hundreds of writes and several leader losses, and a hundred seeds
 //! cover every kind of fault. `RECKON_SEEDS=from..to` replaces those hundred.
 
+use seed_runner::Batch;
 use simulations::{Failure, FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
-use std::sync::Mutex;
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 
 const SEEDS: std::ops::Range<u64> = 1..101;
 const FEW_SEEDS: std::ops::Range<u64> = 1..3;
@@ -50,35 +48,18 @@ fn run_with_enough_writes(seed: u64) -> Result<Report, Failure> {
 
 /// Runs the seeds on all cores, and returns how often each kind of fault occurred.
 fn run_seeds(seeds: std::ops::Range<u64>) -> FaultCounts {
-    let next = AtomicU64::new(seeds.start);
-    let reports: Mutex<Vec<Report>> = Mutex::default();
     // The runs use every core for minutes, so give concurrent tests priority.
     rustix::process::nice(15).unwrap();
-    let threads = thread::available_parallelism().map_or(1, usize::from);
-    thread::scope(|scope| {
-        for _ in 0..threads {
-            scope.spawn(|| {
-                loop {
-                    let seed = next.fetch_add(1, Ordering::Relaxed);
-                    if !seeds.contains(&seed) {
-                        return;
-                    }
-                    match run_with_enough_writes(seed) {
-                        Ok(report) => reports.lock().unwrap().push(report),
-                        Err(failure) => {
-                            // One failure fails the test, so skip the remaining seeds.
-                            next.store(seeds.end, Ordering::Relaxed);
-                            panic!(
-                                "{failure}\nto reproduce: reckon simulate --seed {seed} --steps {}",
-                                failure.step
-                            );
-                        }
-                    }
-                }
-            });
-        }
+    let mut reports = Vec::new();
+    let batch = Batch::new(seeds.start..=seeds.end - 1);
+    let summary = batch.run(run_with_enough_writes, |result| match result {
+        Ok(report) => reports.push(report),
+        Err(failure) => eprintln!(
+            "{failure}\nto reproduce: reckon simulate --seed {} --steps {}",
+            failure.seed, failure.step
+        ),
     });
-    let reports = reports.into_inner().unwrap();
+    assert_eq!(summary.failed(), 0, "{summary}");
     assert_eq!(reports.len() as u64, seeds.end - seeds.start);
     let mut total = FaultCounts::default();
     for report in &reports {

@@ -2,9 +2,11 @@
 
 use std::fmt;
 use std::process::ExitCode;
+use std::time::Duration;
 
-use anyhow::{Result, bail};
-use simulations::{InjectedBug, Options, SimulateArguments, simulate};
+use anyhow::Result;
+use client::input::duration;
+use simulations::{InjectedBug, Mode, Options, SimulateArguments, simulate};
 use tokio::time::Instant;
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::fmt::{format::Writer, time::FormatTime};
@@ -15,6 +17,9 @@ Examples:
   reckon simulate --seed 7
   reckon simulate --seed 7 --steps 2000
   reckon simulate --seeds 1..50
+  reckon simulate --consensus --budget 10m
+
+Seeds run on all cores, and a failure does not stop them. Failures are grouped by invariant at the end, and the exit code is then 1.
 
 The same seed gives the same final digest. Builds without --cfg tokio_unstable, such as those from 'cargo install', cannot guarantee \
 this and print a warning.")]
@@ -28,6 +33,12 @@ pub struct Args {
     /// Run once for each seed in this inclusive range
     #[arg(long, value_name = "A..B", value_parser = range)]
     seeds: Option<(u64, u64)>,
+    /// Start no seed after this time. Without --seeds, run new seeds until then
+    #[arg(long, value_name = "DURATION", value_parser = duration::seconds, conflicts_with = "seed")]
+    budget: Option<u64>,
+    /// Simulate only Raft and the store, with rollbacks of disks. A seed is much faster
+    #[arg(long, conflicts_with_all = ["steps", "planted"])]
+    consensus: bool,
     /// For tests: inject this bug, to confirm that the checks detect it
     #[arg(long, value_name = "BUG", value_parser = planted, hide = true)]
     planted: Option<InjectedBug>,
@@ -41,16 +52,25 @@ pub fn run(args: Args) -> Result<ExitCode> {
              a checkout, or with RUSTFLAGS='--cfg tokio_unstable'",
         );
     }
-    let (first, last) = args.seeds.unwrap_or((args.seed, args.seed));
-    let arguments = SimulateArguments {
-        seeds: first..=last,
-        steps: args.steps,
-        planted: args.planted,
+    let seeds = match (args.seeds, args.budget) {
+        (Some((first, last)), _) => Some(first..=last),
+        (None, Some(_)) => None,
+        (None, None) => Some(args.seed..=args.seed),
     };
-    match simulate(&arguments, client::output::line) {
-        Ok(()) => Ok(ExitCode::SUCCESS),
-        Err(failure) => bail!(failure),
-    }
+    let mode = match args.consensus {
+        true => Mode::Consensus,
+        false => Mode::Full {
+            steps: args.steps,
+            planted: args.planted,
+        },
+    };
+    let arguments = SimulateArguments {
+        seeds,
+        budget: args.budget.map(Duration::from_secs),
+        mode,
+    };
+    simulate(&arguments, client::output::line)?;
+    Ok(ExitCode::SUCCESS)
 }
 
 /// With `RECKON_LOG`, what the servers and nodes say, at seconds of virtual time.
