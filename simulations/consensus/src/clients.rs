@@ -8,6 +8,7 @@ use fakes::SimRng;
 use replica::membership::stored;
 use replica::{Draft, Replica, Request, keys};
 use serde_json::json;
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -22,7 +23,7 @@ pub enum Verb {
 }
 
 /// An acknowledged write or a linearizable read.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Answer {
     pub verb: Verb,
     pub process: ProcessId,
@@ -30,6 +31,14 @@ pub struct Answer {
     pub point: Point,
     /// The last write that any server had acknowledged when the request began.
     pub acknowledged_before: Point,
+    /// The states, when the request began, of the processes that ran until its end.
+    pub states_before: Vec<Point>,
+}
+
+/// The cluster at the start of a request.
+struct Before {
+    acknowledged: Point,
+    states: BTreeMap<ProcessId, Point>,
 }
 
 #[derive(Default)]
@@ -39,6 +48,30 @@ struct Shared {
     answers: Vec<Answer>,
     last_acknowledged: Point,
     writes: u64,
+}
+
+impl Shared {
+    fn before_request(&self) -> Before {
+        let state = |it: &Endpoint| (it.id, Point::from(&it.replica.view()));
+        Before {
+            acknowledged: self.last_acknowledged,
+            states: self.endpoints.iter().map(state).collect(),
+        }
+    }
+
+    fn record(&mut self, verb: Verb, process: ProcessId, point: Point, before: Before) {
+        let states = self
+            .endpoints
+            .iter()
+            .filter_map(|it| before.states.get(&it.id));
+        self.answers.push(Answer {
+            verb,
+            process,
+            point,
+            acknowledged_before: before.acknowledged,
+            states_before: states.copied().collect(),
+        });
+    }
 }
 
 /// Clones share their state.
@@ -85,7 +118,7 @@ impl Clients {
 
     /// Returns whether the write was acknowledged.
     pub async fn write(&self, endpoint: &Endpoint, key: u64, padding_bytes: usize) -> bool {
-        let acknowledged_before = self.lock().last_acknowledged;
+        let before = self.lock().before_request();
         let mut request = new_request(&endpoint.replica);
         let key = Key::new(keys::KEY_VALUES, "", key.to_string());
         let value = json!({"id": request.audit_id, "padding": "x".repeat(padding_bytes)});
@@ -109,28 +142,19 @@ impl Clients {
         if point.revision > shared.last_acknowledged.revision {
             shared.last_acknowledged = point;
         }
-        shared.answers.push(Answer {
-            verb: Verb::Write,
-            process: endpoint.id,
-            point,
-            acknowledged_before,
-        });
+        shared.record(Verb::Write, endpoint.id, point, before);
         true
     }
 
     /// Returns whether the read was answered.
     pub async fn read(&self, endpoint: &Endpoint) -> bool {
-        let acknowledged_before = self.lock().last_acknowledged;
+        let before = self.lock().before_request();
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         let Ok(view) = endpoint.replica.linearizable(deadline).await else {
             return false;
         };
-        self.lock().answers.push(Answer {
-            verb: Verb::Read,
-            process: endpoint.id,
-            point: Point::from(&view),
-            acknowledged_before,
-        });
+        self.lock()
+            .record(Verb::Read, endpoint.id, Point::from(&view), before);
         true
     }
 

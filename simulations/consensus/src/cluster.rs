@@ -116,10 +116,6 @@ impl Cluster {
         self.select(|_| true)
     }
 
-    pub fn running(&self) -> Vec<usize> {
-        self.select(|machine| machine.process.is_some())
-    }
-
     pub fn stopped(&self) -> Vec<usize> {
         self.select(|machine| machine.process.is_none())
     }

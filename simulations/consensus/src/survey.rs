@@ -20,6 +20,8 @@ pub struct Server {
     pub members: BTreeSet<NodeId>,
     /// During a change, those of both configurations.
     pub voters: BTreeSet<NodeId>,
+    /// Whether it was fenced already before the write and the read.
+    pub was_fenced: bool,
     pub writes: bool,
     pub reads: bool,
     /// The fault and the warnings of its status.
@@ -46,13 +48,17 @@ impl Survey {
         let clients = &world.clients.clone();
         let endpoints = world.cluster.endpoints();
         let probes = endpoints.iter().map(|endpoint| async move {
-            tokio::join!(clients.write(endpoint, 0, 0), clients.read(endpoint))
+            let was_fenced = endpoint.replica.fenced().is_some();
+            let (writes, reads) =
+                tokio::join!(clients.write(endpoint, 0, 0), clients.read(endpoint));
+            (was_fenced, writes, reads)
         });
         let results = world.during(join_all(probes)).await?;
         let mut servers = Vec::new();
-        for (endpoint, (writes, reads)) in endpoints.iter().zip(results) {
+        for (endpoint, (was_fenced, writes, reads)) in endpoints.iter().zip(results) {
             if !world.cluster.machines[endpoint.id.machine].is_retired {
                 servers.push(Server {
+                    was_fenced,
                     writes,
                     reads,
                     ..inspect(world, endpoint)
@@ -111,6 +117,7 @@ fn inspect(world: &World, Endpoint { id, replica }: &Endpoint) -> Server {
         record: world.cluster.machines[id.machine].record.clone(),
         members: status.members.iter().map(|member| member.id).collect(),
         voters: voters.map(|member| member.id).collect(),
+        was_fenced: false,
         writes: false,
         reads: false,
         name: status.name,

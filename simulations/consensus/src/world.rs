@@ -125,11 +125,14 @@ impl World {
         for answer in self.clients.take_answers() {
             let name = self.cluster.name(answer.process.machine);
             answers::check(&self.history, &name, self.states[&answer.process], &answer)?;
+            if !self.has_changed_members {
+                answers::check_majority(&self.history, &name, self.options.servers, &answer)?;
+            }
         }
         for Endpoint { id, replica } in &endpoints {
             self.cluster.machines[id.machine].record.witnessed = witnessed.clone();
             let status = replica.node().status();
-            let was_removed = status.removed && self.leaving.contains(&status.id);
+            let was_removed = status.removed && self.is_no_member(&status, &endpoints);
             keeps_running::check(replica.name(), status.failed.as_deref(), was_removed)?;
             if was_removed {
                 let name = replica.name();
@@ -139,6 +142,18 @@ impl World {
             }
         }
         Ok(())
+    }
+
+    /// Whether the operator has removed this server, or a rollback has undone its join on so many voters that it has no majority left.
+    fn is_no_member(&self, status: &raft::Status, endpoints: &[Endpoint]) -> bool {
+        let voters = Vec::from_iter(status.members.iter().filter(|member| member.voter));
+        let statuses = endpoints.iter().map(|it| it.replica.node().status());
+        let unaware = statuses.filter(|other| {
+            voters.iter().any(|voter| voter.peer.id == other.id)
+                && other.members.iter().all(|it| it.peer.id != status.id)
+        });
+        self.leaving.contains(&status.id)
+            || (self.history.may_fork && unaware.count() * 2 >= voters.len())
     }
 
     fn observe_history(&mut self, Endpoint { id, replica }: &Endpoint) -> Result<Point, Violation> {

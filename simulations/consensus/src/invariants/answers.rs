@@ -1,6 +1,7 @@
-//! An acknowledged write or a linearizable read is from the history of the server that answered. Unless a rollback may have lost
-//! entries, it also follows every write that was acknowledged before it began.
+//! An acknowledged write or a linearizable read is from the history of the server that answered, and not from that of a diverged minority.
+//! Unless a rollback may have lost entries, it also follows every write that was acknowledged before it began.
 
+use super::fencing::ONE_SERVES;
 use crate::clients::Answer;
 use crate::history::{History, Point};
 use seed_runner::Violation;
@@ -35,6 +36,27 @@ pub fn check(
     Ok(())
 }
 
+/// For a cluster that has always had the same voters.
+pub fn check_majority(
+    history: &History,
+    server: &str,
+    voters: usize,
+    answer: &Answer,
+) -> Result<(), Violation> {
+    let states = answer.states_before.iter();
+    let diverged = states
+        .filter(|state| history.have_diverged(**state, answer.point))
+        .count();
+    if diverged * 2 < voters {
+        return Ok(());
+    }
+    let detail = format!(
+        "{server} answered a {:?} with {}, although {diverged} of {voters} servers had diverged from that",
+        answer.verb, answer.point
+    );
+    Err(Violation::new(ONE_SERVES, detail))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -67,9 +89,34 @@ mod tests {
                 },
                 point,
                 acknowledged_before,
+                states_before: Vec::new(),
             };
             let violation = check(&history, "server-1", new, &answer).err();
             assert_eq!(violation.map(|it| it.invariant), expected, "{answer:?}");
+        }
+    }
+
+    #[test]
+    fn answer_needs_a_majority_that_has_not_diverged_from_it() {
+        let Forked {
+            history,
+            base,
+            lost,
+            new,
+        } = forked();
+        for (states, is_allowed) in [([lost, base, new], true), ([lost, new, new], false)] {
+            let answer = Answer {
+                verb: Verb::Read,
+                process: ProcessId {
+                    machine: 0,
+                    start: 1,
+                },
+                point: lost,
+                acknowledged_before: base,
+                states_before: states.to_vec(),
+            };
+            let result = check_majority(&history, "server-1", 3, &answer);
+            assert_eq!(result.is_ok(), is_allowed, "{states:?}");
         }
     }
 }

@@ -9,7 +9,7 @@ use seed_runner::Violation;
 use std::collections::BTreeSet;
 
 const JUSTIFIED: &str = "only a diverged minority is fenced";
-const ONE_SERVES: &str = "a diverged minority serves nothing";
+pub const ONE_SERVES: &str = "a diverged minority serves nothing";
 
 pub fn check(history: &History, survey: &Survey) -> Result<(), Violation> {
     for server in &survey.servers {
@@ -36,7 +36,7 @@ fn check_fence(history: &History, survey: &Survey, server: &Server) -> Result<()
         return Ok(());
     };
     let name = &server.name;
-    if server.reads || server.writes {
+    if server.was_fenced && (server.reads || server.writes) {
         return Err(Violation::new(
             ONE_SERVES,
             format!("{name} is fenced, but answers"),
@@ -86,6 +86,7 @@ mod tests {
             ([new, new, lost], 3, false, Some(ONE_SERVES)),
         ] {
             let mut survey = of_three(&points).with_serving(serving);
+            survey.servers[2].was_fenced = is_fenced;
             survey.servers[2].record.fenced_at = is_fenced.then_some(points[2]);
             let violation = check(&history, &survey).err();
             assert_eq!(violation.map(|it| it.invariant), expected, "{points:?}");

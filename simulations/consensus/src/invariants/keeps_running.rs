@@ -1,4 +1,4 @@
-//! Nothing panics, every server starts, and Raft stops only on a server that the operator has removed.
+//! Nothing panics, every server starts, and Raft stops only on a server that is no longer a member.
 
 use seed_runner::{NO_PANICS, Violation};
 use std::fmt::Display;

@@ -21,9 +21,10 @@ pub enum Remedy {
     Recover { machine: usize },
 }
 
-/// If a majority runs and none of it serves, some server must name a next step.
+/// If a majority runs unfenced and none of it serves, some server must name a next step.
 pub fn check_while_some_are_off(survey: &Survey) -> Result<(), Violation> {
-    let running = Vec::from_iter(&survey.servers);
+    let mut running = Vec::from_iter(&survey.servers);
+    running.retain(|server| server.record.fenced_at.is_none());
     let has_remedy = |server: &&Server| prints(server, START_THE_OTHERS) || prints(server, RECOVER);
     if survey.serving().is_some() || !survey.is_majority(&running) || running.iter().any(has_remedy)
     {
@@ -173,6 +174,9 @@ mod tests {
             check_while_some_are_off(&survey).unwrap_err().invariant,
             PRINTED
         );
+        survey.servers[1].record.fenced_at = Some(base);
+        assert_eq!(check_while_some_are_off(&survey), Ok(()));
+        survey.servers[1].record.fenced_at = None;
         survey.servers[0]
             .messages
             .push("Start the other servers".to_owned());
