@@ -38,7 +38,7 @@ WITH_RELEASED := $(if $(filter released,$(WAIVED)),,for release in $(RELEASES); 
 WITH_INSTALLED := $(if $(filter installed,$(WAIVED)),,RECKON_INSTALLED=$$(packaging/cargo-install) && export RECKON_INSTALLED &&)
 FETCH := .ci/fetch >/dev/null
 END_TO_END := .ci/tests --locked --run-ignored all --test e2e
-SEEDS := (test(=seeds::full_a_hundred_seeds_pass) | test(/^injected_bugs::full_.*_is_caught/))
+SEEDS := (test(=seeds::full_a_hundred_seeds_pass) | test(=full_a_thousand_consensus_seeds_pass) | test(/^injected_bugs::full_.*_is_caught/))
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
 RELEASE := $(CARGO_TARGET_DIR)/release/reckon
@@ -58,7 +58,7 @@ help:
 	@echo "make test              run the tests that need no root and no tool, as 'cargo test' does"
 	@echo "make test-system       run the tests of containers, networks, the browser and real clients; needs root"
 	@echo "make test-full         lint, both of those, and the long suites: 100 seeds, the rolling upgrade, the packages"
-	@echo "make test-seeds        run 100 seeds of the simulation and its injected bugs, optimised (RECKON_SEEDS=from..to: others)"
+	@echo "make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
 	@echo "make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
 	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
@@ -126,7 +126,7 @@ test-full: build-tests
 
 test-seeds: configure
 	@$(FETCH) nextest
-	@.ci/tests --locked --package reckon-simulations --test simulations --cargo-profile seeds --run-ignored all --profile full -E '$(SEEDS)'
+	@.ci/tests --locked --package reckon-simulations --test simulations --package reckon-consensus-simulation --test seeds --cargo-profile seeds --run-ignored all --profile full -E '$(SEEDS)'
 
 simulate: configure
 	@cargo build --locked --profile seeds --package reckon

@@ -1,0 +1,55 @@
+//! Fixed seeds violate no invariant.
+
+use consensus_simulation::run;
+use seed_runner::Batch;
+
+/// Each of these catches a server that compares only terms and indexes after a rollback. A change to the draws needs new seeds here.
+const ROLLBACK_SEEDS: [(u64, &str); 6] = [
+    (
+        7,
+        "a server continues its log with another history's entries",
+    ),
+    (
+        29,
+        "a snapshot of another history replaces committed entries",
+    ),
+    (46, "a diverged server answers"),
+    (83, "a recovered server still waits for the lost entries"),
+    (166, "evidence from another history stops the majority"),
+    (
+        174,
+        "another history's leader trips an assertion of openraft",
+    ),
+];
+
+#[test]
+fn seeds_with_rollbacks_pass() {
+    let mut failures = Vec::new();
+    for (seed, fault) in ROLLBACK_SEEDS {
+        if let Err(failure) = run(seed) {
+            failures.push(format!("{failure}\nthis seed checks whether {fault}"));
+        }
+    }
+    assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_thousand_consensus_seeds_pass() {
+    let mut rebuilds = 0;
+    let mut recoveries = 0;
+    let summary = Batch::new(1..=1_000).run(run, |result| match result {
+        Ok(report) => {
+            rebuilds += report.rebuilds;
+            recoveries += report.recoveries;
+        }
+        Err(failure) => eprintln!("{}", failure.headline()),
+    });
+    assert_eq!(
+        summary.failed(),
+        0,
+        "{summary}\nto reproduce: reckon simulate --consensus --seed SEED"
+    );
+    assert!(rebuilds > 0, "no seed needed a rebuild");
+    assert!(recoveries > 0, "no seed needed a recovery");
+}
