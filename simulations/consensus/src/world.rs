@@ -152,8 +152,13 @@ impl World {
             voters.iter().any(|voter| voter.peer.id == other.id)
                 && other.members.iter().all(|it| it.peer.id != status.id)
         });
+        let unaware = unaware.count();
+        let machines = self.cluster.machines.iter();
+        let retired = machines
+            .filter(|it| it.is_retired && voters.iter().any(|voter| voter.peer.id == it.peer.id));
+        let has_no_majority = (unaware + retired.count()) * 2 >= voters.len();
         self.leaving.contains(&status.id)
-            || (self.history.may_fork && unaware.count() * 2 >= voters.len())
+            || (self.history.may_fork && unaware > 0 && has_no_majority)
     }
 
     fn observe_history(&mut self, Endpoint { id, replica }: &Endpoint) -> Result<Point, Violation> {
