@@ -9,6 +9,9 @@ tests:
   - {series: 'up{job="reckon",instance="b"}', values: 1x40}
   - {series: 'reckon_raft_leads{job="reckon",instance="a"}', values: 1x40}
   - {series: 'reckon_raft_peer_answers{job="reckon",instance="a",peer="b"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="a"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="b"}', values: 1x30 0 1x8}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="c"}', values: 1x40}
   - {series: 'reckon_raft_leader_changes_total{job="reckon",instance="a"}', values: 1x30 2x10}
   - {series: 'reckon_raft_replication_lag_entries{job="reckon",instance="a",peer="b"}', values: 20x40}
   - {series: 'reckon_api_requests_total{job="reckon",instance="a",code="200"}', values: 0+100x40}
@@ -50,6 +53,28 @@ tests:
   promql_expr_test:
   - {expr: *firing, eval_time: 2m, exp_samples: []}
   - {expr: *firing, eval_time: 4m, exp_samples: [{labels: '{alertname="ReckonNoLeader"}', value: 1}]}
+- name: the followers cannot reach each other
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="a"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="b"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="c"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="b",voter="a"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="b",voter="c"}', values: 1x40}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 4m, exp_samples: []}
+  - {expr: *firing, eval_time: 5m, exp_samples: [{labels: '{alertname="ReckonCannotLoseServer"}', value: 1}]}
+- name: two voters are not expected to survive a loss
+  interval: 1m
+  input_series:
+  - {series: 'up{job="reckon",instance="a"}', values: 1x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="a"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="a",voter="b"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="b",voter="a"}', values: 0x40}
+  - {series: 'reckon_raft_can_lose{job="reckon",instance="b",voter="b"}', values: 0x40}
+  promql_expr_test:
+  - {expr: *firing, eval_time: 40m, exp_samples: []}
 - name: a server is down, and discovery has dropped it
   interval: 1m
   input_series:

@@ -23,6 +23,14 @@ groups:
     annotations:
       summary: Server {{ $labels.peer }} does not answer the leader.
       description: The cluster tolerates one failure less. Start the server, or replace it.
+  # A cluster of one or two voters can never lose one.
+  - alert: ReckonCannotLoseServer
+    expr: min by (job, voter) (reckon_raft_can_lose) == 0 and on (job) count by (job) (count by (job, voter) (reckon_raft_can_lose)) > 2
+    for: 5m
+    labels: {severity: warning}
+    annotations:
+      summary: Writes would stop without server {{ $labels.voter }}.
+      description: Do not restart it. `reckon status` names the broken link or the server that is down.
   # Discovery drops a server that is down, fenced or far behind, so `up == 0` would miss it. The leader knows the number of members.
   - alert: ReckonServerNotScraped
     expr: sum by (job) (up{job="reckon"}) < count by (job) (count by (job, peer) (reckon_raft_peer_answers)) + 1

@@ -27,7 +27,7 @@ SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4}
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
-    "0.4": {"certificates"},
+    "0.4": {"certificates", "resilience"},
 }
 # Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 4.
 NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "14 objects changed"}

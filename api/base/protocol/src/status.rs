@@ -39,6 +39,9 @@ pub struct Status {
     pub warnings: Vec<String>,
     /// The members that it knows.
     pub members: Vec<Peer>,
+    /// Which voters the cluster can lose now, as it sees the links between the members. Absent before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub resilience: Option<Resilience>,
     /// The oldest retained revision; 0 if nothing was pruned.
     pub horizon: u64,
     /// The same for the resources that have a horizon of their own.
@@ -81,6 +84,34 @@ pub struct Status {
     /// The program that it runs.
     #[serde(flatten)]
     pub build: Build,
+}
+
+/// One server's view of the links between the members, by their names. A failure shows after about 5 s.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Resilience {
+    /// The voters of which any one can stop, and leave a majority that takes writes.
+    pub can_lose: Vec<String>,
+    /// The voters without which no majority takes writes.
+    pub cannot_lose: Vec<String>,
+    /// The other voters: the answer depends on links that no server has reported.
+    pub unknown: Vec<String>,
+    /// The members that are known to run.
+    pub up: Vec<String>,
+    /// The members that no running server reaches, and that this one does not hear.
+    pub down: Vec<String>,
+    /// The broken links, except those to members that are down.
+    pub broken_links: Vec<BrokenLink>,
+}
+
+/// One server's calls do not reach another.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BrokenLink {
+    /// The server that calls.
+    pub from: String,
+    /// The server that it does not reach.
+    pub to: String,
 }
 
 /// A server's background check of its stored data, and the damage that it knows of.

@@ -1,6 +1,7 @@
 //! The metrics of the replica, the archive and the controller loop, read on each scrape.
 
 mod page;
+mod resilience;
 
 use crate::controller_loop::BrokenDecisions;
 use apiserver::catalogs::Catalogs;
@@ -52,6 +53,7 @@ impl Collector for ServerCollector {
         let replica = &self.replica;
         build(&mut page)?;
         raft(&mut page, replica)?;
+        resilience::write(&mut page, replica)?;
         log(&mut page, replica)?;
         queue(&mut page, replica)?;
         history(&mut page, replica)?;

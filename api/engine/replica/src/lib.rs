@@ -38,6 +38,7 @@ pub mod rebuild_status;
 mod replica;
 mod report;
 mod request;
+pub mod resilience;
 pub mod retention;
 pub mod retention_state;
 mod rollback;

@@ -6,7 +6,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::Reply;
 use apiserver::secrets::records::State;
 use archive::Recoverability;
-use protocol::{ArchiveStatus, Build, CertificateStatus, Peer, Status};
+use protocol::{ArchiveStatus, BrokenLink, Build, CertificateStatus, Peer, Resilience, Status};
 use replica::Replica;
 use types::conditions;
 use types::error::StatusError;
@@ -75,6 +75,7 @@ pub(crate) fn serve(
         majority_lost: replica.is_majority_lost(),
         warnings,
         members: members.collect(),
+        resilience: Some(resilience(replica)),
         horizon: view.retention.horizon(),
         holds: view.retention.holds().count(),
         horizons: horizons
@@ -94,6 +95,22 @@ pub(crate) fn serve(
         build: own_build(),
     };
     Ok(Reply::json(200, &status))
+}
+
+fn resilience(replica: &Replica) -> Resilience {
+    let found = replica.resilience();
+    let broken_links = found.broken_links.into_iter().map(|link| BrokenLink {
+        from: link.from,
+        to: link.to,
+    });
+    Resilience {
+        can_lose: found.can_lose,
+        cannot_lose: found.cannot_lose,
+        unknown: found.unknown,
+        up: found.up,
+        down: found.down,
+        broken_links: broken_links.collect(),
+    }
 }
 
 /// The version and commit of this program.
