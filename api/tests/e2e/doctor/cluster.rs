@@ -62,6 +62,7 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
         "ok firewall: UDP 8472",
         "ok servers: server-3 responds",
         "ok majority: 3 voters",
+        "ok majority: can lose any one voter",
         "ok clock: server-3's clock",
         "ok certificates: server-2's certificate is valid until 20",
         "ok certificates: serving.pem is valid until",
@@ -91,7 +92,12 @@ fn a_healthy_cluster_has_no_finding_until_faults_are_staged() {
 
     third.kill_9();
     let (down, unknown) = ("finding servers: server-3", "skipped clock: server-3");
-    wait_for(&site, &cluster, &[down, unknown, faults[2], "ok majority:"]);
+    let at_risk = "finding majority: writes would stop without server-1 or server-2";
+    wait_for(
+        &site,
+        &cluster,
+        &[down, unknown, faults[2], "ok majority:", at_risk],
+    );
     second.stop(Signal::SIGKILL);
     let lost = [
         "finding servers: server-2",

@@ -24,6 +24,8 @@ pub mod mcp;
 pub mod member;
 pub mod mirror_note;
 pub mod plan;
+pub mod quorum;
+pub mod quorum_note;
 pub mod replay;
 pub mod resource;
 pub mod restore;

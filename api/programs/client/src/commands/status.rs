@@ -4,11 +4,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 
 use anyhow::Result;
-use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Status};
+use protocol::{Peer, Received, RecoveryStatus, RecoveryWarning, Resilience, Status};
 use serde::{Serialize, Serializer};
 use serde_json::json;
 
-use super::{mirror_note, retention};
+use super::quorum::{Liveness, Majority, Quorum};
+use super::{mirror_note, quorum_note, retention};
 use crate::connection::Connection;
 use crate::output::{self, table};
 use crate::rest::{RequestError, members};
@@ -16,10 +17,6 @@ use crate::rest::{RequestError, members};
 const COLUMNS: [&str; 8] = [
     "NAME", "ROLE", "TERM", "REVISION", "APPLIED", "DIGEST", "VERSION", "COMMIT",
 ];
-const RECOVERY_ADVICE: &str = "\
-Start the missing servers, or repair the network between them. If a majority is lost for good, stop the remaining servers and run \
-'reckon server --inspect --data-dir DIR' on each.
-Then follow docs/operate/recovery.md, which is installed as /usr/share/doc/reckon/operate/recovery.md.";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -41,6 +38,9 @@ struct Summary {
     leader: Option<String>,
     term: Option<u64>,
     majority: bool,
+    /// Absent without a majority, and if the servers are of releases before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    resilience: Option<Resilience>,
     /// The members that answer this command or are out of its reach, and do not answer the leader.
     silent: Vec<String>,
     members: Vec<Report>,
@@ -116,29 +116,32 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     })
 }
 
-/// The servers of the latest term name the leader and the members. The kubeconfig may name former members, and lack new ones.
+fn quorum(members: &[Report]) -> Option<Quorum<'_>> {
+    Quorum::of(members.iter().filter_map(Report::status))
+}
+
+/// The servers name the leader and the members. The kubeconfig may name former members, and lack new ones.
 fn summary(members: Vec<Report>) -> Summary {
-    let statuses = members.iter().filter_map(Report::status);
-    let term = statuses.clone().map(|status| status.term).max();
-    // A follower goes on naming a dead leader, and this command may be unable to reach the other members by design.
-    let is_majority_lost = statuses.clone().all(|status| status.majority_lost);
-    let latest = statuses.filter(|status| Some(status.term) == term);
-    let leader = latest.clone().find_map(|status| status.leader.clone());
-    let known = latest
-        .filter(|status| !status.members.is_empty())
-        .max_by_key(|status| Some(&status.name) == leader.as_ref())
-        .map(|status| &status.members[..]);
-    let silent = known
+    let quorum = quorum(&members);
+    let source = quorum.as_ref().map(|it| it.source);
+    let leader = source.and_then(|it| it.leader.clone());
+    let silent = source
         .into_iter()
-        .flatten()
+        .flat_map(|it| &it.members)
         .filter(|peer| peer.answers == Some(false) && !is_unreachable(&members, peer))
         .map(|peer| peer.name.clone())
         .collect();
+    let majority = quorum.as_ref().is_some_and(|it| match it.majority {
+        Majority::Confirmed => true,
+        Majority::Electing => it.has_majority_answered(),
+        Majority::Lost | Majority::Unknown => false,
+    });
     Summary {
         recovery: recovery(&members, leader.as_deref()),
         leader,
-        term,
-        majority: !is_majority_lost && majority(&members, known),
+        term: source.map(|it| it.term),
+        majority,
+        resilience: quorum.as_ref().and_then(Quorum::resilience).cloned(),
         silent,
         members,
     }
@@ -191,19 +194,6 @@ fn recovery_notes(recovery: &RecoveryStatus) -> Vec<String> {
     std::iter::once(verdict).chain(warnings).collect()
 }
 
-/// Whether a majority of the voters answers both this command and the leader.
-fn majority(asked: &[Report], known: Option<&[Peer]>) -> bool {
-    let Some(members) = known else {
-        return asked.iter().filter_map(Report::status).count() * 2 > asked.len();
-    };
-    let voters = members.iter().filter(|member| member.voter);
-    // The leader takes a moment to notice that a member has died.
-    let silent = voters
-        .clone()
-        .filter(|voter| voter.answers == Some(false) || is_unreachable(asked, voter));
-    silent.count() * 2 < voters.count()
-}
-
 /// Whether a member of the kubeconfig did not answer. Others may be out of this client's reach by design, as behind a load balancer.
 fn is_unreachable(asked: &[Report], member: &Peer) -> bool {
     let url = format!("https://{}", member.address);
@@ -220,24 +210,18 @@ fn text(summary: &Summary) -> String {
     let mut note = |note: &str| text.push_str(&format!("\n{note}\n"));
     let statuses = summary.members.iter().filter_map(Report::status);
     let furthest = statuses.max_by_key(|status| status.revision);
-    if furthest.is_none() {
+    let quorum = quorum(&summary.members);
+    if let Some(quorum) = &quorum {
+        quorum_note::notes(quorum).iter().for_each(|it| note(it));
+    } else {
         note("No server gave its status, so the cluster's health is unknown.");
         let is_rejected = |it: &Report| matches!(it, Report::Failed(it) if it.rejected);
         if !summary.members.iter().any(is_rejected) {
             note(&format!(
-                "A virtual IP does not answer without a majority, so try a server's own address. {RECOVERY_ADVICE}"
+                "A virtual IP does not answer without a majority, so try a server's own address, or run this command on a server. See {}.",
+                quorum_note::TROUBLESHOOTING
             ));
         }
-    } else if !summary.majority {
-        // A leader that has lost its followers still reports itself as the leader.
-        note("No majority of the servers is reachable: writes fail until quorum is restored.");
-        note(RECOVERY_ADVICE);
-    } else if leader.is_none() {
-        // Behind a load balancer, this command cannot tell an election from the loss of the other servers.
-        note("No leader: writes fail until a majority of the servers elects one.");
-        note(&format!(
-            "If this lasts, there is no majority. {RECOVERY_ADVICE}"
-        ));
     }
     source_note(summary)
         .into_iter()
@@ -291,7 +275,8 @@ fn text(summary: &Summary) -> String {
             }
         }
     }
-    for name in &summary.silent {
+    let is_down = |name| quorum.iter().any(|it| it.liveness(name) == Liveness::Down);
+    for name in summary.silent.iter().filter(|name| !is_down(name.as_str())) {
         note(&format!(
             "{name} is not responding to the leader: see 'reckon member list'"
         ));
@@ -422,137 +407,27 @@ mod tests {
     }
 
     #[test]
-    fn a_server_without_a_majority_points_to_the_recovery_page() {
+    fn only_the_servers_reports_deny_the_majority() {
         let down = |name| json!({"name": name, "error": "refused"});
-        let up = |name, leader: Option<&str>| json!({"name": name, "leader": leader});
-        let cut_off = |name| json!({"name": name, "leader": "a", "majorityLost": true});
-        for (servers, is_lost, has_advice) in [
-            (vec![up("a", Some("a")), down("b"), down("c")], true, true),
-            (vec![up("a", None), down("b"), down("c")], true, true),
-            (vec![up("a", None), up("b", None), down("c")], false, true),
-            (vec![down("a")], false, true),
-            (vec![cut_off("b")], true, true),
-            (vec![up("a", Some("a")), cut_off("b")], false, false),
-            (vec![up("a", Some("a")), up("b", None)], false, false),
-        ] {
-            let text = text(&summary(servers));
-            assert_eq!(text.contains("No majority"), is_lost, "{text}");
-            assert_eq!(text.contains(RECOVERY_ADVICE), has_advice, "{text}");
-        }
-    }
-
-    #[test]
-    fn a_leader_alone_is_not_enough() {
-        let check = |errors: &[bool], expected: bool| {
-            let members: Vec<Value> = errors
-                .iter()
-                .map(|error| json!({ "name": "s", "term": 1, "leader": "s", "error": error.then_some("refused") }))
-                .collect();
-            let said = text(&summary(members)).contains("No majority");
-            assert_eq!(said, expected, "{errors:?}");
+        let up = |name, leader: Option<&str>, is_lost| {
+            let members = ["a", "b", "c"].map(|name| json!({"name": name, "voter": true}));
+            json!({"name": name, "leader": leader, "majorityLost": is_lost, "members": members, "version": "0.4.0"})
         };
-        check(&[false], false);
-        check(&[false, true], true);
-        check(&[false, false, true], false);
-        check(&[false, true, true], true);
-    }
-
-    #[test]
-    fn those_who_vote_are_counted_and_not_those_who_are_asked() {
-        let up = |name: &str, members: Value| json!({ "name": name, "term": 2, "leader": "s1", "members": members });
-        let down = |name: &str| json!({ "name": name, "url": format!("https://{name}:1"), "error": "refused" });
-        let member = |name: &str, voter: bool, answers: Option<bool>| json!({ "name": name, "address": format!("{name}:1"), "voter": voter, "answers": answers });
-        let (yes, no) = (Some(true), Some(false));
+        // The servers, the field `majority`, and whether the text points to a recovery.
+        #[rustfmt::skip]
         let rows = [
-            // After a recovery, or after shrinking: the kubeconfig names two that are gone.
-            (
-                vec![
-                    up("s1", json!([member("s1", true, yes)])),
-                    down("s2"),
-                    down("s3"),
-                ],
-                false,
-            ),
-            // Two came that the kubeconfig doesn't name.
-            (
-                vec![up(
-                    "s1",
-                    json!([
-                        member("s1", true, yes),
-                        member("s4", true, yes),
-                        member("s5", true, yes)
-                    ]),
-                )],
-                false,
-            ),
-            (
-                vec![up(
-                    "s1",
-                    json!([
-                        member("s1", true, yes),
-                        member("s4", true, no),
-                        member("s5", true, no)
-                    ]),
-                )],
-                true,
-            ),
-            // They cannot be reached from here, and answer the leader.
-            (
-                vec![
-                    up(
-                        "s1",
-                        json!([member("s1", true, yes), member("s2", true, yes)]),
-                    ),
-                    json!({ "name": "s2", "error": "refused", "inKubeconfig": false }),
-                ],
-                false,
-            ),
-            // Who only learns does not count.
-            (
-                vec![
-                    up(
-                        "s1",
-                        json!([member("s1", true, yes), member("s2", false, no)]),
-                    ),
-                    down("s2"),
-                ],
-                false,
-            ),
-            // The leader can't be asked from here, or is of an earlier release.
-            (
-                vec![
-                    up(
-                        "s2",
-                        json!([
-                            member("s1", true, None),
-                            member("s2", true, None),
-                            member("s3", true, None)
-                        ]),
-                    ),
-                    down("s1"),
-                    down("s3"),
-                ],
-                true,
-            ),
-            (
-                vec![
-                    up(
-                        "s2",
-                        json!([
-                            member("s1", true, None),
-                            member("s2", true, None),
-                            member("s3", true, None)
-                        ]),
-                    ),
-                    up("s3", json!([])),
-                    down("s1"),
-                ],
-                false,
-            ),
+            (vec![up("a", Some("a"), false), down("b"), down("c")], true, false),
+            (vec![up("a", Some("a"), true), down("b"), down("c")], false, true),
+            (vec![up("a", None, false), up("b", None, false), down("c")], true, false),
+            (vec![up("a", None, false), down("b"), down("c")], false, false),
+            (vec![down("a")], false, false),
         ];
-        for (asked, expected) in rows {
-            let said = text(&summary(asked.clone())).contains("No majority");
-            assert_eq!(said, expected, "{asked:?}");
+        for (servers, majority, has_advice) in rows {
+            let summary = summary(servers);
+            let text = text(&summary);
+            assert_eq!(summary.majority, majority, "{text}");
+            assert_eq!(text.contains("No majority"), has_advice, "{text}");
+            assert_eq!(text.contains("recovery.md"), has_advice, "{text}");
         }
     }
 

@@ -8,6 +8,7 @@ use anyhow::{Result, bail};
 use http::{Method, StatusCode};
 use protocol::{FinishedUpgrade, Received, UpgradeServer, UpgradeStatus};
 
+use super::quorum::Quorum;
 use crate::connection::Connection;
 use crate::output;
 use crate::rest::members::{self, Member};
@@ -90,15 +91,21 @@ async fn has_early_server(client: &Client) -> bool {
 }
 
 async fn progress(client: &Client) -> Result<Progress> {
-    let (status, agents) = tokio::join!(servers(client), agents(client));
+    let (members, agents) = tokio::join!(members::discover(client), agents(client));
+    let members = members?;
+    let status = servers(&members).await?;
     let agents = agents.map_err(|error| error.to_string());
     let own_version = types::build::current().version;
-    Ok(Progress::new(status?, agents, own_version))
+    let mut progress = Progress::new(status, agents, own_version);
+    let statuses = members.iter().filter_map(|it| it.status.as_deref().ok());
+    if let Some(quorum) = Quorum::of(statuses) {
+        progress.cannot_lose = quorum.voters_at_risk().to_vec();
+    }
+    Ok(progress)
 }
 
 /// Prefers a server's report, because servers reach members that this client may not, as behind a load balancer.
-async fn servers(client: &Client) -> Result<UpgradeStatus> {
-    let members = members::discover(client).await?;
+async fn servers(members: &[Member]) -> Result<UpgradeStatus> {
     let answered = members.iter().filter_map(|member| {
         let status = member.status.as_ref().ok()?;
         Some((&member.server, status))

@@ -5,6 +5,7 @@ use serde::Serialize;
 use serde_json::Value;
 use types::json::text;
 
+use crate::commands::quorum_note;
 use crate::output::{self, table};
 
 /// Releases 0.1 and 0.2 both call themselves 0.1.0. Each has its name, its highest format level and its agents' `kubeletVersion` here.
@@ -24,6 +25,9 @@ pub(super) struct Progress {
     agents: Option<Vec<Agent>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     agents_error: Option<String>,
+    /// The voters that must not be restarted now.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub cannot_lose: Vec<String>,
     pub next: Step,
 }
 
@@ -93,6 +97,7 @@ impl Progress {
             servers,
             agents_error: agents.as_ref().err().cloned(),
             agents: agents.ok(),
+            cannot_lose: Vec::new(),
             next: Step::default(),
         };
         progress.next = progress.next_step(own_version);
@@ -202,6 +207,12 @@ impl Progress {
         if let Some(error) = &self.agents_error {
             let error = output::escape(error);
             parts.push(format!("Failed to list the agents: {error}\n"));
+        }
+        if !self.cannot_lose.is_empty() {
+            let risk = quorum_note::would_stop(&self.cannot_lose);
+            parts.push(format!(
+                "Wait before a restart: {risk}. 'reckon status' has the cause.\n"
+            ));
         }
         let (level, next) = (self.level_note(), output::escape(&self.next.message));
         parts.push(format!("{level}\nNext step: {next}.\n"));

@@ -2,14 +2,19 @@
 
 use std::collections::BTreeSet;
 
+use client::commands::quorum::{Liveness, Majority, Quorum};
+use client::commands::quorum_note;
 use client::rest::RequestError;
 
 use super::survey::{Server, Survey};
 use crate::cli::doctor::report::{Check, Row};
 
-/// Compares what this command reaches with what the leader reaches, which tells a firewall from a server that is down.
+const REPAIR_SERVER: &str = "run 'reckon doctor' on that server, which checks its process, firewall and certificate. If it is lost, replace it, beginning with 'reckon member remove'";
+
+/// Compares what this command reaches with what the servers reach, which tells a firewall from a server that is down.
 pub fn reachability(survey: &Survey) -> Vec<Row> {
-    let peers = survey.best().map_or(&[][..], |status| &status.members);
+    let quorum = survey.quorum();
+    let peers = quorum.as_ref().map_or(&[][..], |it| &it.source.members);
     let row = |server: &Server| {
         let (name, url) = (server.name(), server.member.server.url());
         let peer = peers.iter().find(|peer| peer.name == name);
@@ -28,45 +33,77 @@ pub fn reachability(survey: &Survey) -> Vec<Row> {
             let remedy = "use the kubeconfig of an administrator of this cluster";
             return Check::Servers.finding(format!("{name}: {message}"), remedy);
         }
-        let firewall = "it responds to the leader, so a firewall or a route keeps this machine from it; run 'reckon doctor' on that server";
-        match (answers_leader, server.member.in_kubeconfig) {
-            (Some(true), true) => Check::Servers.finding(message, firewall),
+        let firewall = "the other servers reach it, so a firewall, a route or an old address in the kubeconfig keeps this machine from it; run 'reckon doctor' on that server";
+        let liveness = quorum.as_ref().map(|it| it.liveness(name));
+        match (liveness, server.member.in_kubeconfig) {
+            (Some(Liveness::Up), true) => Check::Servers.finding(message, firewall),
             // As for a client behind a load balancer.
-            (Some(true), false) => Check::Servers.note(message, firewall),
+            (Some(Liveness::Up), false) => Check::Servers.note(message, firewall),
+            (Some(Liveness::Down), _) => Check::Servers.finding(
+                format!("{message}; no server reaches it either"),
+                REPAIR_SERVER,
+            ),
             _ if peer.is_none() && !peers.is_empty() => Check::Servers.finding(
                 message,
                 "no member has that address; repair the load balancer, or get a new kubeconfig with 'reckon kubeconfig'",
             ),
-            _ => Check::Servers.finding(
-                message,
-                "run 'reckon doctor' on that server, which checks its process, firewall and certificate. If it is lost, replace it, beginning with 'reckon member remove'",
-            ),
+            _ => Check::Servers.finding(message, REPAIR_SERVER),
         }
     };
-    survey.servers.iter().map(row).collect()
+    let mut rows = Vec::from_iter(survey.servers.iter().map(row));
+    if let Some(view) = quorum.as_ref().and_then(|it| it.view) {
+        let links = quorum_note::broken_links(view.resilience).into_iter();
+        rows.extend(links.map(|link| Check::Servers.finding(link, quorum_note::LINK_REMEDY)));
+    }
+    rows
 }
 
-pub fn majority(survey: &Survey) -> Option<Row> {
-    let best = survey.best()?;
-    let voters = best.members.iter().filter(|peer| peer.voter).count();
+pub fn majority(survey: &Survey) -> Vec<Row> {
+    let Some(quorum) = survey.quorum() else {
+        return Vec::new();
+    };
+    let voters = quorum.voters();
     if !survey.has_majority {
-        return Some(Check::Majority.finding(
-            format!("no majority of the {voters} voters confirms a leader, so the cluster accepts no writes"),
-            "bring the other servers back. If a majority is lost for good, follow operate/recovery.md in the manual",
-        ));
+        return vec![match quorum.majority {
+            Majority::Lost => Check::Majority.finding(
+                format!("no majority of the {voters} voters confirms a leader to the servers that respond, so they accept no writes"),
+                "bring the other servers back. If a majority is lost for good, follow operate/recovery.md in the manual",
+            ),
+            Majority::Confirmed | Majority::Electing | Majority::Unknown => Check::Majority.finding(
+                "no server that responds to this command is ready",
+                "repair the other findings, and run 'reckon status' on each server",
+            ),
+        }];
     }
-    let leader = best.leader.as_deref().unwrap_or("the leader");
-    Some(match voters {
-        1 | 2 => Check::Majority.note(
+    let leader = quorum.source.leader.as_deref().unwrap_or("the leader");
+    if matches!(voters, 1 | 2) {
+        return vec![Check::Majority.note(
             format!(
                 "{leader} has a majority, but the loss of any voter (of {voters}) stops the cluster"
             ),
             "run three servers; 'reckon token create server' prints a token for joining",
+        )];
+    }
+    let confirmed = format!("a majority of the {voters} voters confirms {leader} as the leader");
+    vec![Check::Majority.ok(confirmed), losses(&quorum)]
+}
+
+fn losses(quorum: &Quorum) -> Row {
+    let at_risk = quorum.voters_at_risk();
+    if !at_risk.is_empty() {
+        return Check::Majority.finding(
+            quorum_note::would_stop(at_risk),
+            "repair the findings of the checks 'servers' and 'health' before you restart or upgrade a server",
+        );
+    }
+    match quorum.resilience() {
+        Some(resilience) if resilience.unknown.is_empty() => {
+            Check::Majority.ok("the cluster can lose any one voter")
+        }
+        _ => Check::Majority.skipped(
+            "what the cluster can lose is unknown: a server has just started, is out of reach, or runs a release before 0.5",
         ),
-        _ => Check::Majority.ok(format!(
-            "a majority of the {voters} voters confirms {leader} as the leader"
-        )),
-    })
+    }
 }
 
 pub fn versions(survey: &Survey) -> Option<Row> {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
+use client::commands::quorum::Quorum;
 use client::connection::Connection;
 use client::rest::RequestError;
 use client::rest::members::{self, Member};
@@ -91,10 +92,14 @@ impl Survey {
         self.servers.iter().filter_map(Server::status)
     }
 
+    /// `None` if no server gave its status.
+    pub fn quorum(&self) -> Option<Quorum<'_>> {
+        Quorum::of(self.statuses())
+    }
+
     /// The status that is most likely to be current: the leader's, if it has answered.
     pub fn best(&self) -> Option<&Status> {
-        self.statuses()
-            .max_by_key(|status| (status.term, status.role == "leader", status.applied))
+        self.quorum().map(|quorum| quorum.source)
     }
 
     /// A server that serves reads now. The kubeconfig's first may hang.
