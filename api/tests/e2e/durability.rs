@@ -7,6 +7,7 @@ mod controllers;
 mod lab;
 mod object_stores;
 mod oracle;
+mod partial_links;
 mod read_memory;
 mod replaced_server;
 mod rollback;
