@@ -75,6 +75,7 @@ mod recovery;
 mod recovery_benchmark;
 mod recovery_exact;
 mod recovery_page;
+mod registers;
 mod released_upgrade;
 mod replay;
 mod restore;

@@ -1,0 +1,1 @@
+"""The parts of register_check.py."""
