@@ -16,7 +16,7 @@ use tempfile::TempDir;
 use super::stored::entry_value;
 use super::*;
 use crate::state_machine::Applier;
-use crate::term::Term;
+use crate::term::{Term, TermSource};
 use crate::types::{EntryPayload, Payload, Seeded};
 
 #[path = "../../tests/cluster/machine.rs"]
@@ -41,7 +41,12 @@ impl StoreBuilder<Types, LogStore, Applier, TempDir> for DiskStoreBuilder {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn openrafts_suite_passes() {
-    Seeded::scope(1, Suite::test_all(DiskStoreBuilder))
+    let terms = TermSource {
+        is_allowed: Box::new(|| false),
+        entropy: Arc::new(seams::SystemEntropy),
+    };
+    terms
+        .scope(Seeded::scope(1, Suite::test_all(DiskStoreBuilder)))
         .await
         .unwrap();
 }

@@ -25,7 +25,7 @@ use super::messages::{
     VOTE, VoteReply,
 };
 use super::shared::{EMPTY_APPEND_DEADLINE, TransportShared};
-use crate::codec;
+use crate::codec::{self, WireVote};
 use crate::min_free_space::ENTRIES_RETRY_INTERVAL;
 use crate::snapshot::Snapshot;
 use crate::types::{Address, LogId, NodeId, Position, Types, Vote};
@@ -97,6 +97,18 @@ impl PeerClient {
             })
     }
 
+    /// The peer's vote, for openraft to adopt. A vote for this server in a later term than `own` is from before a rollback of its disk.
+    /// openraft would lead that term a second time, so it is given as a vote for the peer.
+    pub(super) fn peer_vote(&self, vote: WireVote, own: Option<Vote>) -> Vote {
+        let vote = Vote::from(vote);
+        let term = vote.leader_id().term;
+        let is_for_this_server = vote.leader_id().voted_for == self.transport.known_peers.me().id;
+        match is_for_this_server && own.is_none_or(|own| own.leader_id().term < term) {
+            true => Vote::new(term, self.to.id),
+            false => vote,
+        }
+    }
+
     async fn request_vote(
         &self,
         method: &'static str,
@@ -110,7 +122,7 @@ impl PeerClient {
         };
         let voted: VoteReply = self.call(method, body, deadline).await?;
         Ok(VoteResponse::new(
-            Vote::from(voted.vote),
+            self.peer_vote(voted.vote, self.transport.log.vote()),
             voted.last.map(LogId::from),
             voted.granted && !self.transport.id_mismatch.blocks_election(),
         ))
@@ -154,7 +166,9 @@ impl RaftNetworkV2<Types> for PeerClient {
                     hint: None,
                 })
             }
-            AppendOutcome::HigherVote(vote) => Err(AppendError::HigherVote(vote.into())),
+            AppendOutcome::HigherVote(vote) => Err(AppendError::HigherVote(
+                self.peer_vote(vote, Some(rpc.vote)),
+            )),
             AppendOutcome::NoSpace => {
                 self.disk_full = true;
                 // Otherwise openraft would soon resend all entries. Heartbeats use another client, and are not delayed.

@@ -15,6 +15,7 @@ use super::messages::{EXCHANGE, WITNESS};
 use super::peer_table::Summary;
 use crate::ancestry::{Ancestry, Evidence, Lineage, compare};
 use crate::state_machine::Reporter;
+use crate::term::has_id;
 use crate::types::{NodeId, Position};
 
 /// Long enough for a new connection at the longest supported round trip.
@@ -87,7 +88,12 @@ impl TransportShared {
 
     /// Answers a caller of another history without recording it, because this history has given its id to another server.
     pub(crate) async fn answer_namesake(&self, theirs: &Summary) -> Option<Reply> {
-        if compare(&self.log.committed_lineage(), &theirs.committed) != Ancestry::Diverged {
+        let own = self.log.committed_lineage();
+        // Servers that have lost their disks and formed the cluster anew share no term with an id, and must be refused.
+        let has_common_past = own
+            .fork(&theirs.committed)
+            .is_some_and(|it| has_id(it.term));
+        if !has_common_past || compare(&own, &theirs.committed) != Ancestry::Diverged {
             return None;
         }
         Some(Reply {

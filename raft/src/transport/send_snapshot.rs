@@ -69,7 +69,7 @@ impl PeerClient {
                 return Err(Unreachable::new(&error).into());
             }
         };
-        let peer_vote = Vote::from(peer_vote);
+        let peer_vote = self.peer_vote(peer_vote, Some(vote));
         if peer_vote > vote {
             return Ok(peer_vote);
         }
@@ -85,7 +85,7 @@ impl PeerClient {
             vote: (&vote).into(),
         };
         let peer_vote: WireVote = self.call(SNAPSHOT_END, end, install_deadline).await?;
-        Ok(peer_vote.into())
+        Ok(self.peer_vote(peer_vote, Some(vote)))
     }
 
     async fn send_file(

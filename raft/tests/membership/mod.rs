@@ -224,7 +224,7 @@ async fn a_removed_server_cannot_disturb_raft() {
     let term = cluster.node(leader).status().term;
 
     // Messages as a server sends them: a version byte, then the sender (cluster, id, disk) and the body.
-    let (sender, vote) = (("test", 99u64, 7u64), (1_000u64, 99u64, true));
+    let (sender, vote) = (("test", 99u64, 7u64), (1_u64 << 60, 99u64, true));
     let none = None::<()>;
     let (known_disks, entries) = (Vec::<()>::new(), 0u64);
     let append = (none, known_disks, vote, none, none, entries);
