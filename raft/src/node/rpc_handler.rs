@@ -260,6 +260,10 @@ impl RpcHandler {
         }
         let mut message = removed(from);
         if ballot.last.is_some_and(|last| self.log.lacks(last)) {
+            // It may have joined in another history, whose majority needs it.
+            if !self.log.is_removed(from) {
+                return Ok(());
+            }
             message += ". Its log has entries that the cluster lacks: if other servers' disks were rolled back, first keep a copy of its data directory";
         }
         Err(Refusal::new(RefusalCode::Forbidden, message))
