@@ -15,9 +15,11 @@ use seed_runner::Violation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::Duration;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 
 const OBSERVE_EVERY: Duration = Duration::from_millis(100);
+/// The longest delay of a message, plus that of its duplicate.
+const IN_FLIGHT: Duration = Duration::from_secs(4);
 
 pub struct World {
     pub options: Options,
@@ -30,6 +32,10 @@ pub struct World {
     pub has_changed_members: bool,
     /// The servers whose removal was requested, with or without success.
     pub leaving: BTreeSet<NodeId>,
+    /// Whether the network has ever delayed and duplicated messages.
+    pub has_delayed_messages: bool,
+    /// What crashed servers knew, and until when their delayed messages can arrive.
+    in_flight: Vec<(Witnessed, Instant)>,
     /// The last observed state of each process.
     states: BTreeMap<ProcessId, Point>,
 }
@@ -45,6 +51,8 @@ impl World {
             step: 0,
             has_changed_members: false,
             leaving: BTreeSet::new(),
+            has_delayed_messages: false,
+            in_flight: Vec::new(),
             states: BTreeMap::new(),
         }
     }
@@ -108,6 +116,10 @@ impl World {
     }
 
     fn stop(&mut self, index: usize) {
+        if self.has_delayed_messages {
+            let witnessed = self.cluster.machines[index].record.witnessed.clone();
+            self.in_flight.push((witnessed, Instant::now() + IN_FLIGHT));
+        }
         self.cluster.crash(index);
         self.clients.set_endpoints(self.cluster.endpoints());
     }
@@ -116,6 +128,10 @@ impl World {
         keeps_running::check_panics()?;
         let endpoints = self.cluster.endpoints();
         let mut witnessed = Witnessed::default();
+        self.in_flight.retain(|(_, until)| *until > Instant::now());
+        for (sent, _) in &self.in_flight {
+            witnessed.merge(sent);
+        }
         for endpoint in &endpoints {
             let point = self.observe_history(endpoint)?;
             self.observe_disk(endpoint, point)?;

@@ -102,6 +102,7 @@ pub async fn step(world: &mut World, rng: &SimRng) -> Result<(), Violation> {
         (Step::Heal, _) => heal(world),
         (Step::UnreliableNetwork, _) => {
             world.trace.note("lose, delay and duplicate messages");
+            world.has_delayed_messages = true;
             world.cluster.net.set_faults(NetFaults {
                 loss_rate: rng.below(100_000),
                 delay_rate: rng.below(200_000),

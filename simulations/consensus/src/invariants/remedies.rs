@@ -58,7 +58,13 @@ pub fn printed(history: &History, survey: &Survey) -> Result<Vec<Remedy>, Violat
             through: serving.machine,
         })
     };
-    survey.left_out(serving).map(rebuild).collect()
+    // A fenced server of the serving history still votes. Its removal is refused, with the advice to remove the failed members first.
+    let mut left_out = Vec::from_iter(survey.left_out(serving));
+    let has_diverged = |it: &&Server| history.have_diverged(it.point, serving.point);
+    if left_out.iter().any(has_diverged) {
+        left_out.retain(has_diverged);
+    }
+    left_out.into_iter().map(rebuild).collect()
 }
 
 /// Where a majority was removed and retired, a recovery needs no advice from a server, because the status command gives it.
