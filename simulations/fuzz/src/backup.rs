@@ -2,19 +2,10 @@
 //!
 //! The input is a file without its type line, compression and checksum: a header and items, each after its length.
 
-#[allow(dead_code, reason = "no faults are injected here")]
-#[path = "../../src/fakes"]
-mod fakes {
-    pub mod disk;
-    mod rng;
-    pub use rng::SimRng;
-}
-
 use eventstore::{Beginning, Position, decode};
 use eventstore_disk::StoreConfig;
 use eventstore_disk::backup::{Base, BaseHead, LoadError, Loader, Omissions, Segment, SegmentHead};
-use fakes::SimRng;
-use fakes::disk::SimDisks;
+use fakes::{SimDisks, SimRng};
 use flate2::Compression;
 use flate2::read::GzEncoder;
 use sha2::{Digest, Sha256};
