@@ -98,7 +98,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("benchmarks", ""),
     (
         "fuzz",
-        "cel encoding eventstore eventstore-disk kinds schema seams types",
+        "cel encoding eventstore eventstore-disk fakes kinds schema seams types",
     ),
     ("web", ""),
     ("prerequisites", ""),

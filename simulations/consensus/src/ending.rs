@@ -4,6 +4,7 @@ use crate::faults::{heal, shuffled, start_in_any_order};
 use crate::invariants::remedies::{self, Remedy};
 use crate::invariants::{availability, fencing};
 use crate::members;
+use crate::probe;
 use crate::survey::Survey;
 use crate::world::World;
 use fakes::SimRng;
@@ -69,7 +70,7 @@ async fn settle(world: &mut World) -> Result<Survey, Violation> {
     // Servers that have just met need time to notice each other.
     world.wait_ms(3_000).await?;
     loop {
-        let survey = Survey::take(world).await?;
+        let survey = probe::survey(world).await?;
         let mut servers = survey.servers.iter();
         let is_settled = survey.serving().is_some()
             && servers.all(|server| server.serves() || server.record.fenced_at.is_some());

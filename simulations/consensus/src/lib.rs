@@ -13,6 +13,7 @@ mod invariants;
 mod members;
 mod options;
 mod peers;
+mod probe;
 mod process;
 mod run;
 mod survey;

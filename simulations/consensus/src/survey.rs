@@ -2,11 +2,7 @@
 
 use crate::cluster::DiskRecord;
 use crate::history::Point;
-use crate::process::Endpoint;
-use crate::world::World;
-use futures::future::join_all;
 use raft::NodeId;
-use seed_runner::Violation;
 use std::collections::BTreeSet;
 
 #[derive(Clone, Default)]
@@ -43,35 +39,6 @@ pub struct Survey {
 }
 
 impl Survey {
-    /// Tries a write and a read on each running server.
-    pub async fn take(world: &mut World) -> Result<Self, Violation> {
-        let clients = &world.clients.clone();
-        let endpoints = world.cluster.endpoints();
-        let probes = endpoints.iter().map(|endpoint| async move {
-            let was_fenced = endpoint.replica.fenced().is_some();
-            let (writes, reads) =
-                tokio::join!(clients.write(endpoint, 0, 0), clients.read(endpoint));
-            (was_fenced, writes, reads)
-        });
-        let results = world.during(join_all(probes)).await?;
-        let mut servers = Vec::new();
-        for (endpoint, (was_fenced, writes, reads)) in endpoints.iter().zip(results) {
-            if !world.cluster.machines[endpoint.id.machine].is_retired {
-                servers.push(Server {
-                    was_fenced,
-                    writes,
-                    reads,
-                    ..inspect(world, endpoint)
-                });
-            }
-        }
-        Ok(Self {
-            servers,
-            has_changed_members: world.has_changed_members,
-            leaving: world.leaving.clone(),
-        })
-    }
-
     /// The serving server that has applied the most.
     pub fn serving(&self) -> Option<&Server> {
         let serving = self.servers.iter().filter(|server| server.serves());
@@ -104,24 +71,6 @@ impl Survey {
             .iter()
             .any(|server| server.voters.contains(&server.id))
             && group.iter().all(|server| is_majority_of(&server.voters))
-    }
-}
-
-fn inspect(world: &World, Endpoint { id, replica }: &Endpoint) -> Server {
-    let status = replica.status();
-    let voters = status.members.iter().filter(|member| member.voter);
-    Server {
-        machine: id.machine,
-        id: status.id,
-        point: Point::from(&replica.view()),
-        record: world.cluster.machines[id.machine].record.clone(),
-        members: status.members.iter().map(|member| member.id).collect(),
-        voters: voters.map(|member| member.id).collect(),
-        was_fenced: false,
-        writes: false,
-        reads: false,
-        name: status.name,
-        messages: status.fault.into_iter().chain(status.warnings).collect(),
     }
 }
 
