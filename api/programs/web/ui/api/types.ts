@@ -395,6 +395,20 @@ export interface Breakpoint {
 }
 
 /**
+ * One server's calls do not reach another.
+ */
+export interface BrokenLink {
+  /**
+   * The server that calls.
+   */
+  from: string;
+  /**
+   * The server that it does not reach.
+   */
+  to: string;
+}
+
+/**
  * A node that fits a pod.
  */
 export interface Candidate {
@@ -2929,6 +2943,36 @@ export interface RequestOutcome {
 }
 
 /**
+ * One server's view of the links between the members, by their names. A failure shows after about 5 s.
+ */
+export interface Resilience {
+  /**
+   * The voters of which any one can stop, and leave a majority that takes writes.
+   */
+  canLose: string[];
+  /**
+   * The voters without which no majority takes writes.
+   */
+  cannotLose: string[];
+  /**
+   * The other voters: the answer depends on links that no server has reported.
+   */
+  unknown: string[];
+  /**
+   * The members that are known to run.
+   */
+  up: string[];
+  /**
+   * The members that no running server reaches, and that this one does not hear.
+   */
+  down: string[];
+  /**
+   * The broken links, except those to members that are down.
+   */
+  brokenLinks: BrokenLink[];
+}
+
+/**
  * A resource that is or was served.
  */
 export interface Resource {
@@ -3759,6 +3803,10 @@ export interface Status {
    * The members that it knows.
    */
   members: Peer[];
+  /**
+   * Which voters the cluster can lose now, as it sees the links between the members. Absent before 0.5.
+   */
+  resilience?: Resilience | null;
   /**
    * The oldest retained revision; 0 if nothing was pruned.
    */
