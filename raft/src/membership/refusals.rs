@@ -15,6 +15,9 @@ pub(super) const ANOTHER_CLUSTER: &str = "this is cluster ";
 /// Wire format: a part of every refusal of a removed server.
 const REMOVED: &str = "was removed from the cluster";
 
+/// Wire format: a part of every refusal of a server that has lost its disk.
+const ANOTHER_DISK: &str = "came back with another disk";
+
 /// Why a peer refuses this server permanently.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum RejectionKind {
@@ -48,6 +51,10 @@ pub(crate) struct Rejection {
 }
 
 impl Rejection {
+    pub(crate) fn is_for_lost_disk(&self) -> bool {
+        self.reason.contains(ANOTHER_DISK)
+    }
+
     /// `None` if the failure of the call is not permanent.
     pub(crate) fn from_error(error: &NetworkError) -> Option<Self> {
         match error {
@@ -72,7 +79,7 @@ pub(crate) fn removed(id: NodeId) -> String {
 
 pub(super) fn disk_mismatch_message(id: NodeId) -> String {
     format!(
-        "server {id} came back with another disk and has lost its votes and log: {}; if a majority has lost its disks, first run \
+        "server {id} {ANOTHER_DISK} and has lost its votes and log: {}; if a majority has lost its disks, first run \
          'reckon server --recover-from-disk' on a server that still has its disk",
         how_to_rebuild(id)
     )

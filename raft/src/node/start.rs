@@ -265,6 +265,7 @@ fn transport(
         network: Redirecting::new(seams.network.clone()),
         log: log.clone(),
         peers: PeerTable::default(),
+        is_initial_member: config.bootstrap.is_some(),
         reporter,
         rollback: RollbackGuard::new(
             config.id,

@@ -14,6 +14,7 @@ use super::TransportShared;
 use super::messages::{EXCHANGE, WITNESS};
 use super::peer_table::Summary;
 use crate::ancestry::{Ancestry, Evidence, Lineage, compare};
+use crate::membership::Rejection;
 use crate::state_machine::Reporter;
 use crate::term::has_id;
 use crate::types::{NodeId, Position};
@@ -52,7 +53,7 @@ impl From<Witness> for Summary {
 }
 
 impl TransportShared {
-    /// A refusal never stops this node.
+    /// Only the refusal of an initial member's lost disk stops this node.
     pub(crate) async fn exchange(&self, peer: &Peer) -> Result<(), NetworkError> {
         let known = self.peers.get(peer.id).summary;
         let request = self.summary(known).await;
@@ -123,7 +124,16 @@ impl TransportShared {
                 });
                 Ok(())
             }
-            Err(error) => Err(error),
+            Err(error) => {
+                // Servers that have lost their disks and formed the cluster anew have diverged, and so send this peer no other message.
+                if let Some(rejection) = Rejection::from_error(&error)
+                    && rejection.is_for_lost_disk()
+                    && self.is_initial_member
+                {
+                    self.report_refusal(rejection);
+                }
+                Err(error)
+            }
         }
     }
 

@@ -30,6 +30,8 @@ pub(crate) struct TransportShared {
     pub(crate) network: Arc<super::Redirecting>,
     pub(crate) log: LogStore,
     pub(crate) peers: super::PeerTable,
+    /// Whether this server may have formed its cluster, as opposed to joining it.
+    pub(crate) is_initial_member: bool,
     pub(crate) reporter: Option<Arc<dyn Reporter>>,
     pub(crate) rollback: crate::election::RollbackGuard,
     /// See [`crate::Node::become_drill`].
