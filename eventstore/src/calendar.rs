@@ -140,13 +140,26 @@ impl Calendar {
         skips.last().map(|(before, _)| before)
     }
 
-    /// For a stored time that a step back has left in the future: the time to which the clock was set. Any other time is unchanged.
+    /// For a stored time that a step back has left in the future: the time to which the clock was set, or for a late writer's
+    /// time the same instant on the present calendar. Any other time is unchanged.
     pub fn rewind(&self, time: Time, now: Time) -> Time {
-        self.transitions(now).fold(time, |time, (before, after)| {
+        let rewound = self.transitions(now).fold(time, |time, (before, after)| {
             let is_undone = after.start < before.end
                 && after.start.max(now) < time
                 && time <= before.end.plus_ms(WRITER_SKEW_MS);
             if is_undone { after.start } else { time }
+        });
+        self.of_late_writer(rewound, now).unwrap_or(rewound)
+    }
+
+    /// Converts a future time from a writer that had not seen a step back. A leader decides on the old calendar for as long as the
+    /// step's commit takes, so such a time can be any that the old calendar has reached by now.
+    fn of_late_writer(&self, time: Time, now: Time) -> Option<Time> {
+        self.periods(now).rev().find_map(|period| {
+            let by_ms = self.offset_ms().saturating_sub(period.offset_ms);
+            let converted = time.plus_ms(by_ms);
+            let is_late = by_ms < 0 && period.end.max(now) < time;
+            (is_late && converted <= now).then_some(converted)
         })
     }
 
@@ -168,7 +181,7 @@ impl Calendar {
                 return time.plus_ms(by_ms);
             }
         }
-        time
+        self.of_late_writer(time, now).unwrap_or(time)
     }
 
     /// An object's `deletionTimestamp`, moved like [`Self::rebase`].
@@ -271,6 +284,8 @@ mod tests {
             (forward, FAR_S, 0, 5, FAR_S + 1_100, FAR_S),
             (back, 900, FAR_S - 200, 5, 1_100, 900),
             (back, FAR_S - 100, FAR_S - 200, 15, 1_100, 900),
+            // Written 90 s after the step, by a leader that had not seen it.
+            (back, FAR_S + 90, FAR_S - 200, 15, 1_100, 1_090),
             (both, 900, 0, 25, 1_600, 900),
             (both, FAR_S + 1_200, 0, 25, 1_600, 1_200),
             // 6,500 occurred twice, and the object's revision may tell when.
@@ -296,6 +311,9 @@ mod tests {
             (900, 900),
             (1_550, 1_550),
             (FAR_S + 1_200, 1_500),
+            (FAR_S + 1_590, 1_590),
+            // The old calendar has not reached these.
+            (FAR_S + 1_700, FAR_S + 1_700),
             (2 * FAR_S, 2 * FAR_S),
         ] {
             let rewound = calendar.rewind(Time::from_s(time), Time::from_s(1_600));

@@ -59,8 +59,7 @@ impl HistoryInvariant for Workloads {
             self.cron_once.begin_round(round.world);
         }
         if let EventKind::ClockStepped { by_ms: by_ms @ ..0 } = envelope.happened {
-            self.cron_once
-                .step_back(envelope.last, envelope.time, by_ms);
+            self.cron_once.step_back(envelope.last, by_ms);
         }
         let author = Author {
             actor: &envelope.actor,

@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use types::json::text;
 
 const NAME: &str = "a CronJob fires once";
-/// `Calendar::rewind` covers this long after a step. A later Job would leave its CronJob waiting for the old time.
-const REWIND_MS: i64 = 60_000;
 
 #[derive(Default)]
 pub(super) struct CronOnce {
@@ -21,7 +19,6 @@ pub(super) struct CronOnce {
 /// The time before a step back. A round that decided in it can commit after the step.
 struct EndedPeriod {
     step_revision: u64,
-    stepped_to: Time,
     step_ms: i64,
     last: BTreeMap<String, Time>,
 }
@@ -32,11 +29,10 @@ impl CronOnce {
     }
 
     /// After a step back, the scheduled times come again.
-    pub(super) fn step_back(&mut self, step_revision: u64, stepped_to: Time, step_ms: i64) {
+    pub(super) fn step_back(&mut self, step_revision: u64, step_ms: i64) {
         let last = std::mem::take(&mut self.last);
         self.ended.push(EndedPeriod {
             step_revision,
-            stepped_to,
             step_ms,
             last,
         });
@@ -56,10 +52,7 @@ impl CronOnce {
             .iter_mut()
             .find(|period| self.world < period.step_revision)
         {
-            Some(period) => {
-                let latest = change.by.time.min(period.stepped_to.plus_ms(REWIND_MS));
-                (latest.plus_ms(-period.step_ms), &mut period.last)
-            }
+            Some(period) => (change.by.time.plus_ms(-period.step_ms), &mut period.last),
             None => (change.by.time, &mut self.last),
         };
         let Some(time) = Time::parse(scheduled).filter(|time| *time <= now) else {

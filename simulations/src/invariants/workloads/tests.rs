@@ -138,12 +138,8 @@ fn a_job_is_checked_in_the_period_in_which_its_round_decided() {
         time: now,
     };
     let mut workloads = Workloads::default();
-    workloads
-        .cron_once
-        .step_back(5, now.plus_ms(-61_000), -365 * 86_400_000);
-    workloads.cron_once.step_back(10, now, -365 * 86_400_000);
+    workloads.cron_once.step_back(10, -365 * 86_400_000);
     for (name, world, scheduled, is_valid) in [
-        ("too-late-to-rewind", 4, "2027-01-01T00:01:00Z", false),
         ("due-before-the-step", 9, "2027-01-01T00:01:00Z", true),
         ("twice", 9, "2027-01-01T00:01:00Z", false),
         ("never-due", 9, "2027-01-01T00:02:00Z", false),
