@@ -1,6 +1,7 @@
 //! The machines of a run: their disks, the images of those, and how their servers start and crash.
 
 use crate::history::Point;
+use crate::injected_bugs::{InjectedBug, read_evidence, write_evidence};
 use crate::options::{Options, stream};
 use crate::process::{Endpoint, Process};
 use crate::witnessed::{ProcessId, Witnessed};
@@ -182,7 +183,12 @@ impl Cluster {
     /// Replaces the disk of a stopped server.
     pub fn restore(&mut self, index: usize, image: &Image) {
         let machine = &mut self.machines[index];
+        let has_bug = self.options.bug == Some(InjectedBug::BaselessEvidence);
+        let evidence = has_bug.then(|| read_evidence(&machine.disks));
         machine.disks.copy_from(&image.disks);
+        if let Some(evidence) = evidence.flatten() {
+            write_evidence(&machine.disks, evidence);
+        }
         machine.record = image.record.clone();
     }
 

@@ -9,6 +9,7 @@ mod cluster;
 mod ending;
 mod faults;
 mod history;
+mod injected_bugs;
 mod invariants;
 mod members;
 mod options;
@@ -21,4 +22,5 @@ mod trace;
 mod witnessed;
 mod world;
 
-pub use run::{Report, run};
+pub use injected_bugs::InjectedBug;
+pub use run::{Report, run, run_with_bug};

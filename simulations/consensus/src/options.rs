@@ -1,5 +1,6 @@
 //! What a seed draws before its run starts.
 
+use crate::injected_bugs::InjectedBug;
 use eventstore::{MAX_SUPPORTED_VERSION, VERSION_HANDOVER};
 use fakes::SimRng;
 
@@ -46,6 +47,7 @@ pub struct Options {
     pub changes_members: bool,
     pub snapshot_log_bytes: u64,
     pub keep_entries: u64,
+    pub bug: Option<InjectedBug>,
 }
 
 impl Options {
@@ -72,6 +74,7 @@ impl Options {
             changes_members,
             snapshot_log_bytes: rng.one_of(&[8 << 10, 32 << 10, 1 << 20]),
             keep_entries: rng.one_of(&[1, 10, 100]),
+            bug: None,
         }
     }
 

@@ -1,6 +1,7 @@
 //! Takes a [`Survey`] of the running servers.
 
 use crate::history::Point;
+use crate::injected_bugs::{InjectedBug, withhold_advice};
 use crate::process::Endpoint;
 use crate::survey::{Server, Survey};
 use crate::world::World;
@@ -28,11 +29,15 @@ pub async fn survey(world: &mut World) -> Result<Survey, Violation> {
             });
         }
     }
-    Ok(Survey {
+    let mut survey = Survey {
         servers,
         has_changed_members: world.has_changed_members,
         leaving: world.leaving.clone(),
-    })
+    };
+    if world.options.bug == Some(InjectedBug::PartialAdvice) {
+        withhold_advice(&world.history, &mut survey);
+    }
+    Ok(survey)
 }
 
 fn inspect(world: &World, Endpoint { id, replica }: &Endpoint) -> Server {

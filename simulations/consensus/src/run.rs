@@ -1,6 +1,7 @@
 //! Runs one seed: form the cluster, run the steps, and restore service.
 
 use crate::clients::new_request;
+use crate::injected_bugs::InjectedBug;
 use crate::invariants::remedies::Remedy;
 use crate::invariants::{availability, keeps_running};
 use crate::options::{Options, stream};
@@ -51,10 +52,21 @@ impl fmt::Display for Report {
 
 /// Runs one seed on a runtime of its own. After its first line, a failure's detail has the trace of the run.
 pub fn run(seed: u64) -> Result<Report, Failure> {
+    run_options(Options::draw(seed))
+}
+
+pub fn run_with_bug(seed: u64, bug: InjectedBug) -> Result<Report, Failure> {
+    run_options(Options {
+        bug: Some(bug),
+        ..Options::draw(seed)
+    })
+}
+
+fn run_options(options: Options) -> Result<Report, Failure> {
     panics::start_recording();
-    let runtime = seeded_runtime(seed);
+    let runtime = seeded_runtime(options.seed);
     let result = runtime.block_on(async {
-        let mut world = World::new(Options::draw(seed));
+        let mut world = World::new(options);
         let result = AssertUnwindSafe(simulate(&mut world)).catch_unwind().await;
         // A panic takes precedence, because it is the likely cause of any other violation.
         let result = keeps_running::check_panics()

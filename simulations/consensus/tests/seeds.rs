@@ -1,6 +1,6 @@
-//! Fixed seeds violate no invariant.
+//! Fixed seeds violate no invariant, unless a bug is injected.
 
-use consensus_simulation::run;
+use consensus_simulation::{InjectedBug, run, run_with_bug};
 use seed_runner::Batch;
 
 /// Each of these catches a server that compares only terms and indexes after a rollback. A change to the draws needs new seeds here.
@@ -31,6 +31,23 @@ fn seeds_with_rollbacks_pass() {
         }
     }
     assert!(failures.is_empty(), "{}", failures.join("\n\n"));
+}
+
+#[test]
+fn injected_bugs_are_caught() {
+    for (bug, seed, invariant) in [
+        (
+            InjectedBug::BaselessEvidence,
+            5,
+            "a majority with one history serves",
+        ),
+        (InjectedBug::PartialAdvice, 170, "a remedy is printed"),
+    ] {
+        let failure = run_with_bug(seed, bug).err();
+        let violated = failure.map(|it| it.violation.invariant);
+        assert_eq!(violated, Some(invariant), "{bug:?}");
+        assert!(run(seed).is_ok(), "{bug:?}");
+    }
 }
 
 #[test]
