@@ -6,6 +6,7 @@ use crate::invariants::complete::Complete;
 use crate::invariants::linearizable::KeyHistory;
 use crate::invariants::retained::Retained;
 use crate::invariants::{HistoryInvariant, Violation, history_invariants};
+use crate::objects::is_selected;
 use crate::workload::ClientLog;
 use eventstore::{Digest, Key, Retain, View};
 use eventstore_disk::Store;
@@ -26,6 +27,8 @@ pub struct HistoryChecker {
     anchor: Option<(u64, Digest)>,
     /// Every change of every object, including those that have since been pruned.
     histories: BTreeMap<Key, KeyHistory>,
+    /// The changes as a client with a label selector sees them: an object exists while it matches.
+    pub selected: BTreeMap<Key, KeyHistory>,
 }
 
 impl HistoryChecker {
@@ -38,6 +41,7 @@ impl HistoryChecker {
             reached: 0,
             anchor: None,
             histories: BTreeMap::new(),
+            selected: BTreeMap::new(),
         }
     }
 
@@ -143,6 +147,11 @@ impl HistoryChecker {
                 for folded in &event.objects {
                     let key_history = self.histories.entry(folded.key.clone()).or_default();
                     key_history.push((folded.revision, folded.after.is_some()));
+                    let matches = folded.after.as_deref().is_some_and(is_selected);
+                    if matches || folded.before.as_deref().is_some_and(is_selected) {
+                        let selected = self.selected.entry(folded.key.clone()).or_default();
+                        selected.push((folded.revision, matches));
+                    }
                 }
                 self.reached = event.revision();
                 if !event.envelope.is_renewal() {

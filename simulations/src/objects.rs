@@ -1,6 +1,6 @@
 //! The names, paths and bodies of the objects that the workloads write.
 
-use eventstore::Key;
+use eventstore::{Key, Object};
 use serde_json::{Value, json};
 
 pub const NAMESPACE: &str = "default";
@@ -33,8 +33,18 @@ pub fn config_map_path(name: &str) -> String {
     format!("/api/v1/namespaces/{NAMESPACE}/{CONFIG_MAPS}{slash}{name}")
 }
 
+/// Its label follows its value, so that updates move it into and out of [`SELECTOR`].
 pub fn config_map(name: &str, value: &str) -> Value {
-    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE}, "data": {"value": value}})
+    let is_odd = value.bytes().last().is_some_and(|byte| byte % 2 == 1);
+    let labels = json!({"odd": is_odd.to_string()});
+    json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": name, "namespace": NAMESPACE, "labels": labels}, "data": {"value": value}})
+}
+
+/// A label selector for about half of the ConfigMaps, encoded for a URL.
+pub const SELECTOR: &str = "odd%3Dtrue";
+
+pub fn is_selected(object: &Object) -> bool {
+    object.key.resource == CONFIG_MAPS && object.to_value()["metadata"]["labels"]["odd"] == "true"
 }
 
 const COUNTER: &str = "counter-";

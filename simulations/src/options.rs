@@ -46,6 +46,8 @@ pub struct Options {
     pub restores: bool,
     /// That operator also holds history.
     pub holds: bool,
+    /// One informer uses a label selector.
+    pub selects: bool,
     /// Two candidates compete for a Lease.
     pub leases: bool,
     /// A user defines a custom resource, writes its objects, and deletes the definition again.
@@ -107,6 +109,7 @@ impl Options {
             mistakes: rng.below(2) == 0,
             damages_archive: archive_rng.below(2) == 0,
             archive_policy,
+            selects: true,
             replaces_servers: sizes.is_some() && archive_rng.below(2) == 0,
             faults,
             ..Self::fixed(seed)
@@ -130,6 +133,7 @@ impl Options {
             changes_policy: false,
             restores: true,
             holds: prunes,
+            selects: false,
             leases: false,
             custom_resources: false,
             mistakes: false,

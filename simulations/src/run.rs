@@ -270,7 +270,7 @@ impl Simulation {
         let clients = start_clients(options, &cluster, &client_log);
         let informer = |index| {
             let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
-            Informer::new(index, seed, frontends, net, client_log, options.bug).run()
+            Informer::new(index, options, frontends, net, client_log).run()
         };
         let informers = (0..INFORMERS).map(|index| tokio::spawn(informer(index)));
         Ok(Self {
@@ -382,7 +382,7 @@ impl Simulation {
             finish_membership_change(operator, cluster, faults, &mut check).await?;
         }
         let view = converge(cluster, faults, check).await?;
-        wait_for_informers(&self.client_log, &view).await?;
+        wait_for_informers(&self.client_log, &self.checker, &view).await?;
         self.informers.iter().for_each(|informer| informer.abort());
         wait_for_pruning(cluster).await?;
         if let Some(restore_workload) = &self.restore_workload {
@@ -415,6 +415,7 @@ impl Simulation {
             .map_or((0, 0), RestoreWorkload::counts);
         let records = self.client_log.lock();
         let mut faults = FaultCounts {
+            prunings_by_size: self.checker.history_checker.retained.prunings_by_size,
             members_added: changes.added,
             members_removed: changes.removed,
             leader_transfers: changes.leader_transfers,

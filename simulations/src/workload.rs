@@ -15,7 +15,7 @@ use crate::faults::counts::FaultCounts;
 use crate::invariants::Violation;
 use crate::invariants::acknowledged::{Acknowledged, Counter};
 use crate::invariants::linearizable::Operation;
-use crate::invariants::watched::{Read, WatchRecord};
+use crate::invariants::watched::Received;
 use crate::objects::{
     NAMESPACE, config_map, config_map_path, counter_name, deployment, deployment_name, key,
 };
@@ -26,7 +26,7 @@ use eventstore::Key;
 use http::{Method, Request, Response, StatusCode, header};
 use http_body_util::{BodyExt, Full};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -47,9 +47,9 @@ pub struct ClientLog(Arc<Mutex<Records>>);
 pub struct Records {
     pub acknowledged: Acknowledged,
     pub operations: Vec<Operation>,
-    /// For each informer, one record per starting revision. The last is the active one.
-    pub watched: BTreeMap<String, Vec<WatchRecord>>,
-    pub reads: Vec<Read>,
+    pub received: Received,
+    /// By the informers that use a label selector.
+    pub selected: Received,
     pub writes: u64,
     pub refused: u64,
     pub unknown: u64,
@@ -67,22 +67,17 @@ impl Records {
     /// The keys of all ConfigMaps that clients accessed or informers received.
     pub fn seen_keys(&self) -> BTreeSet<&Key> {
         let written = self.operations.iter().map(|operation| &operation.key);
-        let watched = self.watched.values().flatten();
+        let watched = self.received.watches.values().flatten();
         let changed = watched.flat_map(|watched| &watched.changes);
-        let read = self.reads.iter().filter_map(|read| read.found.as_ref());
+        let read = self
+            .received
+            .reads
+            .iter()
+            .filter_map(|read| read.found.as_ref());
         let seen_keys = written
             .chain(changed.map(|(_, key, _)| key))
             .chain(read.flatten().map(|(key, _)| key));
         seen_keys.filter(|key| !key.name.is_empty()).collect()
-    }
-
-    /// Whether all informers have received every change up to `revision`.
-    pub fn informers_reached(&self, revision: u64) -> bool {
-        let mut all = self.watched.values();
-        all.all(|watched| {
-            let last = watched.last();
-            last.is_some_and(|last| !last.expired && last.upto >= revision)
-        })
     }
 }
 

@@ -84,6 +84,7 @@ fault_counts! {
     /// Holds placed on history while clients wrote.
     holds: "holds",
     policies: "retention policies set",
+    prunings_by_size: "prunings for the size bound",
     /// Acknowledged renewals of a Lease.
     renewals: "Lease renewals",
     /// Renewals that a server no longer has at the end of the run, summed over all servers.

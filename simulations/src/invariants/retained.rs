@@ -1,4 +1,4 @@
-//! No horizon passes a hold, or history that the retention still covers. Ages are measured in true time, so a server that believes a wrong
+//! No horizon passes a hold, or history that the retention and the size bound still cover. Ages are measured in true time, so a server that believes a wrong
 //! clock is caught.
 
 use super::Violation;
@@ -14,8 +14,10 @@ const INVARIANT: &str = "history is kept for its retention";
 const MIN_AGE_PERCENT: u32 = 99;
 /// How long an entry may wait between its stamp and the log, behind a stalled disk.
 const APPEND_DELAY: Duration = Duration::from_secs(5);
-/// How long a horizon that was computed under one policy may be in flight when the next is set.
-const IN_FLIGHT: Duration = Duration::from_secs(15);
+/// A server prunes to 90 % of the size bound, and may take history for twice its stored size. Its measure is also a sample.
+const MIN_SIZE_PERCENT: u64 = 40;
+/// An upper bound on the keys and checksums that are stored with an event, and with each of its objects.
+const OVERHEAD_BYTES: usize = 150;
 /// After a stop of all servers, only their wall clocks tell how long it was. They are believed up to this bound.
 const COUNTED_STOP: Duration = Duration::from_secs(600);
 
@@ -23,11 +25,13 @@ pub struct Retained {
     /// The servers' `--history-retention`, which replaces the policy's `all` if it is given.
     flag: Retain,
     policy: RetentionPolicy,
-    /// The earlier policies, and when each was replaced: when that event was read, and its stamp.
-    replaced: Vec<(RetentionPolicy, Instant, Time)>,
     holds: BTreeMap<Text, u64>,
     /// For the first revision of each event, the index of its entry.
     indexes: BTreeMap<u64, u64>,
+    /// For the first revision of each event, an upper bound on its stored size.
+    sizes: BTreeMap<u64, u64>,
+    /// How often the horizon has moved further than the rules allow, because of the size bound.
+    pub prunings_by_size: u64,
     /// For a log index, the last time at which no server's log had reached it.
     absent_at: BTreeMap<u64, Instant>,
     /// The last event's term and time, and when it was read.
@@ -43,9 +47,10 @@ impl Retained {
         Self {
             flag,
             policy: RetentionPolicy::default(),
-            replaced: Vec::new(),
             holds: BTreeMap::new(),
             indexes: BTreeMap::new(),
+            sizes: BTreeMap::new(),
+            prunings_by_size: 0,
             absent_at: BTreeMap::new(),
             last: None,
             overcounted: BTreeMap::new(),
@@ -61,33 +66,31 @@ impl Retained {
     pub fn event(&mut self, event: &Event) -> Result<(), Violation> {
         let envelope = &event.envelope;
         self.indexes.insert(envelope.first, envelope.position.index);
+        self.sizes.insert(envelope.first, greatest_size(event));
         self.note_stop(envelope);
         match &envelope.happened {
             EventKind::Bootstrapped { level, .. } | EventKind::VersionRaised { level } => {
                 self.guards_ages = *level >= VERSION_RETENTION;
             }
-            EventKind::RetentionSet(policy) => {
-                let replaced = std::mem::replace(&mut self.policy, policy.clone());
-                self.replaced
-                    .push((replaced, Instant::now(), envelope.time));
-            }
+            EventKind::RetentionSet(policy) => self.policy = policy.clone(),
             EventKind::Held { name, revision } => drop(self.holds.insert(name.clone(), *revision)),
             EventKind::Released { name, .. } => drop(self.holds.remove(name)),
             EventKind::Pruned(horizons) => {
-                let all = |policy: &RetentionPolicy| match self.flag {
-                    Retain::Forever => policy.all,
+                let all = match self.flag {
+                    Retain::Forever => self.policy.all,
                     flag => flag,
                 };
-                self.check("all resources", horizons.all, envelope, all)?;
+                match self.check("all resources", horizons.all, envelope, all) {
+                    Err(_) if self.size_allows(horizons.all) => self.prunings_by_size += 1,
+                    result => result?,
+                }
                 for (resource, horizon) in &horizons.resources {
-                    let own = |policy: &RetentionPolicy| policy.resources.get(resource).copied();
-                    self.check(resource, *horizon, envelope, |it| {
-                        own(it).unwrap_or(all(it))
-                    })?;
+                    let own = self.policy.resources.get(resource).copied();
+                    self.check(resource, *horizon, envelope, own.unwrap_or(all))?;
                 }
             }
             EventKind::RenewalsExpired { before } => {
-                self.check("renewals", *before, envelope, |policy| policy.renewals)?;
+                self.check("renewals", *before, envelope, self.policy.renewals)?;
             }
             _ => {}
         }
@@ -118,31 +121,37 @@ impl Retained {
         what: &str,
         horizon: u64,
         envelope: &Envelope,
-        retain: impl Fn(&RetentionPolicy) -> Retain,
+        retain: Retain,
     ) -> Result<(), Violation> {
         let Some(pruned) = horizon.checked_sub(1) else {
             return Ok(());
         };
         let (age, newest) = (self.greatest_age(pruned), envelope.last);
-        let allows = |policy: &RetentionPolicy| match retain(policy) {
+        let is_allowed = match retain {
             Retain::Forever => false,
             Retain::Revisions(revisions) => horizon + revisions <= newest,
             Retain::AgeS(age_s) => self.may_have_age(pruned, age_s),
         };
-        // An entry that was appended in time is read late if its leader loses the majority before the commit.
-        let mut recent = self.replaced.iter().filter(|(_, read_at, stamp)| {
-            read_at.elapsed() <= IN_FLIGHT
-                || (0..=IN_FLIGHT.as_millis() as i64).contains(&envelope.time.since_ms(*stamp))
-        });
-        let is_held = self.holds.values().any(|held| *held < horizon);
-        if !is_held && (allows(&self.policy) || recent.any(|(policy, ..)| allows(policy))) {
+        if is_allowed && !self.passes_hold(horizon) {
             return Ok(());
         }
-        let (retain, holds) = (retain(&self.policy), &self.holds);
+        let holds = &self.holds;
+        let max_bytes = self.policy.max_bytes;
         let detail = format!(
-            "at revision {newest} the horizon of {what} moved past revision {pruned}, which is at most {age:?} old; the retention is {retain}, and the holds are {holds:?}"
+            "at revision {newest} the horizon of {what} moved past revision {pruned}, which is at most {age:?} old; the retention is {retain}, the size bound is {max_bytes:?}, and the holds are {holds:?}"
         );
         Err(Violation::new(INVARIANT, detail))
+    }
+
+    fn passes_hold(&self, horizon: u64) -> bool {
+        self.hold().is_some_and(|held| held < horizon)
+    }
+
+    /// Whether the size bound may call for this horizon: enough history remains.
+    fn size_allows(&self, horizon: u64) -> bool {
+        let remaining: u64 = self.sizes.range(horizon..).map(|(_, bytes)| bytes).sum();
+        let is_reached = |max_bytes: u64| remaining >= max_bytes * MIN_SIZE_PERCENT / 100;
+        self.policy.max_bytes.is_some_and(is_reached) && !self.passes_hold(horizon)
     }
 
     /// Whether a revision may be this old.
@@ -166,6 +175,16 @@ impl Retained {
         let slack = APPEND_DELAY + jumps.sum::<Duration>();
         absent.map_or(Duration::MAX, |(_, at)| at.elapsed() + slack)
     }
+}
+
+/// The size of an event that is stored without compression.
+fn greatest_size(event: &Event) -> u64 {
+    let objects = event.objects.iter().map(|folded| {
+        let object = folded.after.as_ref().or(folded.before.as_ref());
+        OVERHEAD_BYTES + object.map_or(0, |object| object.bytes.len())
+    });
+    let envelope = OVERHEAD_BYTES + eventstore::encode(&event.envelope).len();
+    (envelope + objects.sum::<usize>()) as u64
 }
 
 #[cfg(test)]
@@ -201,24 +220,31 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn a_replaced_policy_covers_only_a_pruning_in_flight() {
-        // Rows: (seconds from the new policy to the pruning's stamp, and to its reading; valid)
-        for (stamped_s, read_s, valid) in [(1, 1, true), (1, 60, true), (60, 60, false)] {
+    async fn only_the_present_policy_allows_a_pruning() {
+        let policy = |all, max_bytes| RetentionPolicy {
+            all,
+            max_bytes,
+            ..RetentionPolicy::default()
+        };
+        // Rows: (the policy that replaces a retention of one revision, valid)
+        for (present, valid) in [
+            (policy(Retain::Revisions(1), None), true),
+            (policy(Retain::Forever, None), false),
+            (policy(Retain::Forever, Some(500)), true),
+            (policy(Retain::Forever, Some(5_000)), false),
+        ] {
             let mut retained = Retained::new(Retain::Forever);
-            for (revision, all) in [(1, Retain::Revisions(1)), (2, Retain::Forever)] {
-                let set = EventKind::RetentionSet(RetentionPolicy {
-                    all,
-                    ..RetentionPolicy::default()
-                });
+            let policies = [policy(Retain::Revisions(1), None), present.clone()];
+            for (revision, policy) in (1..).zip(policies) {
+                let set = EventKind::RetentionSet(policy);
                 retained.event(&event(revision, 1, 0, set)).unwrap();
             }
-            tokio::time::sleep(Duration::from_secs(read_s)).await;
             let pruned = EventKind::Pruned(Horizons {
                 all: 2,
                 resources: Vec::new(),
             });
-            let result = retained.event(&event(3, 1, stamped_s, pruned));
-            assert_eq!(result.is_ok(), valid, "{stamped_s} {read_s}: {result:?}");
+            let result = retained.event(&event(3, 1, 0, pruned));
+            assert_eq!(result.is_ok(), valid, "{present:?}: {result:?}");
         }
     }
 

@@ -34,6 +34,27 @@ pub struct Read {
     pub found: Option<Vec<(Key, u64)>>,
 }
 
+/// What the informers with one selector, or with none, have received.
+#[derive(Default)]
+pub struct Received {
+    /// For each informer, one record per starting revision. The last is the active one.
+    pub watches: BTreeMap<String, Vec<WatchRecord>>,
+    pub reads: Vec<Read>,
+}
+
+impl Received {
+    /// Whether all informers have received every change up to `revision`.
+    pub fn has_reached(&self, revision: u64) -> bool {
+        let mut current = self.watches.values().map(|records| records.last());
+        current.all(|last| last.is_some_and(|last| !last.expired && last.upto >= revision))
+    }
+
+    pub fn check(&self, histories: &KeyHistories, horizon: u64) -> Result<(), Violation> {
+        let watches = self.watches.values().flatten();
+        check(watches, &self.reads, histories, horizon)
+    }
+}
+
 impl WatchRecord {
     pub fn since(revision: u64) -> Self {
         Self {
@@ -123,7 +144,7 @@ impl Read {
 
 /// Checks all watches and reads. `histories` must cover every key of the resource that ever existed, and `horizon` is the one at the end of
 /// the run.
-pub fn check<'a>(
+fn check<'a>(
     watched: impl IntoIterator<Item = &'a WatchRecord>,
     reads: &[Read],
     histories: &KeyHistories,

@@ -8,7 +8,7 @@ use crate::invariants::linearizable::KeyHistories;
 use crate::invariants::{Violation, converged, linearizable, pruned, restored, watched};
 use crate::members::Operator;
 use crate::objects::CONFIG_MAPS;
-use crate::workload::{Answer, ClientLog, call};
+use crate::workload::{Answer, ClientLog, Records, call};
 use archive::Archive;
 use eventstore::View;
 use http::Method;
@@ -165,11 +165,17 @@ async fn post(
 /// Waits until all informers have received the last change.
 pub(super) async fn wait_for_informers(
     client_log: &ClientLog,
+    checker: &Checker,
     view: &View,
 ) -> Result<(), Violation> {
     let last = view.last_change(CONFIG_MAPS);
+    let selected = checker.history_checker.selected.values().flatten();
+    let last_selected = selected.map(|(revision, _)| *revision).max().unwrap_or(0);
+    let has_arrived = |records: &Records| {
+        records.received.has_reached(last) && records.selected.has_reached(last_selected)
+    };
     for _ in 0..CONVERGE_S {
-        if client_log.lock().informers_reached(last) {
+        if has_arrived(&client_log.lock()) {
             return Ok(());
         }
         sleep(STEP).await;
@@ -233,8 +239,9 @@ pub(super) fn check_history(
         );
     }
     linearizable::check(&client_log.operations, &histories)?;
-    let watches = client_log.watched.values().flatten();
     let horizon = store.view().retention.horizon_of(CONFIG_MAPS);
-    watched::check(watches, &client_log.reads, &histories, horizon)?;
+    client_log.received.check(&histories, horizon)?;
+    let selected = &checker.history_checker.selected;
+    client_log.selected.check(selected, horizon)?;
     Ok(expired)
 }

@@ -1,6 +1,7 @@
 //! An informer like client-go's: it lists the ConfigMaps, watches from there, resumes on any server, and lists again when the watch expires.
 //!
 //! Between watches it sometimes lists the present or the past, or watches from an old revision, which the server must read from disk.
+//! One informer may use a label selector.
 
 use super::{ANSWER_TIMEOUT, Answer, ClientLog, call, deliver, request};
 use crate::cluster::Frontends;
@@ -8,8 +9,9 @@ use crate::fakes::{Delivery, SimNet, SimRng};
 use crate::injected_bugs::InjectedBug;
 use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
-use crate::invariants::watched::{self, Read, WatchRecord};
-use crate::objects::{CONFIG_MAPS, NAMESPACE, revision};
+use crate::invariants::watched::{self, Read, Received, WatchRecord};
+use crate::objects::{CONFIG_MAPS, NAMESPACE, SELECTOR, revision};
+use crate::options::Options;
 use eventstore::Key;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
@@ -32,6 +34,7 @@ pub struct Informer {
     rng: SimRng,
     client_log: ClientLog,
     bug: Option<InjectedBug>,
+    selects: bool,
     /// The number of watch events received.
     received: u64,
 }
@@ -39,23 +42,37 @@ pub struct Informer {
 impl Informer {
     pub fn new(
         index: u64,
-        seed: u64,
+        options: &Options,
         frontends: Frontends,
         net: SimNet,
         client_log: ClientLog,
-        bug: Option<InjectedBug>,
     ) -> Self {
-        let name = format!("informer-{index}");
-        client_log.lock().watched.insert(name.clone(), Vec::new());
-        Self {
-            name,
+        let informer = Self {
+            name: format!("informer-{index}"),
             frontends,
             net,
-            rng: SimRng::new(seed, 400 + index),
+            rng: SimRng::new(options.seed, 400 + index),
             client_log,
-            bug,
+            bug: options.bug,
+            selects: options.selects && index == 0,
             received: 0,
+        };
+        informer.record(|received| received.watches.insert(informer.name.clone(), Vec::new()));
+        informer
+    }
+
+    fn record<T>(&self, access: impl FnOnce(&mut Received) -> T) -> T {
+        let mut records = self.client_log.lock();
+        match self.selects {
+            true => access(&mut records.selected),
+            false => access(&mut records.received),
         }
+    }
+
+    /// The path of its lists and watches, with a query to which parameters can be added.
+    fn collection(&self) -> String {
+        let selector = if self.selects { SELECTOR } else { "" };
+        format!("{PATH}?labelSelector={selector}")
     }
 
     /// Runs until it is aborted.
@@ -86,18 +103,14 @@ impl Informer {
 
     /// Starts a new record, so that the next watch begins after `revision`.
     fn restart_from(&self, revision: u64) {
-        let mut client_log = self.client_log.lock();
-        let watched = client_log.watched.entry(self.name.clone()).or_default();
-        watched.push(WatchRecord::since(revision));
+        self.record(|received| {
+            let watched = received.watches.entry(self.name.clone()).or_default();
+            watched.push(WatchRecord::since(revision));
+        });
     }
 
     fn current<T>(&self, access: impl FnOnce(&mut WatchRecord) -> T) -> Option<T> {
-        let mut client_log = self.client_log.lock();
-        client_log
-            .watched
-            .get_mut(&self.name)?
-            .last_mut()
-            .map(access)
+        self.record(|received| received.watches.get_mut(&self.name)?.last_mut().map(access))
     }
 
     /// A random change from the current record.
@@ -107,15 +120,14 @@ impl Informer {
         Some((revision, key))
     }
 
-    /// Lists all ConfigMaps, and returns the list's revision.
+    /// Lists the ConfigMaps, and returns the list's revision.
     async fn list(&self) -> Option<u64> {
         let invoked = Instant::now();
-        let Answer::Done(list) = self.call(PATH).await else {
+        let Answer::Done(list) = self.call(&self.collection()).await else {
             return None;
         };
         let at = revision(&list);
-        let mut client_log = self.client_log.lock();
-        client_log.operations.push(Operation {
+        self.client_log.lock().operations.push(Operation {
             client: self.name.clone(),
             invoked,
             completed: Instant::now(),
@@ -123,11 +135,12 @@ impl Informer {
             outcome: linearizable::Outcome::Listed(at),
         });
         let found = Some(items(&list));
-        client_log.reads.push(Read {
+        let read = Read {
             at,
             object: None,
             found,
-        });
+        };
+        self.record(|received| received.reads.push(read));
         Some(at)
     }
 
@@ -138,12 +151,12 @@ impl Informer {
         let Some((at, key)) = self.random_change().filter(is_from_client) else {
             return;
         };
-        let object = self.rng.happens(500_000).then_some(key);
+        let object = (!self.selects && self.rng.happens(500_000)).then_some(key);
         let path = match &object {
             Some(Key {
                 namespace, name, ..
             }) => format!("/at/{at}/api/v1/namespaces/{namespace}/{CONFIG_MAPS}/{name}"),
-            None => format!("/at/{at}{PATH}"),
+            None => format!("/at/{at}{}", self.collection()),
         };
         let found = match self.call(&path).await {
             Answer::Done(body) if object.is_some() => Some(vec![version(&body)]),
@@ -153,10 +166,7 @@ impl Informer {
             // This server is lagging or failed to read its disk.
             Answer::Refused(..) | Answer::Unknown => return,
         };
-        self.client_log
-            .lock()
-            .reads
-            .push(Read { at, object, found });
+        self.record(|received| received.reads.push(Read { at, object, found }));
     }
 
     async fn call(&self, path: &str) -> Answer {
@@ -178,7 +188,8 @@ impl Informer {
             return;
         };
         let path = format!(
-            "{PATH}?watch=1&allowWatchBookmarks=1&resourceVersion={from}&timeoutSeconds={watch_s}"
+            "{}&watch=1&allowWatchBookmarks=1&resourceVersion={from}&timeoutSeconds={watch_s}",
+            self.collection()
         );
         let Some(request) = request(&self.frontends, Method::GET, &path, None) else {
             return;

@@ -16,6 +16,8 @@ use tokio::time::sleep;
 const PATH: &str = "/reckon/v1/retention";
 const RESOURCES: [&str; 4] = ["events", "leases", "configmaps", "pods"];
 const PAUSE_MS: (u64, u64) = (100_000, 300_000);
+/// 0 is no bound. The others hold at least as many revisions as [`ALL`] does.
+const MAX_BYTES: [u64; 4] = [0, 0, 1 << 20, 2 << 20];
 const RETRY: Duration = Duration::from_secs(5);
 
 /// The ranges from which a retention is drawn. Those of objects are long enough for the checks to read each version first.
@@ -63,7 +65,12 @@ impl Policies {
         loop {
             let own = |resource: &str| (resource.to_owned(), self.draw(&RESOURCE));
             let resources = Map::from_iter(RESOURCES.map(own));
-            let policy = json!({"all": self.draw(&ALL), "resources": resources, "renewals": self.draw(&RENEWALS)});
+            let policy = json!({
+                "all": self.draw(&ALL),
+                "resources": resources,
+                "renewals": self.draw(&RENEWALS),
+                "maxBytes": self.rng.one_of(&MAX_BYTES),
+            });
             self.set(&policy).await;
             let pause = self.rng.between(PAUSE_MS.0, PAUSE_MS.1);
             sleep(Duration::from_millis(pause)).await;
