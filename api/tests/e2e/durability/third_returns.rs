@@ -91,8 +91,8 @@ fn full_the_lost_history_had_no_new_leader() {
 }
 
 #[test]
-#[ignore = "long"]
-fn full_both_histories_have_had_one_election_and_the_lost_one_can_be_read() {
+#[ignore = "system"]
+fn both_histories_have_had_one_election_and_the_lost_one_can_be_read() {
     let lab = check(LostHistory {
         leader_changes: 1,
         ..LostHistory::default()
