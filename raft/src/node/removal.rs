@@ -20,7 +20,7 @@ use crate::state_machine::Raft;
 use crate::term::{Term, first_after};
 use crate::transport::TransportShared;
 use crate::transport::messages::{Message, PRE_VOTE, RequestVote};
-use crate::types::{NodeId, Vote};
+use crate::types::{NodeId, Position, Vote};
 
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 const PROBE_DEADLINE: Duration = Duration::from_secs(1);
@@ -74,8 +74,8 @@ fn probe_request(
     let vote = Vote::new(Term(first_after(metrics.current_term.0)), id);
     let request = RequestVote {
         vote: (&vote).into(),
-        // Claims an empty log, so that no vote is granted.
-        last: None,
+        // A leader that lacks this entry has another history, which this server may never have joined.
+        last: metrics.last_applied.map(Position::from),
         transfer: false,
     };
     Some((request, others))
