@@ -3,8 +3,8 @@
 use consensus_simulation::{InjectedBug, run, run_with_bug};
 use seed_runner::Batch;
 
-/// Each of these catches a server that compares only terms and indexes after a rollback. A change to the draws needs new seeds here.
-const ROLLBACK_SEEDS: [(u64, &str); 6] = [
+/// Each of these has caught a fault after a rollback. A change to the draws needs new seeds here.
+const ROLLBACK_SEEDS: [(u64, &str); 8] = [
     (
         7,
         "a server continues its log with another history's entries",
@@ -20,6 +20,11 @@ const ROLLBACK_SEEDS: [(u64, &str); 6] = [
         174,
         "another history's leader trips an assertion of openraft",
     ),
+    (
+        11_326,
+        "a learner of a lost history is told to empty its directory",
+    ),
+    (12_445, "a diverged server with old members gets no remedy"),
 ];
 
 #[test]

@@ -53,11 +53,7 @@ impl Watch {
         replica.comparisons().lock().divergence = if self.undecided_rounds >= ROUNDS_BEFORE_ADVICE {
             Some(no_majority_warning(replica.name(), &diverged))
         } else if has_majority && !unsettled.is_empty() {
-            Some(format!(
-                "the history of {} differs from that of {}, as after a rollback of a disk, so the two exchange no votes or entries",
-                names(&unsettled),
-                replica.name()
-            ))
+            Some(difference_warning(replica.name(), &unsettled, is_confirmed))
         } else {
             None
         };
@@ -133,10 +129,27 @@ fn own_revisions(replica: &Replica, fork: Position) -> Option<String> {
     ))
 }
 
+/// A peer whose members are out of date may never hear of this majority, and so never fences itself or names the remedy.
+fn difference_warning(name: &str, diverged: &[&PeerView], is_serving: bool) -> String {
+    let mut warning = format!(
+        "the history of {} differs from that of {name}, as after a rollback of a disk, so the two exchange no votes or entries",
+        names(diverged)
+    );
+    let is_stranded = |it: &&&PeerView| Report::of(it).is_some_and(|it| !it.is_confirmed);
+    for peer in diverged.iter().filter(|it| is_serving && is_stranded(it)) {
+        let other = &peer.member.peer.name;
+        warning += &format!(
+            ". Keep a copy of {other}'s data directory; to rebuild it, {}",
+            how_to_rebuild(other)
+        );
+    }
+    warning
+}
+
 fn no_majority_warning(name: &str, diverged: &[&PeerView]) -> String {
     format!(
         "the servers' histories differ, and {name} reaches no majority that agrees on one: {} committed other entries, as after a rollback \
-         of a disk. Start any server that is down, and repair the network. If there is still no leader, stop all servers, keep a copy of each \
+         of a disk. Start any server that is down, and repair the network. If then no server has a leader, not even one that joined later, stop all servers, keep a copy of each \
          data directory, choose one with 'reckon server --inspect', and run 'reckon server --recover-from-disk' on it",
         names(diverged)
     )
