@@ -270,7 +270,17 @@ impl Simulation {
         let clients = start_clients(options, &cluster, &client_log);
         let informer = |index| {
             let (net, frontends, client_log) = (net.clone(), frontends.clone(), client_log.clone());
-            Informer::new(index, options, frontends, net, client_log).run()
+            let selects = options.selects && index == 0;
+            Informer::new(
+                index,
+                seed,
+                frontends,
+                net,
+                client_log,
+                options.bug,
+                selects,
+            )
+            .run()
         };
         let informers = (0..INFORMERS).map(|index| tokio::spawn(informer(index)));
         Ok(Self {

@@ -11,7 +11,6 @@ use crate::invariants::Violation;
 use crate::invariants::linearizable::{self, Operation};
 use crate::invariants::watched::{self, Read, Received, WatchRecord};
 use crate::objects::{CONFIG_MAPS, NAMESPACE, SELECTOR, revision};
-use crate::options::Options;
 use eventstore::Key;
 use http::{Method, StatusCode};
 use http_body_util::BodyExt;
@@ -42,19 +41,21 @@ pub struct Informer {
 impl Informer {
     pub fn new(
         index: u64,
-        options: &Options,
+        seed: u64,
         frontends: Frontends,
         net: SimNet,
         client_log: ClientLog,
+        bug: Option<InjectedBug>,
+        selects: bool,
     ) -> Self {
         let informer = Self {
             name: format!("informer-{index}"),
             frontends,
             net,
-            rng: SimRng::new(options.seed, 400 + index),
+            rng: SimRng::new(seed, 400 + index),
             client_log,
-            bug: options.bug,
-            selects: options.selects && index == 0,
+            bug,
+            selects,
             received: 0,
         };
         informer.record(|received| received.watches.insert(informer.name.clone(), Vec::new()));
