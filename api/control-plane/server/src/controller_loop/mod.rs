@@ -281,7 +281,7 @@ impl ControllerLoop {
         }
         let folded = self.world.config().filter(|folded| Some(*folded) == stored);
         if let Some(config) = folded.and_then(|folded| Config::read(folded)) {
-            tracing::info!(term = number, "starting the controllers");
+            tracing::info!(term = raft::term_number(number), "starting the controllers");
             self.shared.reconcilers = Arc::new(reconcilers::all(&config));
             let mut term = Term::new(number, view.revision);
             term.queue.resync(&self.shared.reconcilers);
