@@ -1,6 +1,7 @@
 //! An empty disk, old servers, a clone and a drill: none of them takes the place of the cluster in use, and none stops it.
 
 use super::lab::{ARCHIVE, Lab, VIRTUAL_IP};
+use crate::harness::wait;
 
 const REPLACED: &str = "its former members cannot rejoin";
 
@@ -68,6 +69,12 @@ fn full_old_servers_stay_out_also_while_the_recovered_server_reboots() {
             lab.sh("sleep 20");
             // They cannot read its marker.
             lab.flags.clear();
+        } else if flags == virtual_ip {
+            wait::until("the virtual IP", 30, || {
+                holds_virtual_ip(&lab, machine)
+                    .then_some(())
+                    .ok_or("it is not held")
+            });
         }
         old_servers_stay_out(&lab);
         lab.stop(machine);
