@@ -24,6 +24,7 @@ pub mod node_notices;
 pub mod pod;
 pub mod quantity;
 pub mod quota;
+pub mod references;
 pub mod replicas;
 pub mod resources;
 pub mod scheduler_config;

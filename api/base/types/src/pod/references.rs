@@ -62,9 +62,43 @@ pub enum ContainerKind {
     Ephemeral,
 }
 
+/// A reference with its place, and the part of the pod that has its name.
+pub struct Source<'a> {
+    pub reference: Reference,
+    pub place: Place<'a>,
+    part: &'a Value,
+}
+
+impl<'a> Source<'a> {
+    /// Whether it is a ConfigMap or a Secret whose data the pod gets.
+    pub fn is_data(&self) -> bool {
+        matches!(self.reference.resource, SECRETS | CONFIG_MAPS)
+            && matches!(
+                self.place,
+                Place::Volume | Place::Projection | Place::Environment { .. }
+            )
+    }
+
+    pub fn is_optional(&self) -> bool {
+        self.part["optional"] == true
+    }
+
+    /// The keys that the pod reads. Empty for all.
+    pub fn keys(&self) -> Vec<&'a str> {
+        let parts = items(&self.part["items"]).iter().chain([self.part]);
+        parts.filter_map(|part| part["key"].as_str()).collect()
+    }
+}
+
 /// Every reference: of the volumes, the containers and the pull secrets, in this order, and then the others.
 /// The claim of an ephemeral volume is named after `pod_name`.
 pub fn all<'a>(pod: &'a Value, pod_name: &str) -> Vec<(Reference, Place<'a>)> {
+    let sources = sources(pod, pod_name).into_iter();
+    sources.map(|it| (it.reference, it.place)).collect()
+}
+
+/// The same as [`all`], in more detail.
+pub fn sources<'a>(pod: &'a Value, pod_name: &str) -> Vec<Source<'a>> {
     let (spec, mut found) = (&pod["spec"], Found(Vec::new()));
     for volume in items(&spec["volumes"]) {
         found.volume(volume, pod_name);
@@ -79,10 +113,10 @@ pub fn all<'a>(pod: &'a Value, pod_name: &str) -> Vec<(Reference, Place<'a>)> {
         }
     }
     for (index, secret) in items(&spec["imagePullSecrets"]).iter().enumerate() {
-        found.add(SECRETS, &secret["name"], Place::ImagePullSecret(index));
+        found.add(SECRETS, secret, "name", Place::ImagePullSecret(index));
     }
-    found.add(SERVICE_ACCOUNTS, &spec["serviceAccountName"], Place::Pod);
-    found.add(RUNTIME_CLASSES, &spec["runtimeClassName"], Place::Pod);
+    found.add(SERVICE_ACCOUNTS, spec, "serviceAccountName", Place::Pod);
+    found.add(RUNTIME_CLASSES, spec, "runtimeClassName", Place::Pod);
     found.resource_claims(spec, &pod["status"]);
     found.0
 }
@@ -98,40 +132,49 @@ pub fn sent_to_agent(pod: &Value, pod_name: &str) -> Vec<Reference> {
     sent.map(|(reference, _)| reference).collect()
 }
 
-struct Found<'a>(Vec<(Reference, Place<'a>)>);
+struct Found<'a>(Vec<Source<'a>>);
 
 impl<'a> Found<'a> {
-    fn add(&mut self, resource: &'static str, name: &Value, place: Place<'a>) {
-        let name = Text::from(text(name));
+    fn add(&mut self, resource: &'static str, part: &'a Value, field: &str, place: Place<'a>) {
+        self.add_named(resource, text(&part[field]), part, place);
+    }
+
+    fn add_named(&mut self, resource: &'static str, name: &str, part: &'a Value, place: Place<'a>) {
         if !name.is_empty() {
-            self.0.push((Reference { resource, name }, place));
+            let name = Text::from(name);
+            self.0.push(Source {
+                reference: Reference { resource, name },
+                place,
+                part,
+            });
         }
     }
 
-    fn volume(&mut self, volume: &Value, pod_name: &str) {
+    fn volume(&mut self, volume: &'a Value, pod_name: &str) {
         use Place::{Projection, Volume, VolumeCredentials};
         for (field, source) in entries(volume) {
             match field.as_str() {
-                "secret" => self.add(SECRETS, &source["secretName"], Volume),
-                "configMap" => self.add(CONFIG_MAPS, &source["name"], Volume),
-                "persistentVolumeClaim" => self.add(CLAIMS, &source["claimName"], Volume),
+                "secret" => self.add(SECRETS, source, "secretName", Volume),
+                "configMap" => self.add(CONFIG_MAPS, source, "name", Volume),
+                "persistentVolumeClaim" => self.add(CLAIMS, source, "claimName", Volume),
                 "ephemeral" if !source.is_null() => {
                     let name = format!("{pod_name}-{}", text(&volume["name"]));
-                    self.add(CLAIMS, &name.into(), Volume);
+                    self.add_named(CLAIMS, &name, source, Volume);
                 }
                 "projected" => {
                     for source in items(&source["sources"]) {
-                        self.add(SECRETS, &source["secret"]["name"], Projection);
-                        self.add(CONFIG_MAPS, &source["configMap"]["name"], Projection);
+                        self.add(SECRETS, &source["secret"], "name", Projection);
+                        self.add(CONFIG_MAPS, &source["configMap"], "name", Projection);
                     }
                 }
-                "azureFile" => self.add(SECRETS, &source["secretName"], VolumeCredentials),
+                "azureFile" => self.add(SECRETS, source, "secretName", VolumeCredentials),
                 "csi" => self.add(
                     SECRETS,
-                    &source["nodePublishSecretRef"]["name"],
+                    &source["nodePublishSecretRef"],
+                    "name",
                     VolumeCredentials,
                 ),
-                _ => self.add(SECRETS, &source["secretRef"]["name"], VolumeCredentials),
+                _ => self.add(SECRETS, &source["secretRef"], "name", VolumeCredentials),
             }
         }
     }
@@ -144,18 +187,19 @@ impl<'a> Found<'a> {
         };
         for variable in items(&container["env"]) {
             let (from, place) = (&variable["valueFrom"], place(Some(text(&variable["name"]))));
-            self.add(SECRETS, &from["secretKeyRef"]["name"], place);
-            self.add(CONFIG_MAPS, &from["configMapKeyRef"]["name"], place);
+            self.add(SECRETS, &from["secretKeyRef"], "name", place);
+            self.add(CONFIG_MAPS, &from["configMapKeyRef"], "name", place);
         }
         for from in items(&container["envFrom"]) {
-            self.add(SECRETS, &from["secretRef"]["name"], place(None));
-            self.add(CONFIG_MAPS, &from["configMapRef"]["name"], place(None));
+            self.add(SECRETS, &from["secretRef"], "name", place(None));
+            self.add(CONFIG_MAPS, &from["configMapRef"], "name", place(None));
         }
     }
 
     /// The status names the claim that was generated from a template.
-    fn resource_claims(&mut self, spec: &Value, status: &Value) {
-        let mut add = |of: &Value| self.add(RESOURCE_CLAIMS, &of["resourceClaimName"], Place::Pod);
+    fn resource_claims(&mut self, spec: &'a Value, status: &'a Value) {
+        let mut add =
+            |of: &'a Value| self.add(RESOURCE_CLAIMS, of, "resourceClaimName", Place::Pod);
         for claim in items(&spec["resourceClaims"]) {
             add(claim);
             if !claim["resourceClaimTemplateName"].is_null() {

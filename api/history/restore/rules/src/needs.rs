@@ -5,22 +5,10 @@ use crate::volumes::VOLUMES;
 use eventstore::{Key, Object};
 use serde_json::Value;
 use types::json::{entries, items, text};
+use types::references::class_named_by;
 
 pub const CLUSTER_ROLES: &str = "rbac.authorization.k8s.io/clusterroles";
 pub const RELEASE_NAMESPACE: &str = "meta.helm.sh/release-namespace";
-
-/// Custom resources use the same field names.
-const CLASSES: [(&str, &str); 6] = [
-    ("deviceClassName", "resource.k8s.io/deviceclasses"),
-    ("ingressClassName", "networking.k8s.io/ingressclasses"),
-    ("priorityClassName", "scheduling.k8s.io/priorityclasses"),
-    ("runtimeClassName", "node.k8s.io/runtimeclasses"),
-    ("storageClassName", "storage.k8s.io/storageclasses"),
-    (
-        "volumeAttributesClassName",
-        "storage.k8s.io/volumeattributesclasses",
-    ),
-];
 
 /// The classes and the ClusterRole that an object names.
 pub fn of(object: &Object) -> Vec<Key> {
@@ -30,14 +18,9 @@ pub fn of(object: &Object) -> Vec<Key> {
     }
     let value = object.to_value();
     each_map(&value["spec"], &mut |map| {
-        let names = CLASSES
-            .iter()
-            .map(|(field, resource)| (*resource, text(&map[*field])));
-        needed.extend(
-            names
-                .filter(|(_, name)| !name.is_empty())
-                .map(|(resource, name)| Key::new(resource, "", name)),
-        );
+        for (field, name) in entries(map).filter(|(_, name)| !text(name).is_empty()) {
+            needed.extend(class_named_by(field).map(|resource| Key::new(resource, "", text(name))));
+        }
     });
     if value["roleRef"]["kind"] == "ClusterRole" {
         needed.push(Key::new(CLUSTER_ROLES, "", text(&value["roleRef"]["name"])));

@@ -3,9 +3,10 @@
 use eventstore::Key;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::{entries, text};
+use types::json::text;
 use types::pod::MIRROR_ANNOTATION;
 use types::pod::references::{self, CLAIMS, RUNTIME_CLASSES, SECRETS};
+use types::references::{Named, Role, VOLUMES};
 
 /// Nothing for a mirror pod, because a node creates those itself and could name any Secret.
 pub(super) fn of_pod(key: &Key, pod: &Value) -> BTreeSet<Key> {
@@ -23,26 +24,15 @@ pub(super) fn of_pod(key: &Key, pod: &Value) -> BTreeSet<Key> {
 pub(super) fn of_volume(volume: &Value) -> Option<(Key, Vec<Key>)> {
     let claim = volume["spec"].get("claimRef")?;
     let claim = Key::new(CLAIMS, text(&claim["namespace"]), text(&claim["name"]));
-    let mut secrets = Vec::new();
-    let mut add = |namespace: &Value, name: &Value| {
-        let namespace = match text(namespace) {
-            "" => claim.namespace.clone(),
-            own => own.into(),
-        };
-        if !text(name).is_empty() {
-            secrets.push(Key::new(SECRETS, namespace, text(name)));
-        }
+    let mut named = types::references::of(VOLUMES, volume);
+    named.retain(|it| it.field.role == Role::NodeCredentials);
+    let key = |it: Named| {
+        Key::new(
+            SECRETS,
+            it.namespace().unwrap_or(&claim.namespace),
+            it.name(),
+        )
     };
-    for (_, source) in entries(&volume["spec"]) {
-        add(&source["secretNamespace"], &source["secretName"]);
-        for field in [
-            "secretRef",
-            "nodePublishSecretRef",
-            "nodeStageSecretRef",
-            "nodeExpandSecretRef",
-        ] {
-            add(&source[field]["namespace"], &source[field]["name"]);
-        }
-    }
+    let secrets = named.into_iter().map(key).collect();
     Some((claim, secrets))
 }

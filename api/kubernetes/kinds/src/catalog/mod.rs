@@ -9,6 +9,9 @@ mod tests;
 
 pub use definitions::Definitions;
 
+#[cfg(test)]
+mod reference_tests;
+
 use crate::discovery::Discovery;
 use crate::kind::{Kind, Resource, ResourceError, VirtualKind, in_group, split_group};
 use crate::openapi::OpenApi;

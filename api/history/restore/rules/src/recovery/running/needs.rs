@@ -4,10 +4,8 @@ use std::sync::Arc;
 
 use eventstore::{Key, Object};
 use serde_json::Value;
-use types::json::{entries, items, text};
-use types::pod::references::{
-    self, CLAIMS, CONFIG_MAPS, Place, RESOURCE_CLAIMS, SECRETS, SERVICE_ACCOUNTS,
-};
+use types::json::entries;
+use types::pod::references::{self, CLAIMS, Place, RESOURCE_CLAIMS, SECRETS, SERVICE_ACCOUNTS};
 
 use super::{LastPod, OpenSecret, Plan, REPLICA_SETS, owner_of};
 
@@ -28,7 +26,7 @@ pub(super) fn missing(plan: &Plan, pod: &LastPod, open: OpenSecret) -> Option<St
     let mut whole = whole.filter_map(|(key, _)| plan.end.get(&key));
     whole
         .find_map(|last| missing_object(plan, last))
-        .or_else(|| missing_data(plan, &pod.object.key.namespace, &pod.value["spec"], open))
+        .or_else(|| missing_data(plan, pod, open))
 }
 
 /// A ConfigMap or Secret that goes back, and whose newer content the pod may have read at its start.
@@ -76,33 +74,27 @@ fn missing_object(plan: &Plan, last: &Object) -> Option<String> {
         .then(|| format!("{key} with the same {what}"))
 }
 
-/// Searches a part of a pod's spec for required ConfigMaps, Secrets and keys.
-fn missing_data(plan: &Plan, namespace: &str, part: &Value, open: OpenSecret) -> Option<String> {
-    let within = |part| missing_data(plan, namespace, part, open);
-    items(part).iter().find_map(within).or_else(|| {
-        entries(part).find_map(|(field, source)| {
-            let resource = match field.as_str() {
-                "configMap" | "configMapRef" | "configMapKeyRef" => CONFIG_MAPS,
-                "secret" | "secretRef" | "secretKeyRef" => SECRETS,
-                _ => return within(source),
-            };
-            let name = source["name"].as_str().or(source["secretName"].as_str());
+/// The first required ConfigMap, Secret or key that the plan lacks.
+fn missing_data(plan: &Plan, pod: &LastPod, open: OpenSecret) -> Option<String> {
+    let own = &pod.object.key;
+    let sources = references::sources(&pod.value, &own.name).into_iter();
+    sources
+        .filter(|it| it.is_data() && !it.is_optional())
+        .find_map(|source| {
             let key = Key::new(
-                resource,
-                namespace,
-                name.filter(|_| source["optional"] != true)?,
+                source.reference.resource,
+                own.namespace.clone(),
+                source.reference.name.clone(),
             );
             let Some(data) = planned_data(plan, &key, open) else {
                 return Some(key.to_string());
             };
-            let mut wanted = items(&source["items"])
-                .iter()
-                .chain([source])
-                .map(|it| text(&it["key"]));
-            let absent = wanted.find(|name| !name.is_empty() && data.get(name).is_none())?;
+            let absent = source
+                .keys()
+                .into_iter()
+                .find(|name| data.get(name).is_none())?;
             Some(format!("the key {absent} of {key}"))
         })
-    })
 }
 
 /// A shredded Secret gets its last version.
