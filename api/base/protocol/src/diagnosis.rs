@@ -4,6 +4,7 @@ use crate::open_enum::open_enum;
 use crate::{Key, Link, LogEvent};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 /// A revision with its time.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
@@ -40,6 +41,8 @@ impl Point {
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct Diagnosis {
+    /// Absent before 0.5.
+    pub state: HealthState,
     /// Null if it is healthy.
     pub symptom: Option<String>,
     /// The start of the symptom.
@@ -52,6 +55,9 @@ pub struct Diagnosis {
     pub reason: Option<String>,
     /// The last lines of the container's run.
     pub log: Vec<String>,
+    /// The run that `log` is from. Absent before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<ContainerRun>,
     /// Why the log could not be read.
     pub no_log: Option<String>,
     /// The likeliest first.
@@ -63,7 +69,19 @@ pub struct Diagnosis {
     /// From the object to the dependency that failed first, if that is another.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub path: Vec<PathStep>,
-    /// Restarts that may have brought an earlier change to light; newest first.
+    /// The other failing dependencies, each from the object at which it branches off. Absent before 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub branches: Vec<Vec<PathStep>>,
+    /// What to do about it, if anything is known. Absent before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub repair: Option<Repair>,
+    /// Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub other_faults: Vec<PathStep>,
+    /// Without a recorded cause: users' other changes in the namespace around the start of the symptom; newest first. Absent before 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub nearby: Vec<Link>,
+    /// Restarts, and changes with the effect of one, that may have brought an earlier change to light; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub triggers: Vec<Link>,
     /// The changes since the symptom began; newest first.
@@ -87,6 +105,8 @@ pub struct PathStep {
     pub relation: Option<String>,
     /// Whether its fault reaches the one before depends on what a program does.
     pub inferred: bool,
+    /// Absent before 0.5.
+    pub state: HealthState,
     /// Null if it only passes the fault on.
     pub symptom: Option<String>,
     /// The start of the symptom.
@@ -97,6 +117,74 @@ pub struct PathStep {
     pub reason: Option<String>,
     /// Only of the root.
     pub log: Vec<String>,
+    /// The run that `log` is from. Absent before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub run: Option<ContainerRun>,
+}
+
+/// A run of one of a pod's containers.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct ContainerRun {
+    /// The container's name.
+    pub container: String,
+    /// The run before the current one.
+    pub previous: bool,
+}
+
+impl ContainerRun {
+    /// The lines to read from the end of its log.
+    pub const TAIL_LINES: i64 = 50;
+    /// The most bytes of them.
+    pub const TAIL_BYTES: usize = 64 << 10;
+    const SHOWN_LINES: usize = 5;
+
+    /// The last lines of a log that differ in more than their digits, such as those of a time.
+    pub fn distinct_lines(log: &str) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let lines = log.lines().rev().filter(|line| !line.trim().is_empty());
+        let distinct =
+            lines.filter(|line| seen.insert(line.replace(|c: char| c.is_ascii_digit(), "")));
+        let mut lines = Vec::from_iter(distinct.take(Self::SHOWN_LINES).map(str::to_owned));
+        lines.reverse();
+        lines
+    }
+}
+
+open_enum! {
+    /// `undo`: a trial or a node's report supports it. `dryRun`: it is untested. `restart`: pods are out of date. `supply`: something is missing.
+    RepairKind {
+        Undo = "undo",
+        DryRun = "dryRun",
+        Restart = "restart",
+        Supply = "supply",
+    }
+}
+
+/// The advice for one root.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Repair {
+    /// Its sort.
+    pub kind: RepairKind,
+    /// For `restart` and `supply`: the reason, for people.
+    pub reason: String,
+    /// To run in this order.
+    pub commands: Vec<String>,
+}
+
+/// An object that an event has changed, or a dependant that is worse off since.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Watched {
+    /// The object.
+    pub key: Key,
+    /// Its health.
+    pub state: HealthState,
+    /// The event has changed it.
+    pub changed: bool,
+    /// Null if it has none.
+    pub symptom: Option<String>,
 }
 
 /// All that is unhealthy in a namespace or the cluster.
@@ -109,8 +197,17 @@ pub struct Faults {
     pub checked: usize,
     /// The number of those with a fault.
     pub unhealthy: usize,
-    /// One for each root. Those that affect the most objects come first.
+    /// One for each root. The worst come first, and then those that affect the most objects.
     pub groups: Vec<FaultGroup>,
+    /// The roots beyond the bound of `groups`, in the same order. Absent before 0.5.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub more_roots: Vec<PathStep>,
+    /// With `affectedBy`. Absent before 0.5.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub watched: Option<Vec<Watched>>,
+    /// With `affectedBy` and `probes`: how long the probes of the changed workloads, and then of their dependants, take to report a failure.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub probe_seconds: Option<u64>,
     /// For a healthy namespace: the last hour's changes of all that its workloads depend on.
     pub recent: Vec<Link>,
     /// With `affectedBy`: the changed objects that are still rolling out, or that have a fault and had one before.
@@ -126,6 +223,8 @@ pub struct Faults {
 pub struct FaultGroup {
     /// The object that the diagnosis starts from.
     pub key: Key,
+    /// The worst of its objects' states. Absent before 0.5.
+    pub state: HealthState,
     /// Its path ends at the root.
     pub diagnosis: Diagnosis,
     /// The other objects whose paths end there.
@@ -150,7 +249,7 @@ pub struct Culprit {
     pub evidence: String,
     /// The change, with the relevant fields first.
     pub change: Link,
-    /// The command that inverts it.
+    /// The command that inverts it, if that is the repair.
     pub undo: Option<String>,
     /// Why that may not be enough, for people.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -166,12 +265,61 @@ open_enum! {
     }
 }
 
+open_enum! {
+    /// Whether an object does what its author asked for. `atRisk`: it works, and may stop. `unknown`: nothing reports on it.
+    HealthState {
+        AsAsked = "asAsked",
+        InProgress = "inProgress",
+        AtRisk = "atRisk",
+        Failed = "failed",
+        Unknown = "unknown",
+    }
+}
+
+impl HealthState {
+    /// For people. Empty in an answer from before 0.5.
+    pub fn text(&self) -> &str {
+        match self {
+            Self::AsAsked => "as asked",
+            Self::InProgress => "in progress",
+            Self::AtRisk => "at risk",
+            other => other.as_str(),
+        }
+    }
+
+    /// Higher is worse.
+    pub fn severity(&self) -> u8 {
+        match self {
+            Self::AsAsked => 0,
+            Self::Unknown | Self::Other(_) => 1,
+            Self::AtRisk => 2,
+            Self::InProgress => 3,
+            Self::Failed => 4,
+        }
+    }
+
+    /// Whether it does not yet, or no longer, do all that was asked.
+    pub fn is_unwell(&self) -> bool {
+        matches!(self, Self::InProgress | Self::Failed)
+    }
+
+    /// `AsAsked` if there is none.
+    pub fn worst(states: impl IntoIterator<Item = Self>) -> Self {
+        states
+            .into_iter()
+            .max_by_key(Self::severity)
+            .unwrap_or(Self::AsAsked)
+    }
+}
+
 /// A period of equal health.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct HealthSpan {
     /// In a diagnosis, the worst of the period.
     pub health: Health,
+    /// At the end of the period, by the object's status alone. Absent before 0.5.
+    pub state: HealthState,
     /// At the end of the period.
     pub symptom: String,
     /// Its start.
@@ -210,4 +358,22 @@ pub struct HealthPage {
     /// What the answer could not see. Absent before 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_log_keeps_its_last_distinct_lines() {
+        let log = "10:01 starting\n10:02 no database\n\n10:03 no database\n10:04 no database\n";
+        assert_eq!(
+            ContainerRun::distinct_lines(log),
+            ["10:01 starting", "10:04 no database"]
+        );
+        assert_eq!(
+            ContainerRun::distinct_lines("a\nb\nc\nd\ne\nf").concat(),
+            "bcdef"
+        );
+    }
 }

@@ -52,6 +52,7 @@ open_enum! {
         VolumeDeleted = "volumeDeleted",
         Warning = "warning",
         Broken = "broken",
+        Unknown = "unknown",
     }
 }
 
@@ -60,7 +61,12 @@ impl Consequence {
     pub fn is_problem(&self) -> bool {
         !matches!(
             self,
-            Self::Restarted | Self::Deleted | Self::Created | Self::Interrupted | Self::Warning
+            Self::Restarted
+                | Self::Deleted
+                | Self::Created
+                | Self::Interrupted
+                | Self::Warning
+                | Self::Unknown
         )
     }
 }
@@ -105,6 +111,8 @@ pub struct PlanCounts {
     pub volumes_deleted: usize,
     /// Items that should stop a pipeline.
     pub problems: usize,
+    /// New objects' needs that a program which was not run may supply. Absent before 0.5.
+    pub unknown: usize,
     /// With `since`: the past changes that were checked.
     pub checked: usize,
 }

@@ -36,6 +36,7 @@ pub const ROUTES: &[Route] = &[
     route("GET", "faults", "List all that is unhealthy, grouped by root", &[Json(of::<Faults>)]).query(&[
         NAMESPACE, AT,
         optional("affectedBy", Number, "Only the new faults of this event's objects, and of what depends on them."),
+        optional("probes", Flag, "With `affectedBy`: also give `probeSeconds`."),
     ]),
     route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[
         NAMESPACE, FROM, TO, optional("skip", Number, "The number of objects on the pages before."),

@@ -20,6 +20,7 @@ use crate::walk::{Hop, MAX_OBJECTS};
 
 /// Of one object, before the onset and again after it.
 const MAX_EDITS: usize = 32;
+const MAX_UNLIKELY_EDITS: usize = 4;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Timing {
@@ -40,6 +41,8 @@ pub struct Candidate {
     /// The fields that can matter, and the others.
     pub lines: Vec<FieldChange>,
     pub other_lines: Vec<FieldChange>,
+    /// None of its fields usually matters for this fault. `lines` then has them all.
+    pub is_unlikely: bool,
     pub timing: Timing,
     pub dependency: Dependency,
     /// A request of the account concerned that the API has refused since.
@@ -60,6 +63,19 @@ pub struct Dependency {
     keys: Vec<String>,
 }
 
+impl Dependency {
+    fn own(stages: Stages) -> Self {
+        Self {
+            relation: None,
+            is_remote: false,
+            is_refuser: false,
+            account: None,
+            stages,
+            keys: Vec::new(),
+        }
+    }
+}
+
 impl Candidate {
     pub fn key(&self) -> &Key {
         &self.version.record.key
@@ -67,6 +83,10 @@ impl Candidate {
 
     pub fn is_restart(&self) -> bool {
         !self.lines.is_empty() && self.lines.iter().all(fields::is_restart)
+    }
+
+    pub fn sets_own_spec(&self) -> bool {
+        self.is_own() && self.lines.iter().any(|it| it.path.starts_with("spec."))
     }
 
     pub fn is_own(&self) -> bool {
@@ -119,6 +139,41 @@ pub fn of(scene: Scene, hop: &Hop) -> Vec<Candidate> {
     found
 }
 
+/// A change of an object that nothing is known to depend on.
+pub fn unrelated(scene: Scene, version: Version) -> Option<Candidate> {
+    read(
+        scene,
+        version,
+        &Dependency::own(Stage::ALL),
+        Timing::Untested,
+    )
+}
+
+/// If pods lack room in a quota or on the nodes: the workloads that have taken some since the last good state.
+fn consumers(scene: Scene, hop: &Hop) -> Option<Vec<Edge>> {
+    let fault = hop.fault.as_ref()?;
+    let reason = fault.reason.as_deref()?;
+    let namespace = match &fault.refused_by {
+        Some(refuser) if refuser.resource == types::quota::QUOTAS => &*refuser.namespace,
+        None if fault.stage == Stage::Scheduling
+            && ["Insufficient ", "Too many pods"]
+                .iter()
+                .any(|it| reason.contains(it)) =>
+        {
+            ""
+        }
+        _ => return None,
+    };
+    let tested = hop.onset.tested?;
+    let event = scene
+        .reader
+        .records
+        .events(None, tested..=tested)
+        .ok()?
+        .pop()?;
+    Some(facts::consumers(scene, namespace, event.time))
+}
+
 /// By the edges of the present, and by those from before the onset.
 fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Dependency> {
     let is_cut_off = || {
@@ -133,14 +188,7 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
         [Stage::Runtime] if is_cut_off() => &[Stage::Runtime, Stage::Connection],
         stages => stages,
     };
-    let own = Dependency {
-        relation: None,
-        is_remote: false,
-        is_refuser: false,
-        account: None,
-        stages,
-        keys: Vec::new(),
-    };
+    let own = Dependency::own(stages);
     let mut found = BTreeMap::from([(hop.key.clone(), own.clone())]);
     let mut queue = VecDeque::from_iter((!hop.is_deleted()).then(|| (hop.key.clone(), own)));
     let refuser = hop.fault.as_ref().and_then(|it| it.refused_by.as_ref());
@@ -189,6 +237,9 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
                 edges.extend(facts::preemptor(scene, then, &object));
             }
         }
+        if key == hop.key {
+            edges.extend(consumers(scene, hop).into_iter().flatten());
+        }
         for Edge {
             to, relation, keys, ..
         } in edges
@@ -217,8 +268,8 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
                 keys,
             };
             found.insert(to.clone(), next.clone());
-            // The other workloads of its Service are no dependencies.
-            if relation != Relation::SelectedBy {
+            // What the other workloads of its Service or its quota depend on is no dependency.
+            if !matches!(relation, Relation::SelectedBy | Relation::SharesRoomWith) {
                 queue.push_back((to, next));
             }
         }
@@ -242,7 +293,13 @@ fn of_object(scene: Scene, key: &Key, dependency: &Dependency, window: Window) -
         ),
     ] {
         let edits = scene.reader.changes(key, after, to).filter(is_edit);
-        let mut edits = edits.filter_map(|it| read(scene, it, dependency, timing));
+        let mut unlikely = 0;
+        let mut edits = edits
+            .filter_map(|it| read(scene, it, dependency, timing))
+            .filter(|it| {
+                unlikely += usize::from(it.is_unlikely);
+                !it.is_unlikely || unlikely <= MAX_UNLIKELY_EDITS
+            });
         for mut candidate in edits.by_ref().take(MAX_EDITS) {
             if timing == Timing::Later || still_stands(scene, &mut candidate, after, window.onset) {
                 candidate.denial = dependency
@@ -261,7 +318,7 @@ fn of_object(scene: Scene, key: &Key, dependency: &Dependency, window: Window) -
     found
 }
 
-/// None if nothing in it can matter.
+/// None if it has no effect on what exists or is asked for.
 fn read(
     scene: Scene,
     version: Version,
@@ -278,6 +335,7 @@ fn read(
     }
     let objects = reader.retained(key, reader.records.change(&version.record))?;
     let (mut event, mut lines, mut other_lines) = (version.event.clone(), Vec::new(), Vec::new());
+    let mut is_unlikely = false;
     let change = match (
         objects
             .before
@@ -312,8 +370,15 @@ fn read(
                     overlap(fields::stages(&key.resource, it), dependency.stages) && is_read(it)
                 });
             other_lines.retain(|it| {
-                it.path != "metadata.generation" && !it.path.starts_with("metadata.annotations")
+                let is_bookkeeping = it.path == "metadata.generation"
+                    || it.path.contains("last-applied-configuration");
+                !is_bookkeeping
+                    && (lines.is_empty() || !it.path.starts_with("metadata.annotations"))
             });
+            is_unlikely = lines.is_empty();
+            if is_unlikely {
+                lines = std::mem::take(&mut other_lines);
+            }
             (!lines.is_empty()).then_some(ChangeType::Updated)?
         }
     };
@@ -324,6 +389,7 @@ fn read(
         change,
         lines,
         other_lines,
+        is_unlikely,
         timing,
         dependency: dependency.clone(),
         denial: None,

@@ -3,7 +3,10 @@
 use std::collections::BTreeSet;
 
 use eventstore::Key;
-use protocol::{Certainty, ChangeType, Culprit, Diagnosis, Link, PathStep, Unseen};
+use protocol::{
+    Certainty, ChangeType, Culprit, Diagnosis, HealthState, Link, PathStep, Repair, RepairKind,
+    Unseen,
+};
 use restore_rules::{Read, diff};
 use types::error::shortened;
 
@@ -16,8 +19,8 @@ use crate::resources::{NODES, PODS};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::verdict::{self, Sandboxes};
-use crate::walk::{Hop, Walker};
-use crate::{caveats, graph};
+use crate::walk::{Hop, Walk, Walker};
+use crate::{advice, before_recording, graph, surroundings};
 
 const MAX_CAUSES: usize = 3;
 const MAX_LISTED: usize = 5;
@@ -28,6 +31,16 @@ pub struct Case {
     path: Vec<Hop>,
     leads: Vec<Lead>,
     diagnosis: Diagnosis,
+}
+
+/// What the question around a case calls for.
+#[derive(Clone, Copy)]
+pub(crate) struct Context {
+    /// All that is affected is as its authors asked, so nothing needs a repair.
+    pub is_as_asked: bool,
+    /// Whether an answer without a cause ends with the namespace's changes, and with its other faults.
+    pub lists_changes: bool,
+    pub lists_faults: bool,
 }
 
 impl Case {
@@ -53,46 +66,149 @@ impl Case {
             };
             (start.onset, start.fault) = (Onset::of(then, &object, &fault), Some(fault));
         }
-        Self::of_path(scene, Walker::new(scene).path(start), sandboxes).map(Some)
+        let is_namespaced = !key.namespace.is_empty();
+        let context = Context {
+            is_as_asked: start.fault.is_some()
+                && start.state == HealthState::AsAsked
+                && key.resource != PODS,
+            lists_changes: is_namespaced,
+            lists_faults: is_namespaced,
+        };
+        Self::of_walk(scene, Walker::new(scene).walk(start), context, sandboxes).map(Some)
     }
 
-    pub(crate) fn of_path(scene: Scene, path: Vec<Hop>, sandboxes: Sandboxes) -> Read<Self> {
-        let (mut leads, mut diagnosis) = (rank::leads(scene, &path), Diagnosis::default());
+    pub(crate) fn of_walk(
+        scene: Scene,
+        walk: Walk,
+        context: Context,
+        sandboxes: Sandboxes,
+    ) -> Read<Self> {
+        let Walk { path, branches } = walk;
+        let mut leads = rank::leads(scene, &path);
         verdict::test(scene, &path, &mut leads, sandboxes);
         rank::sort(&mut leads, &path, "");
-        let later = leads.extract_if(.., |it| {
-            it.candidate.timing == Timing::Later && !it.is_confirmed()
-        });
-        diagnosis.later = newest(scene, later.map(|it| it.candidate).collect());
-        let restarts = leads.extract_if(.., |it| it.candidate.is_restart() && !it.is_confirmed());
-        diagnosis.triggers = newest(
-            scene,
-            restarts
-                .filter(|it| !it.is_bystander)
-                .map(|it| it.candidate)
-                .filter(|it| it.is_own() && it.timing == Timing::Untested)
-                .collect(),
-        );
-        leads.truncate(MAX_LEADS);
-        for lead in &mut leads {
-            lead.caveats = caveats::of(scene, &path[lead.hop], &lead.candidate);
+        let mut case = Self {
+            path,
+            leads,
+            diagnosis: Diagnosis::default(),
+        };
+        case.diagnosis.branches = branches
+            .iter()
+            .map(|it| it.iter().map(step).collect())
+            .collect();
+        case.set_aside(scene);
+        if !case.leads.iter().any(Lead::is_confirmed) {
+            case.diagnosis.causes.extend(node_loss(scene, &case.path));
         }
-        if !leads.iter().any(Lead::is_confirmed) {
-            diagnosis.causes.extend(node_loss(scene, &path));
+        case.advise(scene, sandboxes);
+        if context.is_as_asked {
+            case.diagnosis.repair = None;
+            case.leads.iter_mut().for_each(|it| it.repair = None);
         }
-        if path[0].fault.is_none() {
-            diagnosis.last_outage = path[0]
+        let start = &case.path[0];
+        if start.fault.is_none() {
+            case.diagnosis.last_outage = start
                 .object
                 .as_ref()
                 .and_then(|it| onset::last_outage(scene, it));
-            diagnosis.recent = recent(scene, &path[..1]);
+            if !case.leads.iter().any(Lead::is_confirmed) {
+                case.diagnosis.recent = recent(scene, &case.path[..1]);
+            }
         }
-        diagnosis.unseen = scene.reader.take_unseen()?;
-        Ok(Self {
-            path,
-            leads,
-            diagnosis,
-        })
+        case.look_around(scene, context, &branches);
+        case.diagnosis.unseen = scene.reader.take_unseen()?;
+        Ok(case)
+    }
+
+    /// Moves the later changes, the triggers and the least likely changes from the leads to their own lists.
+    fn set_aside(&mut self, scene: Scene) {
+        let later = self.leads.extract_if(.., |it| {
+            it.candidate.timing == Timing::Later && !it.is_confirmed()
+        });
+        let mut later = Vec::from_iter(later.map(|it| it.candidate));
+        // Without a cause, the namespace's changes are listed too.
+        later.retain(|it| !it.is_unlikely);
+        self.diagnosis.later = newest(scene, later);
+        let is_restart = |it: &mut Lead| {
+            it.finding == Finding::Exposed || (it.candidate.is_restart() && !it.is_confirmed())
+        };
+        let restarts = self
+            .leads
+            .extract_if(.., is_restart)
+            .filter(|it| !it.is_bystander);
+        let triggers = restarts
+            .map(|it| it.candidate)
+            .filter(|it| it.is_own() && it.timing == Timing::Untested);
+        self.diagnosis.triggers = newest(scene, triggers.collect());
+        let is_remote_chance = |it: &mut Lead| {
+            it.candidate.is_unlikely && !it.is_confirmed() && !it.candidate.sets_own_spec()
+        };
+        let unlikely = Vec::from_iter(self.leads.extract_if(.., is_remote_chance));
+        let unlikely = unlikely.iter().take(MAX_LISTED);
+        self.diagnosis.nearby = unlikely
+            .map(|it| link(scene.reader.records, &it.candidate))
+            .collect();
+        // The others are then only among the namespace's changes.
+        if advice::has_expired(scene, &self.path[self.path.len() - 1]) {
+            self.leads.retain(Lead::is_confirmed);
+        }
+        self.leads.truncate(MAX_LEADS);
+    }
+
+    fn advise(&mut self, scene: Scene, sandboxes: Sandboxes) {
+        for (rank, lead) in self.leads.iter_mut().enumerate() {
+            lead.repair = advice::of_lead(scene, &self.path, lead, rank < MAX_CAUSES, sandboxes);
+        }
+        let root = &self.path[self.path.len() - 1];
+        self.diagnosis.repair = advice::of_root(scene, root);
+        if self.diagnosis.causes.is_empty()
+            && !self.leads.iter().any(Lead::is_confirmed)
+            && let Some((culprit, dry_run)) = before_recording::last_rollout(scene, root)
+        {
+            self.diagnosis.causes.push(culprit);
+            self.diagnosis.repair = Some(Repair {
+                kind: RepairKind::DryRun,
+                commands: vec![dry_run],
+                ..Repair::default()
+            });
+        }
+    }
+
+    fn look_around(&mut self, scene: Scene, context: Context, branches: &[Vec<Hop>]) {
+        let is_recorded = |it: &Culprit| it.certainty == Certainty::Recorded;
+        if self.diagnosis.causes.iter().any(is_recorded)
+            || self
+                .leads
+                .first()
+                .is_some_and(|it| self.doubt(it).is_none())
+        {
+            self.diagnosis.nearby.clear();
+            return;
+        }
+        let start = &self.path[0];
+        if context.lists_faults {
+            let own = start
+                .object
+                .as_ref()
+                .map(|it| surroundings::own_keys(scene, it))
+                .unwrap_or_default();
+            let hops = || self.path.iter().chain(branches.iter().flatten());
+            let is_shown = |key: &Key| own.contains(key) || hops().any(|it| it.key == *key);
+            self.diagnosis.other_faults =
+                surroundings::faults(scene, &start.key.namespace, &is_shown);
+        }
+        let failing = self.path.iter().find(|it| it.fault.is_some());
+        if let Some(hop) =
+            failing.filter(|it| context.lists_changes && !it.key.namespace.is_empty())
+        {
+            let listed = self.diagnosis.triggers.iter().chain(&self.diagnosis.recent);
+            let listed = BTreeSet::from_iter(listed.map(|it| it.event.revision));
+            let changes = surroundings::changes(scene, hop, &|revision| listed.contains(&revision));
+            let nearby = &mut self.diagnosis.nearby;
+            nearby.extend(changes.iter().map(|it| link(scene.reader.records, it)));
+            nearby.sort_by_key(|it| std::cmp::Reverse(it.event.revision));
+            nearby.dedup_by_key(|it| it.event.revision);
+        }
     }
 
     pub fn key(&self) -> &Key {
@@ -145,7 +261,19 @@ impl Case {
         )
         .join("\n");
         rank::sort(&mut self.leads, &self.path, &log);
-        let (causes, reporter) = (self.causes(records, &log), self.reporter());
+        let mut causes = self.causes(records, &log);
+        let reporter = self.reporter();
+        let of_lead = causes
+            .first()
+            .and(self.leads.first())
+            .and_then(|it| it.repair.clone());
+        let repair = match (of_lead, self.diagnosis.repair.take()) {
+            (Some(undo), _) if undo.kind == RepairKind::Undo => {
+                causes[0].undo = undo.commands.first().cloned();
+                Some(undo)
+            }
+            (of_lead, of_root) => of_root.or(of_lead),
+        };
         let mut steps = Vec::from_iter(self.path.iter().map(step));
         if let Some(last) = steps.last_mut() {
             last.log = root.unwrap_or_default();
@@ -164,7 +292,18 @@ impl Case {
         }
         let mut diagnosis = self.diagnosis;
         diagnosis.causes.extend(causes);
+        let is_new = |link: &Link| {
+            diagnosis
+                .causes
+                .iter()
+                .all(|it| it.change.event.revision != link.event.revision)
+        };
+        diagnosis.nearby.retain(is_new);
+        diagnosis.nearby.truncate(MAX_LISTED);
         Diagnosis {
+            state: self.path[0].state.clone(),
+            repair,
+            run: steps[reporter].run.take(),
             symptom: steps[0].symptom.clone(),
             since: steps[0].since.clone(),
             since_or_earlier: self.path[0].onset.or_earlier,
@@ -189,6 +328,7 @@ impl Case {
         };
         let is_rival = |it: &&Lead| match first.is_confirmed() {
             true => it.is_confirmed(),
+            false if it.candidate.is_unlikely => first.candidate.is_unlikely,
             false => {
                 it.named(path, log).is_some()
                     || (it.is_bystander <= first.is_bystander
@@ -204,47 +344,42 @@ impl Case {
                 .take(MAX_CAUSES),
         );
         let culprit = |lead: &&Lead| {
-            let (candidate, mut evidence) = (&lead.candidate, lead.evidence(path, log));
-            let doubt = match () {
-                () if !lead.is_confirmed()
-                    || matches!(lead.finding, Finding::Reconnects(_) | Finding::Deleted) =>
-                {
-                    Some("")
-                }
-                () if path[..=lead.hop].iter().any(|it| it.is_inferred) => {
-                    Some("; but a step of the path is inferred")
-                }
-                () if shown.len() > 1 => Some("; the same holds for another change"),
-                () if candidate.timing == Timing::Tested => {
-                    Some("; but the object worked for a time afterwards")
-                }
-                () if candidate.timing == Timing::Later => Some("; but the symptom began earlier"),
-                () => None,
-            };
-            evidence.extend(doubt);
-            let namespace = &candidate.key().namespace;
-            let scope = if records.is_administrator() || namespace.is_empty() {
-                String::new()
-            } else {
-                format!(" -n {namespace}")
-            };
-            let may_undo = candidate.event.actor.is_user()
-                && !lead.is_bystander
-                && (lead.hop == first.hop || lead.is_confirmed())
-                && !caveats::erased_data(candidate);
+            let doubt = self.doubt(lead);
             Culprit {
-                certainty: if doubt.is_none() {
-                    Certainty::Recorded
-                } else {
-                    Certainty::Suspect
+                certainty: match doubt {
+                    None => Certainty::Recorded,
+                    Some(_) => Certainty::Suspect,
                 },
-                evidence,
-                change: link(records, candidate),
-                undo: may_undo.then(|| format!("reckon undo {}{scope}", candidate.event.last)),
+                evidence: lead.evidence(path, log) + doubt.unwrap_or_default(),
+                change: link(records, &lead.candidate),
+                undo: None,
                 caveats: lead.caveats.clone(),
             }
         };
         shown.iter().map(culprit).collect()
+    }
+
+    /// What keeps a lead from being the cause, to follow its evidence. None if nothing does.
+    fn doubt(&self, lead: &Lead) -> Option<&'static str> {
+        let candidate = &lead.candidate;
+        let is_rival =
+            |it: &Lead| it.is_confirmed() && it.candidate.event.last != candidate.event.last;
+        match () {
+            () if !lead.is_confirmed()
+                || matches!(lead.finding, Finding::Reconnects(_) | Finding::Deleted) =>
+            {
+                Some("")
+            }
+            () if self.path[..=lead.hop].iter().any(|it| it.is_inferred) => {
+                Some("; but a step of the path is inferred")
+            }
+            () if self.leads.iter().any(is_rival) => Some("; the same holds for another change"),
+            () if candidate.timing == Timing::Tested => {
+                Some("; but the object worked for a time afterwards")
+            }
+            () if candidate.timing == Timing::Later => Some("; but the symptom began earlier"),
+            () => None,
+        }
     }
 }
 
@@ -254,11 +389,13 @@ pub(crate) fn step(hop: &Hop) -> PathStep {
         key: (&hop.key).into(),
         relation: hop.relation.map(|it| it.text().to_owned()),
         inferred: hop.is_inferred,
+        state: hop.state.clone(),
         symptom: fault.map(|it| shortened(it.symptom.clone())),
-        since: hop.onset.first.as_deref().map(protocol::Point::of),
+        since: hop.onset.point(),
         pod: fault.and_then(|it| Some(it.pod.as_ref()?.key().into())),
         reason: fault.and_then(|it| it.reason.clone()).map(shortened),
         log: Vec::new(),
+        run: fault.and_then(|it| Some(it.run.as_ref()?.into())),
     }
 }
 
@@ -302,6 +439,7 @@ pub(crate) fn recent(scene: Scene, hops: &[Hop]) -> Vec<Link> {
     let of_hop = |hop: &Hop| {
         let mut found = candidates::of(scene, hop);
         let created = hop.object.as_ref().map(|it| it.stored.stamps.created);
+        found.retain(|it| !it.is_unlikely);
         found.retain(|it| {
             it.change != ChangeType::Created || (!it.is_own() && Some(it.event.time) > created)
         });

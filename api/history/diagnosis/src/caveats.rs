@@ -1,25 +1,29 @@
 //! Why the undo of a change may not be enough.
 
-use protocol::ChangeType;
+use protocol::{ChangeType, FieldChange};
 
 use crate::candidates::Candidate;
 use crate::graph::{Relation, facts};
 use crate::health::pods;
 use crate::object::Decoded;
-use crate::resources::{CONFIG_MAPS, SECRETS, STATEFUL_SETS, VOLUMES};
+use crate::resources::{CONFIG_MAPS, SECRETS, STATEFUL_SETS, VOLUMES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::walk::Hop;
+use crate::{inverse, status};
 
 const MAX_PROGRAMS: usize = 2;
 
 pub fn of(scene: Scene, hop: &Hop, candidate: &Candidate) -> Vec<String> {
-    let mut caveats = Vec::from_iter(replacement(scene, hop, candidate));
-    for program in facts::writers(scene, &candidate.version)
-        .iter()
-        .filter(|it| scene.get(it.key()).is_some())
-        .take(MAX_PROGRAMS)
-    {
+    let mut caveats = Vec::new();
+    let failing = hop.fault.as_ref().and_then(|it| it.pod.as_ref());
+    if let Some((why, pod)) = why_pods_stay(scene, hop, candidate).zip(failing) {
+        caveats.push(format!(
+            "{why}; after the undo, replace the failing pods, such as {}",
+            pod.key()
+        ));
+    }
+    for program in repeaters(scene, candidate).iter().take(MAX_PROGRAMS) {
         let last = scene
             .reader
             .changes(program.key(), 0, candidate.event.first - 1)
@@ -40,7 +44,7 @@ pub fn of(scene: Scene, hop: &Hop, candidate: &Candidate) -> Vec<String> {
     if erased_data(candidate) {
         caveats.push("the volume's policy was Delete, so its data is probably gone, and no undo brings that back".to_owned());
     }
-    if has_conflict(scene, candidate) == Some(true) {
+    if candidate.change == ChangeType::Updated && inverse::has_conflict(scene, &candidate.objects) {
         caveats.push(
             "a field that it set has changed again, so its undo stops at a conflict".to_owned(),
         );
@@ -58,27 +62,19 @@ pub fn erased_data(candidate: &Candidate) -> bool {
         })
 }
 
-fn has_conflict(scene: Scene, candidate: &Candidate) -> Option<bool> {
-    let key = Some(candidate.key())
-        .filter(|it| it.resource != SECRETS && candidate.change == ChangeType::Updated)?;
-    let [before, after] = [
-        candidate.objects.before.as_ref()?,
-        candidate.objects.after.as_ref()?,
-    ]
-    .map(|it| it.to_value());
-    let kind = scene.reader.records.catalog().by_resource(&key.resource);
-    Some(
-        !restore_rules::revert::revert(
-            kind,
-            &before,
-            &after,
-            &mut scene.get(key)?.stored.to_value(),
-        )
-        .is_empty(),
-    )
+/// The workloads that still run under the account which made the change.
+pub fn repeaters(scene: Scene, candidate: &Candidate) -> Vec<Decoded> {
+    let mut writers = facts::writers(scene, &candidate.version);
+    writers.retain(|it| {
+        scene
+            .get(it.key())
+            .is_some_and(|now| !status::is_at_rest(&now))
+    });
+    writers
 }
 
-fn replacement(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<String> {
+/// Why the failing pods would outlast the undo.
+pub fn why_pods_stay(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<&'static str> {
     let fault = hop
         .fault
         .as_ref()
@@ -89,6 +85,8 @@ fn replacement(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<String>
             || pods::is_batch(it)
             || it["spec"]["updateStrategy"]["type"] == "OnDelete"
     };
+    let is_template = |it: &FieldChange| it.path.contains(".template.");
+    let sets_template = !has_pod_spec(resource) || candidate.lines.iter().any(is_template);
     let why = match () {
         () if candidate.dependency.relation == Some(Relation::MutatedBy)
             || resource == "limitranges" =>
@@ -97,6 +95,7 @@ fn replacement(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<String>
         }
         () if candidate.is_own()
             && candidate.change == ChangeType::Updated
+            && sets_template
             && keeps_pods(&scene.top(pod)) =>
         {
             "its controller does not replace a failing pod for a new template"
@@ -110,8 +109,5 @@ fn replacement(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<String>
         }
         () => return None,
     };
-    Some(format!(
-        "{why}; after the undo, replace the failing pods, such as {}",
-        pod.key()
-    ))
+    Some(why)
 }

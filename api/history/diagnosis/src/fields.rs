@@ -1,4 +1,4 @@
-//! The stages at which the change of a field can matter.
+//! The stages at which the change of a field usually matters. Any other change is still a candidate, and comes last.
 
 use protocol::FieldChange;
 
@@ -38,6 +38,10 @@ pub fn is_restart(line: &FieldChange) -> bool {
     line.path.starts_with("spec.template.metadata.annotations")
 }
 
+pub fn is_decrease(line: &FieldChange) -> bool {
+    line.to.as_i64() < line.from.as_i64()
+}
+
 pub fn stages(resource: &str, line: &FieldChange) -> Stages {
     let fields = Vec::from_iter(
         line.path
@@ -59,6 +63,8 @@ pub fn stages(resource: &str, line: &FieldChange) -> Stages {
             _,
             ["spec", "template", pod @ ..] | ["spec", "jobTemplate", "spec", "template", pod @ ..],
         ) => of_pod(pod),
+        // Fewer pods may not carry the load.
+        (_, ["spec", "replicas"]) if is_decrease(line) => &[Admission, Scheduling, Runtime, Status],
         (
             _,
             [

@@ -12,16 +12,23 @@ use crate::resources::{BUDGETS, NODES, WORKLOADS};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::status;
-use crate::{survey, trial};
+use crate::{suppliers, survey, trial};
 
-/// The objects that a change would leave with a new fault, each with its description. `written` has the objects of the change itself,
-/// and an empty namespace stands for the cluster. None if a sandbox reached a bound.
+pub struct NewFault {
+    pub key: Key,
+    pub text: String,
+    /// For a new object: the program that was not run, and may supply what it lacks.
+    pub supplier: Option<String>,
+}
+
+/// The faults that a change would add. `written` has the objects of the change itself, and an empty namespace stands for the cluster.
+/// None if a sandbox reached a bound.
 pub fn new_faults(
     scene: Scene,
     sandboxes: [&dyn Sandbox; 2],
     namespaces: &BTreeSet<&str>,
     written: &BTreeSet<Key>,
-) -> Option<Vec<(Key, String)>> {
+) -> Option<Vec<NewFault>> {
     let views = sandboxes.map(Sandbox::state);
     let [before, after] = views.each_ref().map(|it| scene.with(it));
     let (mut found, mut affected) = (Vec::new(), Vec::new());
@@ -43,6 +50,7 @@ pub fn new_faults(
         let is_replaceable = WORKLOADS.contains(&object.resource())
             && !pods::is_batch(&object)
             && !status::is_at_rest(&object);
+        let is_new = old.is_none();
         if new.is_empty()
             && is_replaceable
             && old.is_some_and(|old| {
@@ -51,7 +59,21 @@ pub fn new_faults(
         {
             affected.push(object.key().clone());
         }
-        found.extend(new.into_iter().map(|it| (object.key().clone(), it.text)));
+        found.extend(new.into_iter().map(|it| {
+            let supplier = match &it.target {
+                _ if !is_new => None,
+                Some(target) if after.lacks(target) && before.lacks(target) => {
+                    suppliers::of(after, target, written)
+                }
+                None if object.resource() == BUDGETS => suppliers::autoscaler(after, &object),
+                _ => None,
+            };
+            NewFault {
+                key: object.key().clone(),
+                text: it.text,
+                supplier,
+            }
+        }));
     }
     let failing = replacements(scene, sandboxes[1], &affected)?;
     let known = if failing.is_empty() {
@@ -69,7 +91,11 @@ pub fn new_faults(
             } else {
                 "stay pending"
             };
-            found.push((key, format!("its next pod would {fate}: {}", defect.text)));
+            found.push(NewFault {
+                key,
+                text: format!("its next pod would {fate}: {}", defect.text),
+                supplier: None,
+            });
         }
     }
     scene.reader.has_time().then_some(found)

@@ -1,16 +1,17 @@
 //! Narrows a survey to one event: its objects, and what depends on them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 
 use eventstore::{Envelope, Key};
-use protocol::UnseenReason;
+use protocol::{HealthState, UnseenReason};
+use serde_json::Value;
 
 use crate::graph;
-use crate::object::Decoded;
-use crate::resources::{DAEMON_SETS, DEPLOYMENTS, STATEFUL_SETS};
+use crate::health::pods;
+use crate::object::{Decoded, containers};
 use crate::scene::Scene;
 use crate::stage::Stage;
-use crate::status::number;
+use crate::status::{is_at_rest, number};
 use crate::walk::{Hop, MAX_OBJECTS};
 
 pub struct Impact<'a> {
@@ -19,20 +20,20 @@ pub struct Impact<'a> {
     changed: BTreeSet<Key>,
 }
 
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Effect {
     None,
+    /// A changed object that is no worse off than before.
+    Changed,
+    /// It has no fault, and has begun to roll out.
+    Progress,
     NewFault,
-    /// A changed object is still rolling out, or has a fault and had one before.
-    Unfinished,
 }
 
 impl<'a> Impact<'a> {
     pub fn of(scene: Scene<'a>, event: &Envelope) -> Self {
-        let seen = event
-            .happened
-            .changes()
-            .iter()
-            .filter(|it| scene.reader.records.sees(&it.key, it.revision));
+        let changes = event.happened.changes().iter();
+        let seen = changes.filter(|it| scene.reader.records.sees(&it.key, it.revision));
         Self {
             scene,
             before: Scene {
@@ -43,27 +44,50 @@ impl<'a> Impact<'a> {
         }
     }
 
+    pub fn has_changed(&self, key: &Key) -> bool {
+        self.changed.contains(key)
+    }
+
     pub fn on(&self, hop: &Hop) -> Effect {
         let is_worse = || {
             let was = Hop::of(self.before, &hop.key);
-            was.object.is_none() || was.fault.is_none() || (hop.is_down() && !was.is_down())
+            was.object.is_none()
+                || hop.state.severity() > was.state.severity()
+                || (hop.fault.is_some() && was.fault.is_none())
+                || (hop.is_down() && !was.is_down())
         };
-        if hop.fault.is_some() && self.reaches(&hop.key) && is_worse() {
-            Effect::NewFault
-        } else if self.changed.contains(&hop.key)
-            && (hop.fault.is_some() || hop.object.as_ref().is_some_and(is_rolling_out))
-        {
-            Effect::Unfinished
-        } else {
-            Effect::None
+        // Another user's Job may run for hours.
+        let is_rolling_out = hop.state == HealthState::InProgress
+            && !hop.object.as_ref().is_some_and(pods::is_batch);
+        let is_concerned =
+            (hop.fault.is_some() || is_rolling_out) && self.reaches(&hop.key) && is_worse();
+        match () {
+            () if is_concerned && hop.fault.is_some() => Effect::NewFault,
+            () if self.has_changed(&hop.key) => Effect::Changed,
+            () if is_concerned => Effect::Progress,
+            () => Effect::None,
         }
     }
 
+    /// The time in which the probes of a changed workload, and then those of a dependant, report a failure.
+    pub fn probe_seconds(&self, subjects: impl Iterator<Item = Decoded>) -> u64 {
+        let running = subjects.filter(|it| !is_at_rest(it));
+        let mut probed = Vec::from_iter(running.map(|it| (slowest_probe_s(it.template()), it)));
+        probed.retain(|(seconds, _)| *seconds > 0);
+        probed.sort_by_key(|(seconds, _)| -seconds);
+        let own = probed.iter().find(|(_, it)| self.has_changed(it.key()));
+        let is_dependant = |key| !self.has_changed(key) && self.reaches(key);
+        let dependant = probed.iter().find(|(_, it)| is_dependant(it.key()));
+        let seconds = own
+            .into_iter()
+            .chain(dependant)
+            .map(|(seconds, _)| seconds.unsigned_abs());
+        seconds.sum()
+    }
+
     fn reaches(&self, key: &Key) -> bool {
-        let (mut open, mut seen) = (
-            std::collections::VecDeque::from([key.clone()]),
-            BTreeSet::new(),
-        );
+        let mut open = VecDeque::from([key.clone()]);
+        let mut seen = BTreeSet::new();
         while let Some(key) = open.pop_front() {
             if self.changed.contains(&key) {
                 return true;
@@ -89,24 +113,13 @@ impl<'a> Impact<'a> {
     }
 }
 
-fn is_rolling_out(object: &Decoded) -> bool {
-    let (spec, status) = (&object["spec"], &object["status"]);
-    let (updated, wanted) = match object.resource() {
-        _ if spec["paused"] == true || spec["updateStrategy"]["type"] == "OnDelete" => {
-            return false;
-        }
-        DEPLOYMENTS => (&status["updatedReplicas"], number(&status["replicas"])),
-        STATEFUL_SETS => (
-            &status["updatedReplicas"],
-            number(&spec["replicas"])
-                - number(&spec["updateStrategy"]["rollingUpdate"]["partition"]),
-        ),
-        DAEMON_SETS => (
-            &status["updatedNumberScheduled"],
-            number(&status["desiredNumberScheduled"]),
-        ),
-        _ => return false,
-    };
-    number(&status["observedGeneration"]) < number(&object["metadata"]["generation"])
-        || number(updated) < wanted
+fn slowest_probe_s(pod: &Value) -> i64 {
+    let probes = containers(pod).flat_map(|it| [&it["readinessProbe"], &it["livenessProbe"]]);
+    let seconds = probes.map(|probe| {
+        let failing =
+            number(&probe["periodSeconds"]).saturating_mul(number(&probe["failureThreshold"]));
+        let waits = ["initialDelaySeconds", "timeoutSeconds"].map(|field| number(&probe[field]));
+        failing.saturating_add(waits.iter().sum())
+    });
+    seconds.max().unwrap_or(0)
 }

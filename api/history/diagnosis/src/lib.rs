@@ -1,9 +1,12 @@
 //! Finds what is wrong in a cluster and which change is behind it. It does no I/O, and reads through [`Records`].
 //!
 //! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
-//! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], and `case` words the answer.
+//! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], `advice` chooses a repair, and
+//! `case` words the answer.
 //! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan. See docs/reference/diagnosis.md.
 
+mod advice;
+mod before_recording;
 mod candidates;
 mod case;
 mod caveats;
@@ -12,15 +15,20 @@ pub mod forecast;
 mod graph;
 mod health;
 mod impact;
+mod inverse;
 mod object;
 mod onset;
+mod policies;
 mod rank;
 mod reader;
 mod records;
 pub mod resources;
 mod scene;
 mod stage;
+mod state;
 pub mod status;
+pub mod suppliers;
+mod surroundings;
 pub mod survey;
 mod trial;
 mod verdict;

@@ -77,15 +77,3 @@ pub fn containers(pod: &Value) -> impl Iterator<Item = &Value> {
         .into_iter()
         .flat_map(|list| items(&pod["spec"][list]))
 }
-
-/// The values at a path such as `spec.rules.host`, through every item of the lists on the way.
-pub fn values_at<'a>(object: &'a Value, path: &str) -> Vec<&'a Value> {
-    path.split('.').fold(vec![object], |values, field| {
-        let children = values.into_iter().flat_map(|value| match &value[field] {
-            Value::Null => &[][..],
-            Value::Array(list) => list,
-            one => std::slice::from_ref(one),
-        });
-        children.collect()
-    })
-}

@@ -2,16 +2,17 @@
 
 use std::sync::Arc;
 
-use eventstore::{Envelope, Key, Time};
+use eventstore::{Envelope, Intent, Key, Time};
 use protocol::{Health, HealthSpan, Point};
 use restore_rules::Version;
 use types::json::text;
 
+use crate::before_recording;
 use crate::graph::{self, Relation};
 use crate::health::pods::{self, RECOVERY_MS};
 use crate::health::{self, Defect, Fault, Source, defects};
 use crate::object::Decoded;
-use crate::resources::{PODS, has_pod_spec};
+use crate::resources::{JOBS, PODS, has_pod_spec};
 use crate::scene::Scene;
 use crate::status;
 
@@ -36,6 +37,10 @@ pub struct Onset {
     pub good: Option<u64>,
     /// The changes up to this revision have worked: a pod was created then, and ran.
     pub tested: Option<u64>,
+    /// `first` is the listing with which a mirror or an import began.
+    pub predates_recording: bool,
+    /// A better time than that of `first`, from the objects themselves.
+    pub dated: Option<Time>,
 }
 
 impl Onset {
@@ -47,29 +52,67 @@ impl Onset {
         self.first.as_ref().map_or(scene.time, |it| it.time)
     }
 
+    pub fn has_never_worked(&self) -> bool {
+        self.first.is_some() && !self.or_earlier && self.good.is_none() && self.tested.is_none()
+    }
+
+    pub fn point(&self) -> Option<Point> {
+        let mut point = Point::of(self.first.as_ref()?);
+        point.source_time = self.dated.map(before_recording::at).or(point.source_time);
+        Some(point)
+    }
+
     pub fn at(event: Arc<Envelope>) -> Self {
         let before = Some(event.first - 1);
         Self {
             first: Some(event),
-            or_earlier: false,
             good: before,
             tested: before,
+            ..Self::default()
         }
     }
 
     pub fn of(scene: Scene, object: &Decoded, fault: &Fault) -> Self {
+        let mut onset = Self::recorded(scene, object, fault);
+        let first = onset.first.as_ref();
+        if first.is_some_and(|it| it.intent == Intent::Listed { is_first: true }) {
+            onset.predates_recording = true;
+            onset.or_earlier = true;
+            onset.dated = before_recording::since(object, fault);
+        }
+        onset
+    }
+
+    fn recorded(scene: Scene, object: &Decoded, fault: &Fault) -> Self {
         match &fault.source {
             Source::Deletion => scene
                 .reader
                 .deletion(object.key(), scene.at)
                 .map(|it| Self::at(it.event))
                 .unwrap_or_default(),
+            Source::Defect(Defect {
+                since: Some(time), ..
+            }) => of_time(scene, *time),
             Source::Defect(defect) => of_defect(scene, object, defect),
             Source::Status if has_pod_spec(object.resource()) => of_pods(scene, object, fault),
             Source::Status => health::reporter(scene, object)
                 .map(|it| of_status(scene, &it))
                 .unwrap_or_default(),
         }
+    }
+}
+
+/// No event brought it about, so the last one before that time stands for it.
+fn of_time(scene: Scene, time: Time) -> Onset {
+    let records = scene.reader.records;
+    let revision = records.revision_at(time).clamp(1, scene.at);
+    let first = records.events(None, revision..=revision).ok();
+    Onset {
+        first: first.into_iter().flatten().next().map(Arc::new),
+        good: Some(revision),
+        tested: Some(revision),
+        dated: Some(time),
+        ..Onset::default()
     }
 }
 
@@ -111,6 +154,10 @@ fn of_pods(scene: Scene, object: &Decoded, fault: &Fault) -> Onset {
         onset.tested = Time::parse(text(&top["status"]["lastSuccessfulTime"]))
             .map(|it| scene.reader.records.revision_at(it));
         onset.good = onset.tested;
+    } else if top.resource() == JOBS {
+        // A Job's pod that has run has not yet worked.
+        let creation = scene.reader.creation(&top, scene.at);
+        onset.tested = creation.map(|it| it.event.first - 1).or(onset.tested);
     } else if onset.tested.is_none() && top.key() != object.key() {
         let of_owner = of_status(scene.earlier(onset.revision(scene)), &top);
         (onset.good, onset.tested) = (of_owner.good, of_owner.tested);
@@ -269,7 +316,7 @@ fn of_defect(scene: Scene, object: &Decoded, defect: &Defect) -> Onset {
         scene
             .reader
             .changes(key, 0, scene.at)
-            .filter(|it| it.event.intent != eventstore::Intent::Status)
+            .filter(|it| it.event.intent != Intent::Status)
             .take(MAX_STATES)
     };
     let events = std::collections::BTreeMap::from_iter(
@@ -326,6 +373,7 @@ pub fn last_outage(scene: Scene, object: &Decoded) -> Option<HealthSpan> {
             (Some((health, symptom)), found @ None) => {
                 *found = Some(HealthSpan {
                     health,
+                    state: status::state(object.resource(), &object),
                     symptom,
                     from,
                     to,

@@ -1,22 +1,30 @@
 //! Orders the candidates of a path, and says what links each to the fault. The order is a heuristic, and makes no change a cause.
 
-use protocol::{ChangeType, FieldChange};
+use protocol::{ChangeType, FieldChange, Repair};
 
 use crate::candidates::{self, Candidate, Timing};
 use crate::fields;
 use crate::graph::Relation;
+use crate::health::pods;
+use crate::resources::has_pod_spec;
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::walk::Hop;
 
 /// A shorter name or value is in a text by chance.
 const MIN_WORD_BYTES: usize = 3;
+/// An operator passes a change on within this time.
+const COPY_MS: i64 = 600_000;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Finding {
     Untried,
     /// A sandbox has the fault without the change too.
     Remains,
+    /// Without it the fault goes away, but any other rollout brings it back.
+    Exposed,
+    /// An operator wrote it, after a change of the object's owner.
+    Copied,
     /// Without it, a sandbox does not have the fault of this hop.
     Cures(usize),
     /// Without it, this obstacle to a connection goes. Whether the program needs that connection is not known.
@@ -35,8 +43,14 @@ pub struct Lead {
     pub is_bystander: bool,
     /// It is the last change before the onset, and needed no restart to take effect.
     is_last: bool,
+    /// It changed a ConfigMap or a Secret, and the failing pod is among the first to start with that.
+    is_first_use: bool,
+    /// It changed an owner, whose operator then changed the failing object.
+    is_passed_on: bool,
     pub finding: Finding,
     pub caveats: Vec<String>,
+    /// The advice if it comes first.
+    pub repair: Option<Repair>,
 }
 
 /// The candidates of every hop with a fault. A change belongs to the deepest hop that it precedes.
@@ -51,7 +65,7 @@ pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
         let found = candidates::of(scene, hop);
         let last = found
             .iter()
-            .filter(|it| it.timing == Timing::Untested)
+            .filter(|it| it.timing == Timing::Untested && !it.is_unlikely)
             .map(|it| it.event.last)
             .max();
         let pod = hop.fault.as_ref().and_then(|it| it.pod.as_ref());
@@ -67,19 +81,54 @@ pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
                 && (candidate.is_own()
                     || pod.is_none_or(|it| it.stored.stamps.created < candidate.event.time));
             let is_bystander = deeper.is_some_and(|it| revision < it.onset.revision(scene));
+            let is_first_use = candidate.dependency.relation == Some(Relation::Reads)
+                && !candidate.dependency.is_remote
+                && candidate.timing == Timing::Untested
+                && pod.is_some_and(|it| {
+                    it.stored.stamps.created > candidate.event.time && pods::restarts(it) > 0
+                });
             leads.push(Lead {
                 candidate,
                 hop: at,
                 is_bystander,
                 is_last,
+                is_first_use,
+                is_passed_on: false,
                 finding: Finding::Untried,
                 caveats: Vec::new(),
+                repair: None,
             });
         }
         deeper = Some(hop);
     }
+    mark_copies(&mut leads);
     sort(&mut leads, path, "");
     leads
+}
+
+/// Puts the change of an owner in the place of its operator's copy.
+fn mark_copies(leads: &mut [Lead]) {
+    for copy in 0..leads.len() {
+        let written = &leads[copy].candidate;
+        let hop = leads[copy].hop;
+        if written.dependency.relation.is_some() || !written.version.is_by_service_account() {
+            continue;
+        }
+        let is_source = |it: &Lead| {
+            let source = &it.candidate;
+            let is_owner = source.dependency.relation == Some(Relation::OwnedBy)
+                && !has_pod_spec(&source.key().resource);
+            let is_edit = source.change == ChangeType::Updated && !source.is_unlikely;
+            let delay_ms = written.event.time.since_ms(source.event.time);
+            let precedes = source.event.last < written.event.last && delay_ms <= COPY_MS;
+            it.hop == hop && is_owner && is_edit && precedes
+        };
+        let sources = (0..leads.len()).filter(|at| is_source(&leads[*at]));
+        if let Some(source) = sources.max_by_key(|at| leads[*at].candidate.event.last) {
+            leads[source].is_passed_on = true;
+            leads[copy].finding = Finding::Copied;
+        }
+    }
 }
 
 /// `log` is what the failing containers have written.
@@ -87,6 +136,7 @@ pub fn sort(leads: &mut [Lead], path: &[Hop], log: &str) {
     leads.sort_by_cached_key(|it| {
         std::cmp::Reverse((
             it.is_confirmed(),
+            !it.candidate.is_unlikely,
             it.score(path, log),
             it.candidate.event.last,
         ))
@@ -95,7 +145,10 @@ pub fn sort(leads: &mut [Lead], path: &[Hop], log: &str) {
 
 impl Lead {
     pub fn is_confirmed(&self) -> bool {
-        !matches!(self.finding, Finding::Untried | Finding::Remains)
+        !matches!(
+            self.finding,
+            Finding::Untried | Finding::Remains | Finding::Exposed | Finding::Copied
+        )
     }
 
     fn score(&self, path: &[Hop], log: &str) -> i32 {
@@ -123,18 +176,27 @@ impl Lead {
                 8,
                 self.candidate.is_own() || dependency.relation == Some(Relation::MutatedBy),
             ),
+            (10, self.is_first_use),
+            (10, self.is_passed_on),
             (6, self.is_last),
             (-3, dependency.is_remote),
             (
                 -5,
-                all(|it| it.from.is_null() && fields::name(it).is_some()),
+                all(|it| {
+                    it.from.is_null() && (fields::name(it).is_some() || it.path.ends_with(".env"))
+                }),
             ),
             (-10, self.finding == Finding::Remains),
+            (-40, self.finding == Finding::Copied),
             (
                 -15,
                 dependency.account.is_some() && denial.is_none() && !dependency.is_refuser,
             ),
-            (-15, all(|it| it.path == "spec.replicas" && it.to != 0)),
+            (-5, all(|it| it.path == "spec.replicas" && it.to != 0)),
+            (
+                -10,
+                all(|it| it.path == "spec.replicas" && !fields::is_decrease(it)),
+            ),
             (-20, self.is_bystander),
         ];
         points
@@ -198,7 +260,10 @@ impl Lead {
                 return "it set the port at which the node's probe fails".to_owned();
             }
             Finding::Deleted => return format!("it deleted {}", hop.key),
-            Finding::Untried | Finding::Remains => {}
+            Finding::Copied => {
+                return "an operator wrote it, after a change of the object's owner".to_owned();
+            }
+            Finding::Untried | Finding::Remains | Finding::Exposed => {}
         }
         let link = match (
             &candidate.denial,
@@ -209,12 +274,20 @@ impl Lead {
                 format!("since then the API answers the service account with {denial}")
             }
             (_, Some(word), _) => format!("the report or the log names {word:?}"),
+            _ if self.is_passed_on => "its operator then changed the failing object".to_owned(),
+            _ if candidate.is_unlikely => {
+                "it came before the symptom, but sets no field that usually matters here".to_owned()
+            }
             _ if candidate.dependency.is_refuser => "the refusal comes from this object".to_owned(),
             _ if self.fits(path) => {
                 "it set the limit or the probe that the report is about".to_owned()
             }
             (.., Some(Relation::MutatedBy)) => "it configured what has mutated the pods".to_owned(),
             (.., Some(Relation::PreemptedBy)) => "its pods have preempted one of these".to_owned(),
+            (.., Some(Relation::SharesRoomWith)) => {
+                "its pods have taken room since the last good state".to_owned()
+            }
+            _ if self.is_first_use => "no pod that started with this change has worked".to_owned(),
             _ if candidate.timing == Timing::Tested => {
                 "it came shortly before, but the object worked for a time afterwards".to_owned()
             }

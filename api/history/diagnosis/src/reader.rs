@@ -23,6 +23,7 @@ pub struct Reader<'a> {
     unseen: RefCell<BTreeSet<(String, String)>>,
     failure: RefCell<Option<StatusError>>,
     cache: RefCell<Cache>,
+    pub(crate) policies: RefCell<crate::policies::Indexes>,
 }
 
 #[derive(Default)]
@@ -48,6 +49,7 @@ impl<'a> Reader<'a> {
             unseen: RefCell::default(),
             failure: RefCell::default(),
             cache: RefCell::default(),
+            policies: RefCell::default(),
         }
     }
 
@@ -151,7 +153,7 @@ impl<'a> Reader<'a> {
         std::iter::from_fn(move || {
             if batch.is_empty() && from <= to && sees(to) && self.has_time() {
                 for event in self
-                    .retained(key, self.records.events(key, from..=to))?
+                    .retained(key, self.records.events(Some(key), from..=to))?
                     .into_iter()
                     .map(Arc::new)
                 {

@@ -15,8 +15,8 @@ pub trait Records {
     fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>>;
     /// The objects whose names start with that of `prefix`. An empty namespace stands for all.
     fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>>;
-    /// Some of the events of the range that changed the key, newest first. Empty only if there are none.
-    fn events(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Vec<Envelope>>;
+    /// Some of the events of the range that changed the key, or of all, newest first. Empty only if there are none.
+    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>>;
     fn change(&self, record: &ChangeRecord) -> Read<Folded>;
     /// The oldest retained revision.
     fn horizon(&self, resource: &str) -> u64;
@@ -40,6 +40,8 @@ pub trait Records {
     fn masked(&self, change: &Folded) -> (Value, Value);
     /// None if it cannot be decrypted.
     fn secret_keys(&self, secret: &Arc<Object>) -> Option<Vec<String>>;
+    /// When a TLS Secret's certificate expires. None if the caller may not read that Secret's values.
+    fn certificate_end(&self, secret: &Arc<Object>) -> Option<Time>;
     fn describe(&self, event: &Envelope) -> LogEvent;
     fn is_out_of_time(&self) -> bool;
 }

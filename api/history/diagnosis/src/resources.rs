@@ -1,15 +1,12 @@
 //! The names of the resources that the rules know.
 
 pub use types::pod::references::{CLAIMS, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS};
+pub use types::references::{PODS, SERVICES, STORAGE_CLASSES, VOLUMES};
 
-pub const PODS: &str = "pods";
 pub const NODES: &str = "nodes";
 pub const NAMESPACES: &str = "namespaces";
-pub const SERVICES: &str = "services";
 /// They stand for the health of the Service of the same name.
 pub const ENDPOINTS: &str = "endpoints";
-pub const VOLUMES: &str = "persistentvolumes";
-pub const STORAGE_CLASSES: &str = "storage.k8s.io/storageclasses";
 pub const DEPLOYMENTS: &str = "apps/deployments";
 pub const REPLICA_SETS: &str = "apps/replicasets";
 pub const DAEMON_SETS: &str = "apps/daemonsets";

@@ -35,6 +35,11 @@ impl<'a> Scene<'a> {
         }
     }
 
+    /// For a look at whole namespaces. What the caller may not see there is noted by that reader, and is no gap in the answer.
+    pub(crate) fn read_by(self, reader: &'a Reader<'a>) -> Self {
+        Self { reader, ..self }
+    }
+
     #[must_use]
     pub fn with(self, view: &'a View) -> Self {
         Self {

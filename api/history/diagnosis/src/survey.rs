@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use eventstore::Key;
-use protocol::{Faults, PathStep, UnseenReason};
+use eventstore::{Envelope, Key};
+use protocol::{Faults, HealthState, PathStep, UnseenReason, Watched};
 use restore_rules::Read;
 
-use crate::case::{self, Case};
-use crate::health;
+use crate::case::{self, Case, Context};
+use crate::health::{self, defects};
 use crate::impact::{Effect, Impact};
 use crate::object::Decoded;
 use crate::resources::{
@@ -17,7 +17,7 @@ use crate::resources::{
 };
 use crate::scene::Scene;
 use crate::verdict::Sandboxes;
-use crate::walk::{Hop, Walker};
+use crate::walk::{Hop, Walk, Walker};
 
 /// The built-in kinds without pods that can be unhealthy.
 const KINDS: [&str; 10] = [
@@ -33,13 +33,23 @@ const KINDS: [&str; 10] = [
     types::definition::DEFINITIONS,
 ];
 const MAX_UNHEALTHY: usize = 1_000;
+/// The roots that are diagnosed. The others are only named.
 const MAX_ROOTS: usize = 20;
 /// The workloads of a healthy namespace whose recent changes are listed.
 const MAX_HEALTHY: usize = 20;
 
+#[derive(Clone, Copy, Default)]
+pub struct Question<'a> {
+    /// Empty for the cluster.
+    pub namespace: &'a str,
+    pub affected_by: Option<&'a Envelope>,
+    pub wants_probes: bool,
+}
+
 /// One root's diagnosis, and the other objects whose paths end there.
 pub struct Group {
     pub case: Case,
+    pub state: HealthState,
     pub affected: Vec<PathStep>,
 }
 
@@ -62,22 +72,18 @@ pub(crate) fn subjects<'a>(
         .take_while(move |_| scene.reader.has_time())
 }
 
-/// The answer still lacks the groups. Those that affect the most objects come first.
-pub fn of(
-    scene: Scene,
-    namespace: &str,
-    affected_by: Option<&eventstore::Envelope>,
-    sandboxes: Sandboxes,
-) -> Read<(Faults, Vec<Group>)> {
-    let impact = affected_by.map(|it| Impact::of(scene, it));
-    let (mut walker, mut faults) = (
-        Walker::new(scene),
-        Faults {
-            revision: scene.at,
-            ..Faults::default()
-        },
-    );
-    let (mut roots, mut healthy) = (BTreeMap::<Key, Vec<Vec<Hop>>>::new(), Vec::new());
+/// The answer still lacks the groups. The worst come first.
+pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Faults, Vec<Group>)> {
+    let namespace = question.namespace;
+    let impact = question.affected_by.map(|it| Impact::of(scene, it));
+    let mut walker = Walker::new(scene);
+    let mut faults = Faults {
+        revision: scene.at,
+        watched: impact.as_ref().map(|_| Vec::new()),
+        ..Faults::default()
+    };
+    let mut roots = BTreeMap::<Key, Vec<Walk>>::new();
+    let mut healthy = Vec::new();
     for object in subjects(scene, namespace).chain(scene.get(&Key::namespace_object(namespace))) {
         if faults.unhealthy == MAX_UNHEALTHY {
             scene.reader.miss(&UnseenReason::Limit, "more objects");
@@ -85,28 +91,27 @@ pub fn of(
         }
         faults.checked += 1;
         let hop = walker.hop(object.key());
-        match impact.as_ref().map(|it| it.on(&hop)) {
-            _ if health::is_idle(scene, &object) => continue,
-            Some(Effect::None) => continue,
-            Some(Effect::Unfinished) => {
-                faults.unfinished.push(object.key().into());
-                continue;
-            }
-            Some(Effect::NewFault) | None => {}
+        if health::is_idle(scene, &object)
+            || impact
+                .as_ref()
+                .is_some_and(|it| !watch(it, &hop, &mut faults))
+        {
+            continue;
         }
         if hop.fault.is_some() {
             faults.unhealthy += 1;
-            let path = walker.path(hop);
-            roots
-                .entry(path[path.len() - 1].key.clone())
-                .or_default()
-                .push(path);
+            let walk = walker.walk(hop);
+            roots.entry(root_of(scene, &walk)).or_default().push(walk);
         } else if !namespace.is_empty()
             && has_pod_spec(object.resource())
             && healthy.len() <= MAX_HEALTHY
         {
             healthy.push(hop);
         }
+    }
+    if let Some(impact) = impact.as_ref().filter(|_| question.wants_probes) {
+        let workloads = subjects(scene, namespace).filter(|it| has_pod_spec(it.resource()));
+        faults.probe_seconds = Some(impact.probe_seconds(workloads));
     }
     if roots.is_empty() {
         if healthy.len() > MAX_HEALTHY {
@@ -115,38 +120,90 @@ pub fn of(
                 .miss(&UnseenReason::Limit, "the recent changes of more workloads");
         }
         faults.recent = case::recent(scene, &healthy);
-    } else if roots.len() > MAX_ROOTS {
-        scene.reader.miss(
-            &UnseenReason::Limit,
-            format!("{} more roots", roots.len() - MAX_ROOTS),
-        );
     }
     faults.unseen = scene.reader.take_unseen()?;
     let mut roots = Vec::from_iter(roots.into_values());
-    roots.sort_by_key(|paths| Reverse((paths.len(), paths[0][0].onset.revision(scene))));
-    let group = |mut paths: Vec<Vec<Hop>>| {
-        // The longest path without a guess is the one that can have a cause.
-        paths.sort_by_key(|path| {
-            (
-                path.iter().filter(|it| it.is_inferred).count(),
-                !path[0].is_down(),
-                Reverse(path.len()),
-            )
+    roots.sort_by_cached_key(|walks| {
+        let is_down = walks.iter().any(|it| it.path[0].is_down());
+        let onset = walks[0].path[0].onset.revision(scene);
+        Reverse((worst(walks).severity(), is_down, walks.len(), onset))
+    });
+    for walks in roots.drain(MAX_ROOTS.min(roots.len())..) {
+        faults.more_roots.push(PathStep {
+            state: worst(&walks),
+            ..case::step(walks[0].root())
         });
-        let shown = paths.remove(0);
-        paths.retain(|path| shown.iter().all(|it| it.key != path[0].key));
-        let case = Case::of_path(scene, shown, sandboxes)?;
-        Ok(Group {
-            case,
-            affected: paths.iter().map(|path| case::step(&path[0])).collect(),
-        })
+    }
+    let lists_changes = !namespace.is_empty() && impact.is_none();
+    let groups = roots
+        .into_iter()
+        .map(|walks| group(scene, walks, lists_changes, sandboxes));
+    Ok((faults, groups.collect::<Read<_>>()?))
+}
+
+/// Notes an object that the event concerns, and returns whether it has a new fault.
+fn watch(impact: &Impact, hop: &Hop, faults: &mut Faults) -> bool {
+    let effect = impact.on(hop);
+    if effect == Effect::Changed && (hop.fault.is_some() || hop.state.is_unwell()) {
+        faults.unfinished.push((&hop.key).into());
+    }
+    if effect != Effect::None {
+        faults.watched.get_or_insert_default().push(Watched {
+            key: (&hop.key).into(),
+            state: hop.state.clone(),
+            changed: impact.has_changed(&hop.key),
+            symptom: case::step(hop).symptom,
+        });
+    }
+    effect == Effect::NewFault
+}
+
+/// All that lacks the same object has one root, even if that object has never existed.
+fn root_of(scene: Scene, walk: &Walk) -> Key {
+    let root = walk.root();
+    let missing = || {
+        let object = root.object.as_ref()?;
+        let stages = root.stages();
+        let defects = defects::of(scene, object, stages).into_iter();
+        let mut targets = defects
+            .filter(|it| stages.contains(&it.stage))
+            .filter_map(|it| it.target);
+        let metrics = || Key::new(API_SERVICES, "", "v1beta1.metrics.k8s.io");
+        let lacks_metrics =
+            object.resource() == AUTOSCALERS && object.mentions("FailedGetResourceMetric");
+        targets
+            .find(|it| scene.lacks(it))
+            .or_else(|| lacks_metrics.then(metrics))
     };
-    Ok((
-        faults,
-        roots
-            .into_iter()
-            .take(MAX_ROOTS)
-            .map(group)
-            .collect::<Read<_>>()?,
-    ))
+    missing().unwrap_or_else(|| root.key.clone())
+}
+
+fn worst(walks: &[Walk]) -> HealthState {
+    HealthState::worst(walks.iter().map(|it| it.path[0].state.clone()))
+}
+
+fn group(
+    scene: Scene,
+    mut walks: Vec<Walk>,
+    lists_changes: bool,
+    sandboxes: Sandboxes,
+) -> Read<Group> {
+    let state = worst(&walks);
+    // The longest path without a guess is the one that can have a cause.
+    walks.sort_by_key(|walk| {
+        let guesses = walk.path.iter().filter(|it| it.is_inferred).count();
+        (guesses, !walk.path[0].is_down(), Reverse(walk.path.len()))
+    });
+    let shown = walks.remove(0);
+    walks.retain(|walk| shown.path.iter().all(|it| it.key != walk.path[0].key));
+    let context = Context {
+        is_as_asked: state == HealthState::AsAsked,
+        lists_changes,
+        lists_faults: false,
+    };
+    Ok(Group {
+        case: Case::of_walk(scene, shown, context, sandboxes)?,
+        state,
+        affected: walks.iter().map(|walk| case::step(&walk.path[0])).collect(),
+    })
 }

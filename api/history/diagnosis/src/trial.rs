@@ -10,8 +10,8 @@ use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::status;
 
-/// Removes each workload's pods that are not ready, or else its oldest one. A Job would count that as a failure, and nothing replaces
-/// a bare pod, so their controllers only try again. False if the sandbox reached a bound.
+/// Removes each workload's pods that are not ready, or its oldest one if it lacks none. A Job would count that as a failure, and nothing
+/// replaces a bare pod, so their controllers only try again. False if the sandbox reached a bound.
 pub fn replace_pods(scene: Scene, sandbox: &mut dyn Sandbox, keys: &[Key]) -> bool {
     let (view, mut removed, mut woken) = (sandbox.state(), Vec::new(), keys.to_vec());
     let scene = scene.with(&view);
@@ -25,7 +25,8 @@ pub fn replace_pods(scene: Scene, sandbox: &mut dyn Sandbox, keys: &[Key]) -> bo
             all.iter()
                 .filter(|it| it.stored.is_terminating() || status::symptom(PODS, it).is_some()),
         );
-        if chosen.is_empty() {
+        // A stuck rollout would take the room of a removed pod, and hide its fault.
+        if chosen.is_empty() && status::symptom(workload.resource(), &workload).is_none() {
             chosen.extend(all.first());
         }
         woken.extend(

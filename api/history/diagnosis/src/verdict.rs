@@ -1,24 +1,24 @@
 //! Tests candidates. A change is a cause only if a sandbox shows the fault with it and not without it, or if the node's report names the
-//! value that it set.
+//! value that it set. A change of a template must also pass a control, which is a rollout that changes nothing.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eventstore::Key;
-use protocol::{ChangeType, UnseenReason};
+use protocol::{ChangeType, FieldChange, UnseenReason};
 use restore_rules::desired::with_body;
 use serde_json::Value;
 
 use crate::candidates::{Candidate, Timing};
 use crate::health::{Defect, Fault, Source, defects};
-use crate::object::{containers, template};
+use crate::object::{Decoded, containers, template};
 use crate::rank::{Finding, Lead, has_word};
 use crate::records::{Replacement, Sandbox};
-use crate::resources::{SECRETS, has_pod_spec};
+use crate::resources::{JOBS, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
-use crate::trial;
 use crate::walk::Hop;
+use crate::{inverse, trial};
 
 /// Before the onset, and again after it.
 const MAX_TRIALS: usize = 12;
@@ -43,17 +43,24 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
         baselines: BTreeMap::new(),
     };
     for timing in [Timing::Untested, Timing::Tested, Timing::Later] {
-        let open = Vec::from_iter(
-            (0..leads.len())
-                .filter(|at| leads[*at].candidate.timing == timing && !leads[*at].is_bystander),
-        );
+        let open = Vec::from_iter((0..leads.len()).filter(|at| {
+            leads[*at].candidate.timing == timing
+                && !leads[*at].is_bystander
+                && leads[*at].finding == Finding::Untried
+        }));
         for (count, at) in open.iter().copied().enumerate() {
-            let (lead, event) = (&leads[at], leads[at].candidate.event.last);
+            let lead = &leads[at];
+            let event = lead.candidate.event.last;
+            if lead.candidate.is_unlikely
+                && (count >= MAX_TRIALS || leads.iter().any(Lead::is_confirmed))
+            {
+                continue;
+            }
             let rivals = Vec::from_iter(
                 open.iter()
                     .filter(|at| leads[**at].hop == lead.hop)
                     .map(|at| &leads[*at].candidate)
-                    .filter(|it| it.event.last != event && !it.is_restart()),
+                    .filter(|it| it.event.last != event && !it.is_restart() && !it.is_unlikely),
             );
             let together = Vec::from_iter(
                 leads
@@ -76,6 +83,7 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
                 && it.finding == Finding::Untried
                 && !it.is_bystander
                 && !it.candidate.is_restart()
+                && !it.candidate.is_unlikely
                 && it.candidate.change != ChangeType::Created
         };
         if leads.iter().any(|it| it.is_confirmed() || is_open(it)) {
@@ -142,9 +150,10 @@ impl Trials<'_> {
         }
         let inverse: BTreeMap<_, _> = together
             .iter()
-            .map(|it| inverse(scene, it))
+            .map(|it| inverse::of_change(scene, &it.objects))
             .collect::<Option<_>>()?;
-        let after = self.run(&Vec::from_iter(inverse), subject.key())?;
+        let inverse = Vec::from_iter(inverse);
+        let after = self.run(&inverse, subject.key())?;
         // A new fault at an earlier stage would only hide this one.
         let remains = after.iter().any(|it| {
             is_about(fault, it)
@@ -157,6 +166,17 @@ impl Trials<'_> {
                 .iter()
                 .find(|it| is_about(fault, it))
                 .map(|it| Finding::Reconnects(it.text.clone())),
+            (false, Stage::Admission | Stage::Scheduling)
+                if starts_rollout(candidate, &subject) =>
+            {
+                let control = self.run(&with_restart(inverse, subject.key())?, subject.key())?;
+                let is_back = control.iter().any(|it| is_about(fault, it));
+                Some(if is_back {
+                    Finding::Exposed
+                } else {
+                    Finding::Cures(at)
+                })
+            }
             (false, _) => Some(Finding::Cures(at)),
         }
     }
@@ -188,34 +208,20 @@ fn is_about(fault: &Fault, defect: &Defect) -> bool {
     }
 }
 
-fn inverse(scene: Scene, candidate: &Candidate) -> Option<Replacement> {
-    let (key, objects) = (candidate.key(), &candidate.objects);
-    let object = match &candidate.change {
-        ChangeType::Created => None,
-        // Its values are sealed together, so only its last change can be taken out alone.
-        ChangeType::Updated if key.resource == SECRETS => (scene.get(key)?.stored.revision()
-            == objects.revision)
-            .then(|| objects.before.clone())?,
-        ChangeType::Updated => {
-            let (now, kind) = (
-                scene.get(key)?.stored,
-                scene.reader.records.catalog().by_resource(&key.resource)?,
-            );
-            let mut value = now.to_value();
-            restore_rules::revert::replay(
-                kind,
-                &objects.after.as_ref()?.to_value(),
-                &objects.before.as_ref()?.to_value(),
-                &mut value,
-            );
-            if let Some(generation) = value["metadata"]["generation"].as_i64() {
-                value["metadata"]["generation"] = generation.saturating_add(1).into();
-            }
-            Some(Arc::new(with_body(&now, &value).ok()?))
-        }
-        _ => objects.before.clone(),
-    };
-    Some((key.clone(), object))
+fn starts_rollout(candidate: &Candidate, subject: &Decoded) -> bool {
+    let is_template = |it: &FieldChange| it.path.starts_with("spec.template.");
+    candidate.key() == subject.key()
+        && subject.resource() != JOBS
+        && candidate.lines.iter().any(is_template)
+}
+
+/// Adds to the inverse what `kubectl rollout restart` would do to the workload.
+fn with_restart(mut inverse: Vec<Replacement>, workload: &Key) -> Option<Vec<Replacement>> {
+    let (_, object) = inverse.iter_mut().find(|(key, _)| key == workload)?;
+    let mut value = object.as_ref()?.to_value();
+    value["spec"]["template"]["metadata"]["annotations"]["reckon.dev/trial"] = "control".into();
+    *object = Some(Arc::new(with_body(object.as_ref()?, &value).ok()?));
+    Some(inverse)
 }
 
 /// Whether the node names an image that it cannot get, or the port of a failing probe, and this change set that value. The node

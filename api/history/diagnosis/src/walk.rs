@@ -3,19 +3,21 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eventstore::Key;
-use protocol::{Health, UnseenReason};
+use protocol::{Health, HealthState, UnseenReason};
 
 use crate::graph::{self, Edge, Relation, Spread};
-use crate::health::{self, Fault, Source, defects};
+use crate::health::{self, Defect, Fault, Source, defects};
 use crate::object::Decoded;
 use crate::onset::Onset;
 use crate::resources::{CLAIMS, NODES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
+use crate::state;
 
 /// The objects that one walk visits.
 pub const MAX_OBJECTS: usize = 300;
 const MAX_HOPS: usize = 24;
+const MAX_BRANCHES: usize = 8;
 /// Probes can report a dependency's failure this much later than its client's.
 const LAG_MS: i64 = 60_000;
 /// A doubtful defect counts for this long.
@@ -27,6 +29,7 @@ pub struct Hop {
     pub key: Key,
     /// None if it is gone.
     pub object: Option<Decoded>,
+    pub state: HealthState,
     pub fault: Option<Fault>,
     pub onset: Onset,
     /// From the hop before.
@@ -52,11 +55,19 @@ impl Hop {
             Some(object) => examine(scene, object),
         };
         let (fault, onset) = found.unzip();
+        let onset = onset.unwrap_or_default();
+        let state = match (&object, &fault) {
+            (Some(object), Some(fault)) => state::with_fault(scene, object, fault, &onset),
+            (Some(object), None) => state::without_fault(scene, object),
+            (None, Some(_)) => HealthState::Failed,
+            (None, None) => HealthState::Unknown,
+        };
         Self {
             key: key.clone(),
             object,
+            state,
             fault,
-            onset: onset.unwrap_or_default(),
+            onset,
             relation: None,
             is_inferred: false,
         }
@@ -88,10 +99,14 @@ impl Hop {
 
 fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
     if let Some(mut fault) = health::reported(scene, object) {
-        if fault.stage == Stage::Status
+        let explains = |it: &Defect| match fault.stage {
+            Stage::Status => !it.is_doubtful,
+            _ => it.since.is_some(),
+        };
+        if matches!(fault.stage, Stage::Status | Stage::Runtime)
             && let Some(defect) = defects::of(scene, object, Stage::ALL)
                 .into_iter()
-                .find(|it| !it.is_doubtful)
+                .find(explains)
         {
             fault.reason =
                 Some(fault.reason.map(|it| it + "; ").unwrap_or_default() + &defect.text);
@@ -120,11 +135,25 @@ fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
         })
 }
 
+pub struct Walk {
+    /// From the start to the root.
+    pub path: Vec<Hop>,
+    /// The other failing dependencies, each from the hop at which it branches off.
+    pub branches: Vec<Vec<Hop>>,
+}
+
+impl Walk {
+    pub fn root(&self) -> &Hop {
+        &self.path[self.path.len() - 1]
+    }
+}
+
 /// Remembers each object's health, for many walks in one scene.
 pub struct Walker<'a> {
     scene: Scene<'a>,
     known: BTreeMap<Key, Hop>,
     visited: BTreeSet<Key>,
+    branches: Vec<Vec<Hop>>,
 }
 
 impl<'a> Walker<'a> {
@@ -133,6 +162,7 @@ impl<'a> Walker<'a> {
             scene,
             known: BTreeMap::new(),
             visited: BTreeSet::new(),
+            branches: Vec::new(),
         }
     }
 
@@ -146,11 +176,24 @@ impl<'a> Walker<'a> {
             .clone()
     }
 
-    /// From `start` to the root.
-    pub fn path(&mut self, start: Hop) -> Vec<Hop> {
+    pub fn walk(&mut self, start: Hop) -> Walk {
         self.visited = [start.key.clone()].into();
         let rest = self.beyond(&start, &start, 1);
-        [start].into_iter().chain(rest).collect()
+        Walk {
+            path: [start].into_iter().chain(rest).collect(),
+            branches: std::mem::take(&mut self.branches),
+        }
+    }
+
+    fn branch_off(&mut self, from: &Hop, path: Vec<Hop>) {
+        if self.branches.len() < MAX_BRANCHES {
+            self.branches
+                .push([from.clone()].into_iter().chain(path).collect());
+        } else {
+            self.scene
+                .reader
+                .miss(&UnseenReason::Limit, "more failing dependencies");
+        }
     }
 
     /// `victim` is the last hop with a fault, which the rest must explain.
@@ -181,7 +224,12 @@ impl<'a> Walker<'a> {
                     && !from.is_down()
                     && is_reported
                     && edge.relation == Relation::Selects);
+            // A container that has recovered from a restart explains no failure.
+            let works = is_reported
+                && next.state == HealthState::AtRisk
+                && has_pod_spec(&next.key.resource);
             if !is_enough
+                || works
                 || next
                     .object
                     .as_ref()
@@ -207,20 +255,37 @@ impl<'a> Walker<'a> {
                 depth + 1,
             );
             let path = Vec::from_iter([next].into_iter().chain(rest));
-            let fits = match path[0].fault {
-                None => path.len() > 1,
-                Some(_) => !is_inferred || is_in_time(scene, victim, &path),
-            };
-            paths.extend(fits.then_some(path));
+            match path[0].fault {
+                None if path.len() == 1 => {}
+                Some(_) if is_inferred && !is_in_time(scene, victim, &path) => {
+                    self.branch_off(from, path)
+                }
+                _ => paths.push(path),
+            }
         }
-        let order = |path: &Vec<Hop>| {
-            (
-                path[0].is_inferred || path[0].fault.is_none(),
-                path.iter().map(|it| it.onset.revision(scene)).min(),
-            )
-        };
-        paths.into_iter().min_by_key(order).unwrap_or_default()
+        paths.sort_by_cached_key(|path| {
+            let is_guess = path[0].is_inferred || path[0].fault.is_none();
+            let onset = path.iter().map(|it| it.onset.revision(scene)).min();
+            (is_guess, has_started_since(scene, victim, path), onset)
+        });
+        let mut paths = paths.into_iter();
+        let first = paths.next().unwrap_or_default();
+        paths.for_each(|path| self.branch_off(from, path));
+        first
     }
+}
+
+/// Whether a healthy workload's newest pod has started without this dependency, which it may therefore not need.
+fn has_started_since(scene: Scene, victim: &Hop, path: &[Hop]) -> bool {
+    let workload = victim
+        .object
+        .as_ref()
+        .filter(|it| victim.fault.is_none() && has_pod_spec(it.resource()));
+    let newest = workload.and_then(|it| scene.pods(it).pop());
+    let began = path.iter().map(|it| it.onset.time(scene)).min();
+    newest
+        .zip(began)
+        .is_some_and(|(pod, began)| pod.stored.stamps.created > began)
 }
 
 /// The edges along which a fault can have come: the present ones, and former ones whose targets are gone.

@@ -16,7 +16,7 @@ mod sessions;
 
 pub use backup::of_backup;
 pub use bind::trace_bind;
-pub use past_state::state_at;
+pub use past_state::{Scope, state_at};
 pub use request::Request;
 pub use rounds::{Reason, ReplayedRound, Rounds, Verdict};
 pub use run::Replay;

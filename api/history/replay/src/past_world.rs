@@ -110,6 +110,16 @@ pub(super) fn each_object(
     source: Source,
     resource: &str,
     revision: u64,
+    visit: impl FnMut(&Arc<Object>),
+) -> Result<(), ReplayError> {
+    each_object_in(source, resource, None, revision, visit)
+}
+
+pub(super) fn each_object_in(
+    source: Source,
+    resource: &str,
+    namespace: Option<&str>,
+    revision: u64,
     mut visit: impl FnMut(&Arc<Object>),
 ) -> Result<(), ReplayError> {
     let mut start = Bound::Unbounded;
@@ -118,7 +128,7 @@ pub(super) fn each_object(
         let range = (start, Bound::Unbounded);
         let page = source
             .store
-            .list_at(resource, None, revision, range, PAGE_OBJECTS)?;
+            .list_at(resource, namespace, revision, range, PAGE_OBJECTS)?;
         page.objects.iter().for_each(&mut visit);
         let Some(last) = page.objects.last().filter(|_| page.more) else {
             return Ok(());

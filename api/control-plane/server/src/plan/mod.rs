@@ -15,6 +15,7 @@ pub(crate) mod trial;
 use apiserver::Routes;
 use apiserver::filters::authorization::authorize_confirmed;
 use apiserver::filters::own_routes::{HISTORY, own};
+use apiserver::handlers::atomic_apply;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 use audit::Viewer;
@@ -25,6 +26,7 @@ use reconcilers::World;
 use sandbox::Sandbox;
 use seams::blocking;
 use shares::Pool;
+use std::collections::BTreeSet;
 use std::time::Duration;
 use types::error::StatusError;
 use why::Worlds;
@@ -61,10 +63,10 @@ impl PlanRoutes {
     async fn start(
         &self,
         call: &RequestContext,
-        at: Option<&str>,
+        request: &PlanRequest,
     ) -> Result<(u64, View, World), StatusError> {
         let store = call.replica().store();
-        let Some(at) = at else {
+        let Some(at) = &request.at else {
             let (view, world) = self.worlds.current(store).await;
             return Ok((view.revision, view, world));
         };
@@ -75,7 +77,12 @@ impl PlanRoutes {
         )
         .await?;
         let revision = audit::moment_or_now(call, at).await?.revision();
-        let (view, world) = blocking(|| replay::state_at(store, revision, call.deadline))?;
+        let namespaces = namespaces(call, request)?;
+        let scope = replay::Scope {
+            catalog: &call.catalog,
+            namespaces: &Vec::from_iter(namespaces.iter().map(String::as_str)),
+        };
+        let (view, world) = blocking(|| replay::state_at(store, revision, scope, call.deadline))?;
         Ok((revision, view, world))
     }
 
@@ -94,7 +101,7 @@ impl PlanRoutes {
             .await
             .map_err(|error| unavailable(&error))?;
         let viewer = Viewer::of(call).await?;
-        let (revision, view, world) = self.start(call, request.at.as_deref()).await?;
+        let (revision, view, world) = self.start(call, &request).await?;
         let mut sandbox = Sandbox::new(call.registry(), view, world);
         if let Some(since) = &request.since {
             let keys = change::apply(call, &mut sandbox, &request.files).await?;
@@ -121,13 +128,27 @@ impl PlanRoutes {
             check_past(&viewer, &sandbox, revision)?;
         }
         loop {
-            let health = blocking(|| health::of(call, &viewer, revision, &before, &sandbox))?;
-            let plan = blocking(|| report::of(&viewer, &before.world, &sandbox, health));
+            let plan = blocking(|| health::of(call, &viewer, revision, &before, &sandbox))?;
             if !viewer.confirm().await {
                 return Ok(plan);
             }
         }
     }
+}
+
+/// The namespaces whose objects a request names. An empty name stands for all.
+fn namespaces(
+    call: &RequestContext,
+    request: &PlanRequest,
+) -> Result<BTreeSet<String>, StatusError> {
+    let mut names = atomic_apply::namespaces(call, &request.files)?;
+    for target in &request.delete {
+        names.insert(match target.resource.as_str() {
+            "namespaces" => target.name.clone(),
+            _ => target.namespace.clone(),
+        });
+    }
+    Ok(names)
 }
 
 /// A refusal can quote a past object, and a new policy's message any past Secret.

@@ -31,8 +31,15 @@ pub(super) fn item(consequence: Consequence, key: &Key, message: impl Into<Strin
     }
 }
 
-/// `health` has the new faults. One is left out if the plan has another problem of the same object.
-pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, health: Plan) -> Plan {
+/// `health` has the new faults. One is left out if the plan has another problem of the same object. `excuse` turns the
+/// problems that a program may solve into unknowns.
+pub(super) fn of(
+    viewer: &Viewer,
+    before: &World,
+    sandbox: &Sandbox,
+    health: Plan,
+    excuse: &dyn Fn(&mut [PlanItem]),
+) -> Plan {
     let plan = Plan {
         items: sandbox.record.items.clone(),
         incomplete: sandbox.incomplete.clone().or(health.incomplete),
@@ -52,6 +59,7 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, health: Pla
     report.services();
     report.volumes();
     let mut plan = report.plan;
+    excuse(&mut plan.items);
     let name = |it: &PlanItem| {
         it.owner
             .as_ref()
@@ -87,13 +95,18 @@ pub(super) fn of(viewer: &Viewer, before: &World, sandbox: &Sandbox, health: Pla
         count(Consequence::NoEndpoints),
         count(Consequence::VolumeDeleted),
     );
+    counts.unknown = count(Consequence::Unknown);
     counts.problems = plan
         .items
         .iter()
         .filter(|item| item.consequence.is_problem())
         .count();
-    plan.items
-        .sort_by_key(|item| !item.consequence.is_problem());
+    plan.items.sort_by_key(|item| {
+        (
+            !item.consequence.is_problem(),
+            item.consequence != Consequence::Unknown,
+        )
+    });
     plan.omitted = plan.items.len().saturating_sub(MAX_ITEMS);
     plan.items.truncate(MAX_ITEMS);
     plan

@@ -17,6 +17,9 @@ pub const BODY_BYTES_MAX: usize = 3 << 20;
 /// The same for the route that takes the objects of a restore from a backup, which must be planned together.
 pub const UPLOAD_BYTES_MAX: usize = 64 << 20;
 const UPLOAD_PATH: &str = "/reckon/v1/restore/upload";
+/// A plan writes nothing, and takes the manifests of a whole installation.
+const PLAN_BYTES_MAX: usize = 16 << 20;
+const PLAN_PATH: &str = "/reckon/v1/plan";
 /// A batch of audit events may hold hundreds of objects.
 pub const SOURCE_AUDIT_PATH: &str = "/reckon/v1/source-audit";
 /// What is read past of a body that is too large.
@@ -60,6 +63,7 @@ pub(crate) async fn read_body(
     }
     let limit = match path {
         UPLOAD_PATH | SOURCE_AUDIT_PATH => UPLOAD_BYTES_MAX,
+        PLAN_PATH => PLAN_BYTES_MAX,
         _ => BODY_BYTES_MAX,
     };
     let reading = async {

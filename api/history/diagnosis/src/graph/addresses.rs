@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use eventstore::Key;
-use types::json::{entries, text};
+use types::json::{entries, text, values_at};
 
 use super::edge::{Edge, Need, Relation};
-use crate::object::{Decoded, containers, values_at};
+use crate::object::{Decoded, containers};
 use crate::resources::{CONFIG_MAPS, SERVICES};
 use crate::scene::Scene;
 use crate::stage::Stage;

@@ -25,6 +25,7 @@ pub enum Relation {
     AdmittedBy,
     MutatedBy,
     PreemptedBy,
+    SharesRoomWith,
 }
 
 /// Whether the target's fault explains the holder's.
@@ -59,7 +60,20 @@ impl Relation {
             Self::AdmittedBy => "is admitted by",
             Self::MutatedBy => "was mutated by",
             Self::PreemptedBy => "was preempted by",
+            Self::SharesRoomWith => "shares its room with",
         }
+    }
+
+    /// Whether the target can only be in the holder's way, so that the holder does not need it.
+    pub fn restricts(self) -> bool {
+        matches!(
+            self,
+            Self::GovernedBy
+                | Self::AdmittedBy
+                | Self::MutatedBy
+                | Self::PreemptedBy
+                | Self::SharesRoomWith
+        )
     }
 
     /// The stages that matter at the target, given those at the holder.
@@ -73,10 +87,12 @@ impl Relation {
     }
 }
 
-/// What must hold of the target for the edge to resolve. All but the first need it to exist.
+/// What must hold of the target for the edge to resolve. All but the first two need it to exist.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Need {
     Nothing,
+    /// It need not exist, but must not have gone.
+    Continuity,
     Existence,
     /// A Service's port, by number or by name; or null.
     Port(Value),
@@ -121,6 +137,12 @@ impl Edge {
         }
     }
 
+    /// The holder may work without the target.
+    #[must_use]
+    pub fn optional(self) -> Self {
+        self.needing(Need::Continuity, Stage::Status)
+    }
+
     /// For a holder that fails at these stages.
     pub fn spread(&self, stages: Stages) -> Spread {
         use Relation as R;
@@ -132,8 +154,13 @@ impl Edge {
             | R::GovernedBy
             | R::GrantedBy
             | R::MutatedBy
-            | R::PreemptedBy => Spread::Never,
-            _ if self.need != Need::Nothing && stages.contains(&self.stage) => Spread::Certain,
+            | R::PreemptedBy
+            | R::SharesRoomWith => Spread::Never,
+            _ if !matches!(self.need, Need::Nothing | Need::Continuity)
+                && stages.contains(&self.stage) =>
+            {
+                Spread::Certain
+            }
             R::Uses | R::ServedBy => Spread::Inferred,
             R::Reads | R::RunsAs | R::AdmittedBy => Spread::Never,
         }

@@ -1,7 +1,9 @@
-//! Edges that only history shows: who mutated or preempted a pod, and which workload serves a driver or a custom resource.
+//! Edges that only history shows: who mutated or preempted a pod or took its room, and which workload serves a driver or a custom resource.
+
+use std::collections::BTreeSet;
 
 use admission::write::mutations;
-use eventstore::{Actor, Intent, Key};
+use eventstore::{Actor, Intent, Key, Time};
 use restore_rules::Version;
 use types::json::{items, text};
 
@@ -16,6 +18,7 @@ pub const PROVISIONED_BY: &str = "pv.kubernetes.io/provisioned-by";
 /// The versions of an object, and the objects of its kind, that are searched for their operator.
 const MAX_VERSIONS: usize = 32;
 const MAX_SIBLINGS: usize = 4;
+const MAX_CONSUMERS: usize = 8;
 
 /// Of the pods that are not ready.
 pub fn node(scene: Scene, workload: &Decoded) -> Vec<Edge> {
@@ -98,6 +101,28 @@ pub fn preemptor(scene: Scene, then: Scene, workload: &Decoded) -> Option<Edge> 
         Relation::PreemptedBy,
         scene.top(&nominated).key().clone(),
     ))
+}
+
+/// The workloads that have created pods since a time, in a namespace or with an empty one in the cluster. The newest come first.
+pub fn consumers(scene: Scene, namespace: &str, since: Time) -> Vec<Edge> {
+    let may_list = scene
+        .reader
+        .records
+        .sees(&Key::new(PODS, namespace, ""), scene.at);
+    let pods = may_list
+        .then(|| scene.list(PODS, namespace))
+        .into_iter()
+        .flatten();
+    let mut new = Vec::from_iter(pods.filter(|pod| pod.stored.stamps.created.s() >= since.s()));
+    new.sort_by_key(|pod| std::cmp::Reverse(pod.stored.stamps.created));
+    let mut seen = BTreeSet::new();
+    let workloads = new.iter().map(|pod| scene.top(pod).key().clone());
+    let workloads = workloads
+        .filter(|key| seen.insert(key.clone()))
+        .take(MAX_CONSUMERS);
+    workloads
+        .map(|to| Edge::new(Relation::SharesRoomWith, to))
+        .collect()
 }
 
 /// The workloads that ran under the service account which made a change, at that time.

@@ -9,8 +9,10 @@ mod references;
 pub mod selectors;
 
 pub use edge::{Edge, Need, Relation, Spread};
+pub use references::account_of;
 
 use protocol::UnseenReason;
+use types::references::DEVICE_CLASSES;
 
 use crate::object::Decoded;
 use crate::resources::{
@@ -48,19 +50,19 @@ const NEEDS: &[Row] = &[
     ),
     (Pods, &[Admission, Start, Runtime], references::account),
     (Pods, &[Admission, Scheduling], references::classes),
+    (Pods, &[Image], references::pull_secrets),
     (Pods, &[Scheduling, Start], references::claims),
-    (Pods, &[Scheduling], devices::claims),
-    (Of(&devices::REQUESTS), &[Scheduling], devices::classes),
+    (Pods, &[Scheduling], references::device_claims),
     (Pods, &[Admission], governors::webhooks),
     (Pods, &[Runtime, Connection], addresses::services),
     (Of(&[SERVICES, BUDGETS]), Stage::ALL, selectors::selected),
     (Of(&[AUTOSCALERS]), Stage::ALL, references::scale_target),
     (Of(&WEBHOOKS), Stage::ALL, governors::backends),
+    (Custom, Stage::ALL, references::of_custom),
 ];
 
 const INFLUENCES: &[Row] = &[
     (Any, Stage::ALL, references::owners),
-    (Pods, &[Image], references::pull_secrets),
     (
         Pods,
         &[Admission, Scheduling, Runtime, Connection],
@@ -77,7 +79,7 @@ const INFLUENCES: &[Row] = &[
     (Pods, &[Status], selectors::selectors),
     (Pods, &[Node], facts::node),
     (Pods, &[Scheduling], selectors::nodes),
-    (Of(&[devices::CLASSES]), &[Scheduling], devices::slices),
+    (Of(&[DEVICE_CLASSES]), &[Scheduling], devices::slices),
     (Pods, &[Scheduling, Image, Start, Runtime], facts::mutators),
     (Of(&[SERVICE_ACCOUNTS]), &[Runtime], governors::bindings),
     (
@@ -91,7 +93,6 @@ const INFLUENCES: &[Row] = &[
         governors::policy,
     ),
     (Of(&[STORAGE_CLASSES, VOLUMES]), Stage::ALL, facts::driver),
-    (Custom, Stage::ALL, references::of_custom),
     (Custom, &[Status], references::owned),
     (Custom, &[Status], facts::operator),
 ];

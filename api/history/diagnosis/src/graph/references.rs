@@ -1,76 +1,83 @@
 //! Edges to the objects that an object names, and between owners and what they own.
 
 use eventstore::Key;
-use serde_json::Value;
-use types::definition::DEFINITIONS;
-use types::json::{entries, items, text};
-use types::pod::references::{self, Place, RUNTIME_CLASSES};
+use serde_json::{Value, json};
+use types::json::{entries, items, text, values_at};
+use types::pod::references::{self, Place, RESOURCE_CLAIMS, RUNTIME_CLASSES};
+use types::references::{CLAIM_TEMPLATES, DEVICE_CLASSES, Named, PRIORITY_CLASSES, TRUST_BUNDLES};
 
-use super::edge::Relation::{self, OwnedBy, Owns, Reads, RunsAs, Scales, ServedBy, Uses};
+use super::edge::Relation::{OwnedBy, Owns, Reads, RunsAs, Scales, ServedBy, Uses};
 use super::edge::{Edge, Need};
-use crate::object::{Decoded, containers, values_at};
+use crate::object::Decoded;
 use crate::resources::{
-    API_SERVICES, CLAIMS, CONFIG_MAPS, INGRESSES, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICES,
-    STATEFUL_SETS, STORAGE_CLASSES, VOLUMES,
+    CLAIMS, CONFIG_MAPS, PODS, SECRETS, SERVICE_ACCOUNTS, SERVICES, STATEFUL_SETS, STORAGE_CLASSES,
+    VOLUMES, has_pod_spec,
 };
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::status;
 
-const HTTP_ROUTES: &str = "gateway.networking.k8s.io/httproutes";
-const GATEWAYS: &str = "gateway.networking.k8s.io/gateways";
-const SNAPSHOTS: &str = "snapshot.storage.k8s.io/volumesnapshots";
-const REQUIRED: bool = true;
-const OPTIONAL: bool = false;
-
-/// The holder; the path of a name, or of a reference that has one; the target, unless the reference has a `kind`.
-#[rustfmt::skip]
-const NAMES: &[(&str, &str, &str, Relation, bool)] = &[
-    (CLAIMS, "spec.volumeName", VOLUMES, Uses, REQUIRED),
-    (CLAIMS, "spec.dataSourceRef", "", Uses, OPTIONAL),
-    (CLAIMS, "spec.volumeAttributesClassName", "storage.k8s.io/volumeattributesclasses", Uses, OPTIONAL),
-    (VOLUMES, "spec.csi.driver", "storage.k8s.io/csidrivers", Uses, OPTIONAL),
-    (VOLUMES, "spec.csi.nodeStageSecretRef", SECRETS, Reads, REQUIRED),
-    (VOLUMES, "spec.csi.nodePublishSecretRef", SECRETS, Reads, REQUIRED),
-    (SNAPSHOTS, "status.boundVolumeSnapshotContentName", "snapshot.storage.k8s.io/volumesnapshotcontents", Uses, REQUIRED),
-    (INGRESSES, "spec.rules.http.paths.backend.service", SERVICES, ServedBy, REQUIRED),
-    (INGRESSES, "spec.defaultBackend.service", SERVICES, ServedBy, REQUIRED),
-    (INGRESSES, "spec.tls.secretName", SECRETS, Reads, OPTIONAL),
-    (INGRESSES, "spec.ingressClassName", "networking.k8s.io/ingressclasses", Uses, OPTIONAL),
-    (HTTP_ROUTES, "spec.rules.backendRefs", SERVICES, ServedBy, REQUIRED),
-    (HTTP_ROUTES, "spec.parentRefs", GATEWAYS, Uses, REQUIRED),
-    (GATEWAYS, "spec.gatewayClassName", "gateway.networking.k8s.io/gatewayclasses", Uses, REQUIRED),
-    (API_SERVICES, "spec.service", SERVICES, ServedBy, REQUIRED),
-    (DEFINITIONS, "spec.conversion.webhook.clientConfig.service", SERVICES, ServedBy, REQUIRED),
-];
-
+/// The declared references of an object without pods.
 pub fn by_name(scene: Scene, object: &Decoded) -> Vec<Edge> {
-    let mut edges = Vec::new();
-    for (_, path, resource, relation, is_required) in
-        NAMES.iter().filter(|row| row.0 == object.resource())
-    {
-        for reference in values_at(object, path) {
-            let port = &reference["port"];
-            let need = match (is_required, *resource) {
-                (false, _) => Need::Nothing,
-                (true, SERVICES) => Need::Port(
-                    port.get("number")
-                        .or(port.get("name"))
-                        .unwrap_or(port)
-                        .clone(),
-                ),
-                (true, _) => Need::Existence,
-            };
-            edges.extend(
-                target(scene, object, reference, resource)
-                    .map(|to| Edge::new(*relation, to).needing(need, Stage::Status)),
-            );
+    let resource = object.resource();
+    if has_pod_spec(resource) {
+        return Vec::new();
+    }
+    // Only a new volume needs its class.
+    let has_volume = resource == VOLUMES || object["spec"]["volumeName"].is_string();
+    let named = types::references::of(resource, object).into_iter();
+    named
+        .filter(|it| it.field.target != STORAGE_CLASSES || !has_volume)
+        .filter_map(|it| edge_of(scene, object, it))
+        .collect()
+}
+
+/// Those of a workload's or a pod's declared references that lead to these resources.
+fn of_pods(scene: Scene, object: &Decoded, targets: &[&str]) -> Vec<Edge> {
+    let mut named = types::references::of(PODS, object.template());
+    if object.resource() != PODS {
+        named.extend(types::references::of(object.resource(), object));
+    }
+    named.retain(|it| targets.contains(&it.field.target));
+    named
+        .into_iter()
+        .filter_map(|it| edge_of(scene, object, it))
+        .collect()
+}
+
+fn edge_of(scene: Scene, holder: &Decoded, named: Named) -> Option<Edge> {
+    let resource = named.field.target;
+    let reference = json!({"name": named.name(), "namespace": named.namespace()});
+    let has_kind = named.value["kind"].is_string();
+    let to = target(
+        scene,
+        holder,
+        if has_kind { named.value } else { &reference },
+        resource,
+    )?;
+    let edge = match resource {
+        SERVICES => Edge::new(ServedBy, to),
+        SECRETS | TRUST_BUNDLES => Edge::new(Reads, to),
+        _ => Edge::new(Uses, to),
+    };
+    let stage = match resource {
+        PRIORITY_CLASSES | RUNTIME_CLASSES => Stage::Admission,
+        RESOURCE_CLAIMS | CLAIM_TEMPLATES | DEVICE_CLASSES => Stage::Scheduling,
+        TRUST_BUNDLES => Stage::Start,
+        _ => Stage::Status,
+    };
+    Some(match resource {
+        // A volume outlives its source.
+        _ if named.field.path == "spec.dataSourceRef" => edge,
+        _ if named.is_optional() => edge.optional(),
+        STORAGE_CLASSES if is_only_a_name(scene, &edge.to) => edge,
+        SERVICES => {
+            let port = &named.value["port"];
+            let port = port.get("number").or(port.get("name")).unwrap_or(port);
+            edge.needing(Need::Port(port.clone()), stage)
         }
-    }
-    if object.resource() == CLAIMS && object["spec"]["volumeName"].is_null() {
-        edges.push(storage_class(scene, object, Stage::Status));
-    }
-    edges
+        _ => edge.needing(Need::Existence, stage),
+    })
 }
 
 fn target(scene: Scene, from: &Decoded, reference: &Value, resource: &str) -> Option<Key> {
@@ -97,60 +104,31 @@ fn target(scene: Scene, from: &Decoded, reference: &Value, resource: &str) -> Op
 }
 
 /// Volumes that were made by hand can have a class that is only a name.
-fn storage_class(scene: Scene, claim: &Value, stage: Stage) -> Edge {
-    let name = &claim["spec"]["storageClassName"];
-    let edge = Edge::new(Uses, Key::new(STORAGE_CLASSES, "", text(name)));
-    let is_static = scene.lacks(&edge.to)
+fn is_only_a_name(scene: Scene, class: &Key) -> bool {
+    let is_static = |volume: Decoded| {
+        volume["spec"]["storageClassName"] == *class.name
+            && volume["metadata"]["annotations"][super::facts::PROVISIONED_BY].is_null()
+    };
+    scene.lacks(class)
         && scene
-            .starting_with(&Key::new(VOLUMES, "", ""), text(name))
-            .any(|it| {
-                it["spec"]["storageClassName"] == *name
-                    && it["metadata"]["annotations"][super::facts::PROVISIONED_BY].is_null()
-            });
-    if is_static {
-        edge
-    } else {
-        edge.needing(Need::Existence, stage)
-    }
+            .starting_with(&Key::new(VOLUMES, "", ""), &class.name)
+            .any(is_static)
 }
 
-pub fn configuration(_: Scene, object: &Decoded) -> Vec<Edge> {
-    let (pod, mut edges) = (object.template(), Vec::new());
-    for (resource, field) in [(CONFIG_MAPS, "configMap"), (SECRETS, "secret")] {
-        let mut sources = values_at(pod, &format!("spec.volumes.{field}"));
-        sources.extend(values_at(
-            pod,
-            &format!("spec.volumes.projected.sources.{field}"),
-        ));
-        for container in containers(pod) {
-            sources.extend(values_at(
-                container,
-                &format!("env.valueFrom.{field}KeyRef"),
-            ));
-            sources.extend(values_at(container, &format!("envFrom.{field}Ref")));
-        }
-        for source in sources {
-            let name = text(source.get("secretName").unwrap_or(&source["name"]));
-            let keys = ["key", "items.key"]
-                .into_iter()
-                .flat_map(|path| values_at(source, path))
-                .map(|it| text(it).to_owned())
-                .collect();
-            let need = if source["optional"] == true {
-                Need::Nothing
-            } else {
-                Need::Existence
-            };
-            edges.push(Edge {
-                keys,
-                ..Edge::new(Reads, object.sibling(resource, name)).needing(need, Stage::Start)
-            });
+pub fn configuration(scene: Scene, object: &Decoded) -> Vec<Edge> {
+    let mut edges = of_pods(scene, object, &[TRUST_BUNDLES]);
+    for source in references::sources(object.template(), "") {
+        let to = object.sibling(source.reference.resource, &source.reference.name);
+        let edge = Edge {
+            keys: source.keys().into_iter().map(str::to_owned).collect(),
+            ..Edge::new(Reads, to)
+        };
+        if source.is_data() && !source.is_optional() {
+            edges.push(edge.needing(Need::Existence, Stage::Start));
+        } else if source.is_data() || source.place == Place::VolumeCredentials {
+            edges.push(edge.optional());
         }
     }
-    let credentials = references::all(pod, "")
-        .into_iter()
-        .filter(|(_, place)| *place == Place::VolumeCredentials);
-    edges.extend(credentials.map(|(it, _)| Edge::new(Reads, object.sibling(SECRETS, &it.name))));
     edges
 }
 
@@ -175,25 +153,17 @@ pub fn pull_secrets(scene: Scene, object: &Decoded) -> Vec<Edge> {
         .chain([&object.template()["spec"]]);
     let names = holders.flat_map(|it| values_at(it, "imagePullSecrets.name"));
     names
-        .map(|name| Edge::new(Reads, object.sibling(SECRETS, text(name))))
+        .map(|name| Edge::new(Reads, object.sibling(SECRETS, text(name))).optional())
         .chain([Edge::new(RunsAs, account_of(object))])
         .collect()
 }
 
-pub fn classes(_: Scene, object: &Decoded) -> Vec<Edge> {
-    let class = |(resource, field): (&str, &str)| {
-        Edge::new(
-            Uses,
-            Key::new(resource, "", text(&object.template()["spec"][field])),
-        )
-        .needing(Need::Existence, Stage::Admission)
-    };
-    [
-        ("scheduling.k8s.io/priorityclasses", "priorityClassName"),
-        (RUNTIME_CLASSES, "runtimeClassName"),
-    ]
-    .map(class)
-    .into()
+pub fn classes(scene: Scene, object: &Decoded) -> Vec<Edge> {
+    of_pods(scene, object, &[PRIORITY_CLASSES, RUNTIME_CLASSES])
+}
+
+pub fn device_claims(scene: Scene, object: &Decoded) -> Vec<Edge> {
+    of_pods(scene, object, &[RESOURCE_CLAIMS, CLAIM_TEMPLATES])
 }
 
 /// Those of the template, and those that were made for a pod that is not ready.
@@ -231,11 +201,7 @@ pub fn claims(scene: Scene, object: &Decoded) -> Vec<Edge> {
     });
     // Only a later claim needs the class, so its absence explains no pod's fault by itself.
     claims
-        .chain(
-            templates
-                .into_iter()
-                .map(|it| storage_class(scene, it, Stage::Status)),
-        )
+        .chain(of_pods(scene, object, &[STORAGE_CLASSES]))
         .collect()
 }
 
@@ -293,7 +259,7 @@ pub fn of_custom(scene: Scene, object: &Decoded) -> Vec<Edge> {
                 target(
                     scene,
                     object,
-                    &serde_json::json!({"name": value["name"], "namespace": value["namespace"]}),
+                    &json!({"name": value["name"], "namespace": value["namespace"]}),
                     &resource,
                 )
             };
@@ -301,13 +267,15 @@ pub fn of_custom(scene: Scene, object: &Decoded) -> Vec<Edge> {
                 scene
                     .resolve(object, value)
                     .or_else(by_kind)
-                    .map(|to| Edge::new(Uses, to)),
+                    .map(|to| Edge::new(Uses, to).optional()),
             );
         } else if let Some(resource) = [SECRETS, CONFIG_MAPS]
             .into_iter()
             .find(|it| stem.ends_with(it.trim_end_matches('s')))
         {
-            edges.extend(target(scene, object, value, resource).map(|to| Edge::new(Reads, to)));
+            edges.extend(
+                target(scene, object, value, resource).map(|to| Edge::new(Reads, to).optional()),
+            );
         }
         unvisited.extend(items(value).iter().map(|item| (field.clone(), item)));
         unvisited.extend(entries(value).map(|(field, value)| (field.to_lowercase(), value)));

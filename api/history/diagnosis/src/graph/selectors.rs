@@ -9,7 +9,7 @@ use types::toleration::Toleration;
 
 use super::edge::{Edge, Need, Relation};
 use crate::object::Decoded;
-use crate::resources::{AUTOSCALERS, BUDGETS, NETWORK_POLICIES, NODES, SERVICES};
+use crate::resources::{AUTOSCALERS, BUDGETS, NODES, SERVICES};
 use crate::scene::Scene;
 use crate::stage::Stage;
 
@@ -80,15 +80,8 @@ pub fn selectors(scene: Scene, workload: &Decoded) -> Vec<Edge> {
         .collect()
 }
 
-pub fn policies_of(scene: Scene, workload: &Decoded) -> Vec<Decoded> {
-    scene
-        .list(NETWORK_POLICIES, &workload.key().namespace)
-        .filter(|it| matches(&it["spec"]["podSelector"], workload.template()))
-        .collect()
-}
-
 pub fn network_policies(scene: Scene, workload: &Decoded) -> Vec<Edge> {
-    policies_of(scene, workload)
+    crate::policies::of(scene, workload)
         .iter()
         .map(|it| Edge::new(Relation::GovernedBy, it.key().clone()))
         .collect()

@@ -6,7 +6,8 @@ use types::json::items;
 
 use crate::graph::selectors::{self, matches};
 use crate::object::{Decoded, containers};
-use crate::resources::{NETWORK_POLICIES, has_pod_spec};
+use crate::policies;
+use crate::resources::has_pod_spec;
 use crate::scene::Scene;
 
 /// Follows "the Service, which". A null port stands for any.
@@ -22,12 +23,7 @@ pub fn obstacle(scene: Scene, client: &Decoded, service: &Decoded, port: &Value)
         Some(served) => &served["targetPort"],
         None => return Some(format!("has no port {port}")),
     };
-    let has_policies = |it: &Decoded| {
-        scene
-            .list(NETWORK_POLICIES, &it.key().namespace)
-            .next()
-            .is_some()
-    };
+    let has_policies = |it: &Decoded| policies::exist_in(scene, &it.key().namespace);
     if !has_pod_spec(client.resource()) || !(has_policies(client) || has_policies(service)) {
         return None;
     }
@@ -82,7 +78,7 @@ fn allows(
     let any = |list: &Value, test: &dyn Fn(&Value) -> bool| {
         items(list).is_empty() || items(list).iter().any(test)
     };
-    let mut policies = selectors::policies_of(scene, own);
+    let mut policies = policies::of(scene, own);
     policies.retain(|it| {
         items(&it["spec"]["policyTypes"])
             .iter()

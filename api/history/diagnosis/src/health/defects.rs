@@ -1,14 +1,14 @@
-//! The edges of an object that do not resolve.
+//! The edges of an object that do not resolve, or no longer do.
 
 use eventstore::Key;
 use protocol::Health;
 use serde_json::Value;
-use types::json::{entries, items, text};
+use types::json::{entries, items, text, values_at};
 
 use super::connections;
 use super::fault::Defect;
 use crate::graph::{self, Edge, Need, Relation};
-use crate::object::{Decoded, containers, values_at};
+use crate::object::{Decoded, containers};
 use crate::resources::{CLAIMS, NODES, PODS, SECRETS, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
@@ -25,17 +25,31 @@ pub fn of(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Defect> {
     // A pod is admitted once.
     needs.retain(|it| object.resource() != PODS || it.stage != Stage::Admission);
     let defect = |edge: &Edge| {
+        let Some(which) = unmet(scene, object, edge) else {
+            return expired(scene, object, edge);
+        };
         Some(Defect {
-            text: unmet(scene, object, edge)?,
-            stage: edge.stage,
             target: Some(edge.to.clone()),
             is_doubtful: edge.relation == Relation::Calls || edge.need == Need::TargetPorts,
+            ..Defect::new(edge.stage, describe(scene, object, edge, &which))
         })
     };
     needs.iter().filter_map(defect).collect()
 }
 
-fn unmet(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<String> {
+fn expired(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<Defect> {
+    let secret = (edge.to.resource == SECRETS).then(|| scene.get(&edge.to))??;
+    let end = (secret["type"] == "kubernetes.io/tls")
+        .then(|| scene.reader.records.certificate_end(&secret.stored))??;
+    let which = format!("has a certificate that expired at {end}");
+    (end < scene.time).then(|| Defect {
+        target: Some(edge.to.clone()),
+        since: Some(end),
+        ..Defect::new(Stage::Status, describe(scene, holder, edge, &which))
+    })
+}
+
+fn describe(scene: Scene, holder: &Decoded, edge: &Edge, which: &str) -> String {
     let to = &edge.to;
     let kind = scene
         .reader
@@ -48,7 +62,21 @@ fn unmet(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<String> {
     } else {
         format!("{}/", to.namespace)
     };
-    let which = match (scene.get(to), &edge.need) {
+    format!(
+        "it {} the {kind} {place}{}, which {which}",
+        edge.relation.text(),
+        to.name
+    )
+}
+
+/// Follows "the target, which".
+fn unmet(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<String> {
+    let to = &edge.to;
+    match (scene.get(to), &edge.need) {
+        (None, Need::Continuity) => {
+            (scene.lacks(to) && was_there(scene, holder, to)).then(|| "no longer exists".to_owned())
+        }
+        (Some(_), Need::Continuity) => None,
         (None, _) => scene.lacks(to).then(|| "does not exist".to_owned()),
         (Some(claim), _) if to.resource == CLAIMS && claim.stored.is_terminating() => {
             Some("is being deleted".to_owned())
@@ -60,12 +88,17 @@ fn unmet(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<String> {
             .then(|| format!("fails closed, and {service} has no ready endpoint")),
         (Some(workload), Need::TargetPorts) => undeclared_port(holder, &workload),
         (Some(workload), Need::Requests) => missing_request(scene, holder, &workload),
-    }?;
-    Some(format!(
-        "it {} the {kind} {place}{}, which {which}",
-        edge.relation.text(),
-        to.name
-    ))
+    }
+}
+
+/// Whether the holder has named the target while that existed. In a sandbox, history still has the target.
+fn was_there(scene: Scene, holder: &Decoded, target: &Key) -> bool {
+    let Some(last) = scene.reader.changes(target, 0, scene.at).next() else {
+        return false;
+    };
+    let then = scene.earlier(last.event.first - 1);
+    let earlier = || then.get(holder.key());
+    last.is_alive() || earlier().is_some_and(|it| it.mentions(&format!("\"{}\"", target.name)))
 }
 
 fn is_down(scene: Scene, service: &Key) -> bool {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eventstore::{Key, Object};
+use eventstore::{Key, Object, Time};
 use protocol::Health;
 
 use crate::object::Decoded;
@@ -20,6 +20,8 @@ pub struct Fault {
     pub pod: Option<Decoded>,
     pub run: Option<Run>,
     pub refused_by: Option<Key>,
+    /// Its controller waits for something that will not come by itself.
+    pub is_blocked: bool,
     /// A part of the path of the fields that the report is about, such as `livenessProbe`.
     pub field: Option<String>,
 }
@@ -41,6 +43,8 @@ pub struct Defect {
     pub text: String,
     /// It may be meant so, as an undeclared port may. It counts only while it is new.
     pub is_doubtful: bool,
+    /// Its start, if time alone has brought it about.
+    pub since: Option<Time>,
 }
 
 /// The current or the previous run of a container.
@@ -62,7 +66,17 @@ impl Fault {
             pod: None,
             run: None,
             refused_by: None,
+            is_blocked: false,
             field: None,
+        }
+    }
+}
+
+impl From<&Run> for protocol::ContainerRun {
+    fn from(run: &Run) -> Self {
+        Self {
+            container: run.container.clone(),
+            previous: run.is_previous,
         }
     }
 }
@@ -74,6 +88,7 @@ impl Defect {
             target: None,
             text,
             is_doubtful: false,
+            since: None,
         }
     }
 

@@ -56,8 +56,9 @@ pub fn reported(scene: Scene, object: &Decoded) -> Option<Fault> {
                 )
             })
         }
-        None => scene.reader.records.wait(object.key()).map(|why| {
-            Fault::new(
+        None => scene.reader.records.wait(object.key()).map(|why| Fault {
+            is_blocked: true,
+            ..Fault::new(
                 (Health::Degraded, format!("its controller waits: {why}")),
                 Source::Status,
             )

@@ -10,7 +10,7 @@ use types::json::text;
 use types::simulated_pod::is_stuck;
 
 use super::fault::{Fault, Run, Source};
-use crate::object::Decoded;
+use crate::object::{Decoded, containers};
 use crate::resources::{CRON_JOBS, JOBS, PODS, REPLICA_SETS};
 use crate::scene::Scene;
 use crate::stage::Stage;
@@ -296,6 +296,13 @@ fn container(scene: Scene, pod: &Decoded, fault: &mut Fault) -> (Stage, String) 
             .take(MAX_EARLIER_EXITS)
             .map(|it| format!("; earlier with {it}")),
     );
+    if last_run["reason"] == "OOMKilled" {
+        let container = containers(pod).find(|it| it["name"] == name);
+        reason += &match container.and_then(|it| it["resources"]["limits"]["memory"].as_str()) {
+            Some(limit) => format!("; its memory limit is {limit}"),
+            None => "; it has no memory limit of its own".to_owned(),
+        };
+    }
     reason.extend(probe.map(|it| format!("; {it}")));
     fault.run = Some(Run {
         pod: pod.stored.clone(),

@@ -34,7 +34,7 @@ pub(super) struct Inquiry<'a> {
     pub moment: &'a Moment,
 }
 
-/// `?[namespace=][&at=][&affectedBy=]`
+/// `?[namespace=][&at=][&affectedBy=][&probes=true]`
 pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> Read<Reply> {
     let (moment, namespace) = (
         &moment_or_now(call, call.query.text("at")).await?,
@@ -65,19 +65,31 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
         },
         state::turn(call).await?,
     );
+    let question = survey::Question {
+        namespace,
+        affected_by: event.as_ref(),
+        wants_probes: call.query.flag("probes"),
+    };
     let (mut faults, groups) = inquiry
-        .run(|scene, sandboxes| survey::of(scene, namespace, event.as_ref(), sandboxes))
+        .run(namespace, |scene, sandboxes| {
+            survey::of(scene, question, sandboxes)
+        })
         .await?;
     drop(turn);
-    let groups = groups
-        .into_iter()
-        .map(|survey::Group { case, affected }| async move {
+    let groups = groups.into_iter().map(
+        |survey::Group {
+             case,
+             state,
+             affected,
+         }| async move {
             FaultGroup {
                 key: case.key().into(),
+                state,
                 affected,
                 diagnosis: inquiry.close(case).await,
             }
-        });
+        },
+    );
     faults.groups = join_all(groups).await;
     let (view, scope) = (
         &call.replica().view(),
@@ -97,8 +109,10 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
 
 impl Inquiry<'_> {
     pub async fn open(&self, key: &Key) -> Read<Option<Case>> {
-        self.run(|scene, sandboxes| Case::open(scene, key, sandboxes))
-            .await
+        self.run(&key.namespace, |scene, sandboxes| {
+            Case::open(scene, key, sandboxes)
+        })
+        .await
     }
 
     pub async fn close(&self, mut case: Case) -> Diagnosis {
@@ -118,8 +132,10 @@ impl Inquiry<'_> {
         blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))
     }
 
+    /// An empty namespace stands for the cluster.
     async fn run<T>(
         &self,
+        namespace: &str,
         work: impl FnOnce(Scene, &dyn Fn() -> Option<Box<dyn Sandbox>>) -> Read<T>,
     ) -> Read<T> {
         let Self {
@@ -154,11 +170,15 @@ impl Inquiry<'_> {
                 present.as_ref().map(|(_, world)| world),
                 deadline,
             );
+            let scope = replay::Scope {
+                catalog: &call.catalog,
+                namespaces: &[namespace],
+            };
             let sandbox = LazyCell::new(|| {
                 let deadline = may_decide.then(|| deadline.min(Instant::now() + TRIAL_TIME))?;
                 let (view, world) = present
                     .clone()
-                    .or_else(|| replay::state_at(store, at, deadline).ok())?;
+                    .or_else(|| replay::state_at(store, at, scope, deadline).ok())?;
                 Some((worlds.new_sandbox)(call.registry(), view, world, deadline))
             });
             work(

@@ -3,15 +3,15 @@
 use apiserver::filters::authorization::authorize_confirmed;
 use apiserver::handlers::log;
 use apiserver::node_streams::LogsRequest;
+use apiserver::registry::mirror::Origin;
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use diagnosis::Run;
 use futures::StreamExt;
+use protocol::ContainerRun;
 use std::time::Duration;
 use types::access::Access;
 
-const LINES: usize = 3;
-const MAX_BYTES: usize = 16 << 10;
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Empty without a run. An error says why it cannot be read.
@@ -23,6 +23,12 @@ pub(super) async fn of(
     let Some(run) = run else {
         return Ok(Vec::new());
     };
+    if Origin::of(&call.replica().view()).is_some() {
+        return Err(
+            "a mirror has none; 'reckon why --source-kubeconfig FILE' reads it from the source"
+                .to_owned(),
+        );
+    }
     let read = tokio::time::timeout(TIMEOUT, tail(call, run, moment.is_past())).await;
     read.unwrap_or_else(|_| Err("the node did not answer in time".to_owned()))
 }
@@ -42,8 +48,8 @@ async fn tail(call: &RequestContext, run: Run, is_past: bool) -> Result<Vec<Stri
     let request = LogsRequest {
         container: run.container,
         previous: run.is_previous,
-        tail_lines: Some(LINES as i64),
-        limit_bytes: Some(MAX_BYTES as i64),
+        tail_lines: Some(ContainerRun::TAIL_LINES),
+        limit_bytes: Some(ContainerRun::TAIL_BYTES as i64),
         ..LogsRequest::default()
     };
     let opened = match log::of_pod(call, &run.pod, request.clone(), true, None)
@@ -58,14 +64,12 @@ async fn tail(call: &RequestContext, run: Run, is_past: bool) -> Result<Vec<Stri
     let (mut bytes, Some(mut pieces)) = (Vec::new(), opened?) else {
         return Ok(Vec::new());
     };
-    while bytes.len() < MAX_BYTES
+    while bytes.len() < ContainerRun::TAIL_BYTES
         && let Some(piece) = pieces.next().await
     {
         bytes.extend(piece.map_err(|error| error.message)?);
     }
-    Ok(String::from_utf8_lossy(&bytes)
-        .lines()
-        .take(LINES)
-        .map(str::to_owned)
-        .collect())
+    Ok(ContainerRun::distinct_lines(&String::from_utf8_lossy(
+        &bytes,
+    )))
 }

@@ -7,6 +7,8 @@ use apiserver::access_log;
 use apiserver::registry::mirror::Origin;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
 use diagnosis::Records;
 use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Time};
 use eventstore_disk::Store;
@@ -21,7 +23,7 @@ use types::json::entries;
 
 use audit::changes::deleter::Deleters;
 use audit::event_json;
-use audit::viewer::Viewer;
+use audit::viewer::{Viewer, access_to};
 
 const BATCH_BYTES: usize = 2 << 10;
 
@@ -108,10 +110,10 @@ impl Records for Stored<'_> {
         Ok(page.map_err(past_error)?.objects)
     }
 
-    fn events(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
+    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
         let batch = self
             .store
-            .scan_events(Some(key), range, Order::Descending, BATCH_BYTES);
+            .scan_events(key, range, Order::Descending, BATCH_BYTES);
         Ok(batch
             .map_err(past_error)?
             .events
@@ -204,6 +206,27 @@ impl Records for Stored<'_> {
                 .map(|(key, _)| key.clone())
                 .collect()
         })
+    }
+
+    fn certificate_end(&self, secret: &Arc<Object>) -> Option<Time> {
+        let key = &secret.key;
+        let is_current = self
+            .store
+            .view()
+            .get(key)
+            .is_some_and(|it| it.revision() == secret.revision());
+        let may_read = self.viewer.sees_secret_values(&key.namespace)
+            || (is_current && self.viewer.may(&access_to("get", key)));
+        let plain = may_read
+            .then(|| self.call.registry().secrets().open_to_serve(secret))?
+            .ok()?;
+        let pem = STANDARD
+            .decode(plain.to_value()["data"]["tls.crt"].as_str()?)
+            .ok()?;
+        let (_, pem) = x509_parser::pem::parse_x509_pem(&pem).ok()?;
+        Some(Time::from_s(
+            pem.parse_x509().ok()?.validity().not_after.timestamp(),
+        ))
     }
 
     fn describe(&self, event: &Envelope) -> LogEvent {

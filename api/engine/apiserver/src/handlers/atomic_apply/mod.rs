@@ -17,7 +17,9 @@ pub use local::LocalApply;
 pub use plan::{Failure, Plan};
 use protocol::{ApplyRequest, ApplyResult, Manifest};
 use replica::{ATTEMPTS_MAX, Draft, ProposeError};
+use schema::decode::FieldValidation;
 use serde_json::json;
+use std::collections::BTreeSet;
 use types::error::StatusError;
 
 pub(crate) struct AtomicApply;
@@ -118,6 +120,24 @@ pub async fn admit(
         &Answers::until(call.deadline),
     )
     .await)
+}
+
+/// The namespaces that manifests name, with the request's own.
+pub fn namespaces(
+    call: &RequestContext,
+    files: &[Manifest],
+) -> Result<BTreeSet<String>, StatusError> {
+    let documents = documents::parse(call, files, FieldValidation::Ignore)?;
+    let objects = documents.iter().filter_map(|it| it.object.as_ref().ok());
+    let named = objects.filter_map(|it| {
+        it["metadata"]["namespace"]
+            .as_str()
+            .filter(|name| !name.is_empty())
+    });
+    Ok(named
+        .chain([call.query.text("namespace")])
+        .map(str::to_owned)
+        .collect())
 }
 
 fn refused(failures: &[Failure]) -> StatusError {

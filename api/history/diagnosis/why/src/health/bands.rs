@@ -102,7 +102,7 @@ fn band(
         }
         let later = end.replace(step.point());
         if !step.object.is_null() {
-            prepend(&mut band.spans, step.point(), later, step.symptom);
+            prepend(&mut band.spans, step.point(), later, key, &step.object);
         }
     }
     if end.as_ref().is_none_or(|end| end.revision > from) {
@@ -115,12 +115,7 @@ fn band(
             && let Some(first) = store.object_at(key, event.envelope.last)?
         {
             let start = Point::of(&event.envelope);
-            prepend(
-                &mut band.spans,
-                start,
-                end,
-                status::symptom(&key.resource, &first.to_value()),
-            );
+            prepend(&mut band.spans, start, end, key, &first.to_value());
         }
     }
     *bytes += versions.bytes;
@@ -130,12 +125,8 @@ fn band(
 }
 
 /// `spans` are newest first.
-fn prepend(
-    spans: &mut Vec<HealthSpan>,
-    from: Point,
-    to: Option<Point>,
-    symptom: Option<status::Symptom>,
-) {
+fn prepend(spans: &mut Vec<HealthSpan>, from: Point, to: Option<Point>, key: &Key, object: &Value) {
+    let symptom = status::symptom(&key.resource, object);
     let (health, symptom) = symptom.unwrap_or((Health::Healthy, String::new()));
     match spans.last_mut() {
         Some(next)
@@ -148,6 +139,7 @@ fn prepend(
         }
         _ => spans.push(HealthSpan {
             health,
+            state: status::state(&key.resource, object),
             symptom,
             from,
             to,

@@ -1,7 +1,6 @@
-//! Reads an object's versions backwards, each with its health.
+//! Reads an object's versions backwards.
 
 use audit::viewer::Viewer;
-use diagnosis::status::{self, Symptom};
 use eventstore::{Envelope, Key};
 use eventstore_disk::{ReadError, Store, Version};
 use protocol::Point;
@@ -25,7 +24,6 @@ pub(crate) struct Step {
     pub event: Envelope,
     /// Null after a removal.
     pub object: Value,
-    pub symptom: Option<Symptom>,
 }
 
 impl Step {
@@ -72,13 +70,9 @@ impl<'a> Versions<'a> {
             .as_ref()
             .map_or(0, |object| object.bytes.len());
         let object = version.after.map(|object| object.to_value());
-        let symptom = object
-            .as_ref()
-            .and_then(|object| status::symptom(&self.key.resource, object));
         Ok(Some(Step {
             event: version.event.envelope,
             object: object.unwrap_or_default(),
-            symptom,
         }))
     }
 }

@@ -1,9 +1,13 @@
 //! The health of one version of an object, by its status.
 
+mod state;
+
+pub use state::state;
+
 use protocol::Health;
 use serde_json::Value;
 use types::conditions;
-use types::json::{items, text};
+use types::json::{items, text, values_at};
 
 use crate::resources::{
     BUDGETS, CLAIMS, CRON_JOBS, DAEMON_SETS, ENDPOINTS, JOBS, NODES, PODS, WORKLOADS,
@@ -123,6 +127,9 @@ fn any_kind(object: &Value) -> Option<Symptom> {
             ),
         ));
     }
+    if let health @ ("Degraded" | "Missing") = text(&status["health"]["status"]) {
+        return Some((Health::Degraded, format!("its health is {health}")));
+    }
     if status["phase"] == "Failed" || status["error"].is_object() {
         return Some((
             Health::Down,
@@ -134,11 +141,7 @@ fn any_kind(object: &Value) -> Option<Symptom> {
             .to_owned(),
         ));
     }
-    let observed = items(&status["conditions"])
-        .iter()
-        .chain([status])
-        .filter_map(|it| it["observedGeneration"].as_i64())
-        .max()?;
+    let observed = observed_generation(object)?;
     let generation = number(&object["metadata"]["generation"]);
     (observed < generation).then(|| {
         (
@@ -148,9 +151,22 @@ fn any_kind(object: &Value) -> Option<Symptom> {
     })
 }
 
+fn observed_generation(object: &Value) -> Option<i64> {
+    let status = &object["status"];
+    let reports = items(&status["conditions"]).iter().chain([status]);
+    reports
+        .filter_map(|it| it["observedGeneration"].as_i64())
+        .max()
+}
+
+/// Whether its controller has not yet seen its last change.
+fn is_behind(object: &Value) -> bool {
+    observed_generation(object).is_some_and(|it| it < number(&object["metadata"]["generation"]))
+}
+
 pub fn failing_condition(object: &Value) -> Option<(Health, &Value)> {
     let all = ["status.conditions", "status.parents.conditions"]
-        .map(|path| crate::object::values_at(object, path))
+        .map(|path| values_at(object, path))
         .concat();
     // An autoscaler whose target was scaled to zero is switched off.
     let fails = |it: &Value| {

@@ -1,0 +1,278 @@
+//! Decides what to advise for one root. An undo is advised only if a trial or a node's report supports it, and if a trial of the whole
+//! undo breaks nothing.
+
+use std::collections::BTreeSet;
+
+use eventstore::Key;
+use protocol::{ChangeType, HealthState, Repair, RepairKind, shell_quote};
+use types::pod::references::{self, Place};
+
+use crate::candidates::Candidate;
+use crate::graph::Relation;
+use crate::health::{defects, pods};
+use crate::inverse::{self, Inverse};
+use crate::object::Decoded;
+use crate::rank::{Finding, Lead};
+use crate::reader::Reader;
+use crate::resources::{CLAIMS, DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, VOLUMES};
+use crate::scene::Scene;
+use crate::stage::Stage;
+use crate::verdict::Sandboxes;
+use crate::walk::Hop;
+use crate::{caveats, forecast, status};
+
+const MAX_NAMED_PODS: usize = 20;
+
+/// The repair if this lead comes first. It adds the lead's caveats. Only with `may_try` can it be an undo.
+pub fn of_lead(
+    scene: Scene,
+    path: &[Hop],
+    lead: &mut Lead,
+    may_try: bool,
+    sandboxes: Sandboxes,
+) -> Option<Repair> {
+    let hop = &path[lead.hop];
+    let candidate = &lead.candidate;
+    lead.caveats = caveats::of(scene, hop, candidate);
+    let victim = match lead.finding {
+        Finding::Cures(at) => &path[at],
+        _ => hop,
+    };
+    if lead.is_bystander || !candidate.event.actor.is_user() || victim.onset.has_never_worked() {
+        return None;
+    }
+    if let Some(restart) = stale_variable(scene, hop, candidate).filter(|_| !lead.is_confirmed()) {
+        lead.caveats.clear();
+        return Some(restart);
+    }
+    let is_futile = matches!(
+        lead.finding,
+        Finding::Remains | Finding::Exposed | Finding::Copied
+    ) || !caveats::repeaters(scene, candidate).is_empty()
+        || caveats::erased_data(candidate);
+    if is_futile || deletes_a_need(path, lead) {
+        return None;
+    }
+    let outcome =
+        (may_try && lead.is_confirmed()).then(|| try_undo(scene, victim, candidate, sandboxes));
+    let undo = undo_command(scene, candidate);
+    match outcome.flatten() {
+        Some(Ok(())) => {
+            let replacement = caveats::why_pods_stay(scene, hop, candidate)
+                .and_then(|_| replace_pods(scene, hop));
+            Some(repair(
+                RepairKind::Undo,
+                String::new(),
+                [undo].into_iter().chain(replacement),
+            ))
+        }
+        Some(Err(harm)) => {
+            lead.caveats.push(harm);
+            None
+        }
+        None => Some(repair(
+            RepairKind::DryRun,
+            String::new(),
+            [undo + " --dry-run"],
+        )),
+    }
+}
+
+/// A repair that needs no lead. Only a tested undo takes precedence.
+pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
+    let object = root.object.as_ref()?;
+    let fault = root.fault.as_ref()?;
+    if let Some(restart) = outdated_pod(scene, root) {
+        return Some(restart);
+    }
+    let mut defects = defects::of(scene, object, Stage::ALL);
+    defects.retain(|it| !it.is_doubtful);
+    if let Some(expired) = defects.iter().find(|it| it.since.is_some()) {
+        let reason = format!("a valid certificate: {}", expired.text);
+        return Some(repair(RepairKind::Supply, reason, []));
+    }
+    if !root.onset.has_never_worked() || root.state == HealthState::InProgress {
+        return None;
+    }
+    let mut needs = Vec::from_iter(defects.into_iter().map(|it| it.text));
+    needs.dedup();
+    if needs.is_empty() {
+        needs.push(
+            fault
+                .reason
+                .clone()
+                .unwrap_or_else(|| fault.symptom.clone()),
+        );
+    }
+    let reason = format!("{} has never worked: {}", root.key, needs.join("; "));
+    Some(repair(RepairKind::Supply, reason, []))
+}
+
+/// Whether time alone explains a fault.
+pub fn has_expired(scene: Scene, hop: &Hop) -> bool {
+    let object = hop.object.as_ref().filter(|_| hop.fault.is_some());
+    object.is_some_and(|it| {
+        defects::of(scene, it, Stage::ALL)
+            .iter()
+            .any(|defect| defect.since.is_some())
+    })
+}
+
+fn repair(kind: RepairKind, reason: String, commands: impl IntoIterator<Item = String>) -> Repair {
+    Repair {
+        kind,
+        reason: types::error::shortened(reason),
+        commands: commands.into_iter().collect(),
+    }
+}
+
+fn undo_command(scene: Scene, candidate: &Candidate) -> String {
+    let namespace = &candidate.key().namespace;
+    let command = format!("reckon undo {}", candidate.event.last);
+    match scene.reader.records.is_administrator() || namespace.is_empty() {
+        true => command,
+        false => format!("{command} -n {namespace}"),
+    }
+}
+
+/// Whether the undo would delete an object of the path, or the dependency that the change created. What only restricts it may go.
+fn deletes_a_need(path: &[Hop], lead: &Lead) -> bool {
+    let is_needed = |relation: Option<Relation>| !relation.is_some_and(Relation::restricts);
+    let candidate = &lead.candidate;
+    let changes = candidate.event.happened.changes().iter();
+    let mut created = changes.filter(|it| it.before == 0).map(|it| &it.key);
+    let is_on_path = created.any(|key| {
+        path.iter()
+            .any(|hop| hop.key == *key && is_needed(hop.relation))
+    });
+    let relation = candidate.dependency.relation.or(path[lead.hop].relation);
+    is_on_path || (candidate.change == ChangeType::Created && is_needed(relation))
+}
+
+/// The error says what the undo would break. None if a sandbox cannot tell.
+fn try_undo(
+    scene: Scene,
+    victim: &Hop,
+    candidate: &Candidate,
+    sandboxes: Sandboxes,
+) -> Option<Result<(), String>> {
+    // The inverse of a cascade has more objects than its event, and no sandbox knows a volume's data.
+    let is_cascade = candidate.event.last != candidate.version.event.last;
+    if is_cascade
+        || (candidate.change == ChangeType::Deleted
+            && [CLAIMS, VOLUMES].contains(&&*candidate.key().resource))
+    {
+        return None;
+    }
+    let reader = Reader::new(scene.reader.records);
+    let scene = scene.read_by(&reader);
+    let Inverse {
+        objects,
+        has_conflict,
+    } = inverse::of_event(scene, &candidate.event)?;
+    if has_conflict {
+        return None;
+    }
+    let before = sandboxes()?;
+    let mut after = before.fork();
+    after
+        .advance(&objects, std::slice::from_ref(&victim.key))
+        .then_some(())?;
+    let written = BTreeSet::from_iter(objects.iter().map(|(key, _)| key.clone()));
+    let mut namespaces = BTreeSet::from_iter(
+        written
+            .iter()
+            .chain([&victim.key])
+            .map(|key| &*key.namespace),
+    );
+    if namespaces.contains("") {
+        namespaces = [""].into();
+    }
+    let harm = forecast::new_faults(scene, [&*before, &*after], &namespaces, &written)?;
+    reader.take_unseen().ok()?;
+    Some(match harm.first() {
+        Some(harm) => Err(format!("its undo would break {}: {}", harm.key, harm.text)),
+        None => Ok(()),
+    })
+}
+
+/// Deletes the pods that are not ready, if a controller replaces them at no cost.
+fn replace_pods(scene: Scene, hop: &Hop) -> Option<String> {
+    let workload = scene.top(hop.object.as_ref()?);
+    if workload.resource() == PODS || pods::is_batch(&workload) {
+        return None;
+    }
+    let mut failing = scene.pods(&workload);
+    failing.retain(|pod| status::symptom(PODS, pod).is_some() && !pod.stored.is_terminating());
+    let names = Vec::from_iter(
+        failing
+            .iter()
+            .take(MAX_NAMED_PODS)
+            .map(|pod| shell_quote(&pod.key().name)),
+    );
+    let namespace = &workload.key().namespace;
+    (!names.is_empty()).then(|| format!("kubectl delete pod -n {namespace} {}", names.join(" ")))
+}
+
+/// A change cannot have reached a container that got its variables earlier. What has changed is the other side, such as a password.
+fn stale_variable(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<Repair> {
+    let fault = hop.fault.as_ref().filter(|it| it.stage == Stage::Runtime)?;
+    let pod = fault.pod.as_ref()?;
+    let key = candidate.key();
+    let mut sources = references::sources(pod, &pod.key().name);
+    sources.retain(|it| pod.sibling(it.reference.resource, &it.reference.name) == *key);
+    let is_variable = !sources.is_empty()
+        && sources
+            .iter()
+            .all(|it| matches!(it.place, Place::Environment { .. }));
+    let is_older = pods::started(pod).is_some_and(|start| start.s() < candidate.event.time.s());
+    if candidate.change != ChangeType::Updated || !is_variable || !is_older {
+        return None;
+    }
+    let reason = format!(
+        "{} started before {key} changed, and still has the old value in a variable",
+        pod.key()
+    );
+    Some(repair(
+        RepairKind::Restart,
+        reason,
+        restart(&scene.top(pod)),
+    ))
+}
+
+fn restart(workload: &Decoded) -> Option<String> {
+    let Key {
+        resource,
+        namespace,
+        name,
+    } = workload.key();
+    let kind = resource.trim_start_matches("apps/").trim_end_matches('s');
+    let rolls = [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS].contains(&&**resource);
+    rolls.then(|| format!("kubectl rollout restart {kind}/{name} -n {namespace}"))
+}
+
+/// A StatefulSet does not replace a pod that is not ready, even after its template has been put right.
+fn outdated_pod(scene: Scene, hop: &Hop) -> Option<Repair> {
+    let fault = hop
+        .fault
+        .as_ref()
+        .filter(|_| hop.state == HealthState::Failed)?;
+    let pod = fault.pod.as_ref()?;
+    let workload = scene.top(pod);
+    let status = &workload["status"];
+    let wanted = status["updateRevision"].as_str()?;
+    // The template is back at the revision that the other pods have.
+    let is_back = workload.resource() == STATEFUL_SETS && status["currentRevision"] == wanted;
+    if !is_back || pod["metadata"]["labels"]["controller-revision-hash"] == wanted {
+        return None;
+    }
+    let reason = format!(
+        "{} has a template that was taken back, and its StatefulSet does not replace it",
+        pod.key()
+    );
+    Some(repair(
+        RepairKind::Restart,
+        reason,
+        replace_pods(scene, hop),
+    ))
+}

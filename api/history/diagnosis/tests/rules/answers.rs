@@ -1,0 +1,126 @@
+//! Asks for a diagnosis, and words it in a line for each fact.
+
+use diagnosis::survey::{self, Question};
+use diagnosis::{Case, Reader, Sandbox, Scene};
+use eventstore::{Key, Time};
+use protocol::{Diagnosis, Link, PathStep};
+
+use crate::memory::{Copy, Memory};
+
+/// Without a key, it asks about the namespace.
+pub fn why(memory: &Memory, now: Time, key: Option<Key>) -> Vec<String> {
+    let view = memory.state.view();
+    let scene = Scene {
+        reader: &Reader::new(memory),
+        at: view.revision,
+        time: now,
+        view: Some(view),
+    };
+    let sandboxes = || Some(Box::new(Copy(view.clone())) as Box<dyn Sandbox>);
+    let close = |case: Case| lines(&case.close(memory, [Ok(Vec::new()), Ok(Vec::new())]));
+    if let Some(key) = key {
+        return close(Case::open(scene, &key, &sandboxes).unwrap().unwrap());
+    }
+    let question = Question {
+        namespace: "default",
+        ..Question::default()
+    };
+    let (_, groups) = survey::of(scene, question, &sandboxes).unwrap();
+    let group = |group: survey::Group| {
+        let affected = group
+            .affected
+            .iter()
+            .map(|it| format!(", also {}", name(&it.key)));
+        let title = format!(
+            "{}: {}{}",
+            group.state,
+            name(&group.case.key().into()),
+            String::from_iter(affected)
+        );
+        [title].into_iter().chain(
+            close(group.case)
+                .into_iter()
+                .map(|line| format!("  {line}")),
+        )
+    };
+    groups.into_iter().flat_map(group).collect()
+}
+
+fn name(key: &protocol::Key) -> String {
+    format!("{}/{}", key.resource.rsplit('/').next().unwrap(), key.name)
+}
+
+fn step(step: &PathStep) -> String {
+    format!("{} ({})", name(&step.key), step.state)
+}
+
+fn change(link: &Link) -> String {
+    let fields = link.diff.iter().flatten().map(|it| format!(" {}", it.path));
+    format!(
+        "{} {} {}{}",
+        link.event.actor.name,
+        link.change.as_ref().unwrap(),
+        name(link.key.as_ref().unwrap()),
+        String::from_iter(fields)
+    )
+}
+
+fn lines(diagnosis: &Diagnosis) -> Vec<String> {
+    let path = |steps: &[PathStep]| Vec::from_iter(steps.iter().map(step)).join(" → ");
+    let mut lines = vec![format!(
+        "{}: {}",
+        diagnosis.state,
+        diagnosis.symptom.as_deref().unwrap_or("no symptom")
+    )];
+    let dated = diagnosis
+        .since
+        .iter()
+        .filter_map(|it| it.source_time.as_ref());
+    lines.extend(dated.map(|it| format!("since {it}")));
+    lines.extend(diagnosis.reason.iter().map(|it| format!("reason: {it}")));
+    lines.extend(
+        diagnosis
+            .path
+            .get(1..)
+            .map(|it| format!("path: {}", path(it))),
+    );
+    for cause in &diagnosis.causes {
+        lines.push(format!(
+            "{}: {}: {}",
+            cause.certainty,
+            change(&cause.change),
+            cause.evidence
+        ));
+        lines.extend(cause.caveats.iter().map(|it| format!("  but {it}")));
+    }
+    let repairs = diagnosis.repair.iter();
+    lines.extend(repairs.map(|it| {
+        format!("{}: {} [{}]", it.kind, it.reason, it.commands.join("; ")).replace(":  [", ": [")
+    }));
+    lines.extend(
+        diagnosis
+            .branches
+            .iter()
+            .map(|it| format!("branch: {}", path(it))),
+    );
+    lines.extend(
+        diagnosis
+            .other_faults
+            .iter()
+            .map(|it| format!("other: {}", step(it))),
+    );
+    for (label, links) in [
+        ("trigger", &diagnosis.triggers),
+        ("later", &diagnosis.later),
+        ("nearby", &diagnosis.nearby),
+    ] {
+        lines.extend(links.iter().map(|it| format!("{label}: {}", change(it))));
+    }
+    lines.extend(
+        diagnosis
+            .unseen
+            .iter()
+            .map(|it| format!("unseen: {}", it.what)),
+    );
+    lines
+}

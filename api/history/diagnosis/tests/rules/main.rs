@@ -1,0 +1,57 @@
+//! Runs the scripts of `tests/scripts`. No controller runs, and the sandbox only stores objects. `RECKON_UPDATE=1` rewrites the results.
+//!
+//! | Line | Meaning |
+//! |---|---|
+//! | `== TITLE` | a new cluster |
+//! | `WHO VERB PLURAL/NAME [YAML]` | `create`, `patch`, `status`, `delete`, or `find` as a mirror does. `&` joins several into one event |
+//! | `app NAME [YAML]` | a StatefulSet with this patch of its container, a Service, and a ready pod |
+//! | `pod NAME STATE` | the app's pod becomes `ready`, `unready`, `crashing`, `oom` or `unstartable`; `new` replaces it, and `gone` removes it |
+//! | `wait SECONDS` | time passes |
+//! | `certificate TIME`, `hide PLURAL` | when TLS Secrets expire, and a resource that the caller may not read |
+//! | `why [PLURAL/NAME]` | the diagnosis, or the namespace's. `> TEXT` is the result |
+//!
+//! WHO is a user, or `sa:NAME`. `$owner(PLURAL/NAME)` is a controller reference.
+#![allow(clippy::unwrap_used, clippy::disallowed_methods)]
+
+mod answers;
+mod cluster;
+mod memory;
+
+fn check(name: &str) {
+    let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
+    let script = std::fs::read_to_string(&path).unwrap();
+    let mut cluster = None;
+    let mut result = String::new();
+    for line in script.lines().filter(|line| !line.starts_with('>')) {
+        println!("{line}");
+        result += &format!("{line}\n");
+        if line.starts_with("== ") {
+            cluster = Some(cluster::Cluster::new());
+        } else if !line.is_empty() && !line.starts_with('#') {
+            let answer = cluster.as_mut().unwrap().line(line);
+            result.extend(answer.iter().map(|it| format!("> {it}\n")));
+        }
+    }
+    if std::env::var("RECKON_UPDATE").is_ok() {
+        return std::fs::write(path, result).unwrap();
+    }
+    for (number, (is, expected)) in (1..).zip(result.lines().zip(script.lines())) {
+        assert_eq!(is, expected, "{name}.txt:{number}");
+    }
+    assert_eq!(result, script);
+}
+
+#[test]
+fn advice() {
+    check("advice");
+}
+
+#[test]
+fn candidates() {
+    check("candidates");
+}
+
+#[test]
+fn health() {
+    check("health");
+}

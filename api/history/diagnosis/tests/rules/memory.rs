@@ -1,0 +1,221 @@
+//! A history in memory, and a sandbox without controllers.
+
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use diagnosis::{Records, Refusal, Replacement, Sandbox};
+use eventstore::{
+    Actor, Cause, Change, ChangeRecord, Command, Entry, Envelope, Event, Folded, Intent, Key,
+    Mutation, Object, Outcomes, Position, Proposal, ProposalId, Salt, State, Time, View,
+};
+use kinds::catalog::Catalog;
+use protocol::LogEvent;
+use restore_rules::{Read, Version};
+use serde_json::Value;
+use types::json::entries;
+use uuid::Uuid;
+
+pub struct Memory {
+    pub catalog: Arc<Catalog>,
+    pub state: State,
+    /// Each with the view after it.
+    pub events: Vec<(Arc<Event>, View)>,
+    pub certificate_end: Option<Time>,
+    pub hidden: Vec<String>,
+}
+
+pub fn apply(
+    state: &mut State,
+    clock: Time,
+    actor: Actor,
+    intent: Intent,
+    command: Command,
+) -> Option<Arc<Event>> {
+    let index = state.view().position.index + 1;
+    let proposal = Proposal {
+        id: ProposalId {
+            uuid: Uuid::from_u128(index.into()),
+            attempt: 0,
+        },
+        actor,
+        cause: Cause::default(),
+        intent,
+        first_sent: index,
+        salt: Salt::default(),
+        expectations: Vec::new(),
+        command,
+    };
+    let entry = Entry {
+        clock,
+        proposals: vec![proposal],
+    };
+    let mut applied = state.apply(Position { term: 1, index }, &entry);
+    applied.events.pop().map(|(event, _)| event)
+}
+
+impl Memory {
+    fn view_at(&self, revision: u64) -> Option<&View> {
+        let mut views = self.events.iter().map(|(_, view)| view);
+        views.rfind(|view| view.revision <= revision)
+    }
+
+    fn envelopes(&self) -> impl DoubleEndedIterator<Item = &Envelope> {
+        self.events.iter().map(|(event, _)| &event.envelope)
+    }
+}
+
+impl Records for Memory {
+    fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>> {
+        Ok(self.view_at(at).and_then(|view| view.get(key).cloned()))
+    }
+
+    fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
+        let namespace = Some(&*prefix.namespace).filter(|it| !it.is_empty());
+        let all = self
+            .view_at(at)
+            .into_iter()
+            .flat_map(|view| view.list(&prefix.resource, namespace));
+        let named = all.filter(|it| it.key.name.starts_with(&*prefix.name));
+        Ok(named.take(limit).cloned().collect())
+    }
+
+    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
+        let is_in_range = |it: &&Envelope| it.last >= *range.start() && it.first <= *range.end();
+        let has_key = |it: &&Envelope| {
+            key.is_none_or(|key| it.happened.changes().iter().any(|it| it.key == *key))
+        };
+        Ok(self
+            .envelopes()
+            .rev()
+            .filter(is_in_range)
+            .filter(has_key)
+            .take(3)
+            .cloned()
+            .collect())
+    }
+
+    fn change(&self, record: &ChangeRecord) -> Read<Folded> {
+        let mut changes = self.events.iter().flat_map(|(event, _)| &event.objects);
+        Ok(changes
+            .find(|it| it.revision == record.revision)
+            .unwrap()
+            .clone())
+    }
+
+    fn horizon(&self, _: &str) -> u64 {
+        0
+    }
+
+    fn revision_at(&self, time: Time) -> u64 {
+        self.envelopes()
+            .rfind(|it| it.time <= time)
+            .map_or(0, |it| it.last)
+    }
+
+    fn requested_by(&self, _: &Version) -> Read<Option<Envelope>> {
+        Ok(None)
+    }
+
+    fn lost_session(&self, _: &str, _: u64) -> Read<Option<Envelope>> {
+        Ok(None)
+    }
+
+    fn denials(&self, account: &Key) -> Option<Key> {
+        Some(Key::new(
+            "~access",
+            account.namespace.clone(),
+            account.name.clone(),
+        ))
+    }
+
+    fn wait(&self, _: &Key) -> Option<String> {
+        None
+    }
+
+    fn is_recorded(&self, _: &Key) -> bool {
+        true
+    }
+
+    fn sees(&self, key: &Key, _: u64) -> bool {
+        !self.hidden.iter().any(|it| key.resource == *it)
+    }
+
+    fn is_administrator(&self) -> bool {
+        true
+    }
+
+    fn masked(&self, change: &Folded) -> (Value, Value) {
+        let value =
+            |side: &Option<Arc<Object>>| side.as_ref().map(|it| it.to_value()).unwrap_or_default();
+        (value(&change.before), value(&change.after))
+    }
+
+    fn secret_keys(&self, secret: &Arc<Object>) -> Option<Vec<String>> {
+        Some(
+            entries(&secret.to_value()["data"])
+                .map(|(key, _)| key.clone())
+                .collect(),
+        )
+    }
+
+    fn certificate_end(&self, _: &Arc<Object>) -> Option<Time> {
+        self.certificate_end
+    }
+
+    fn describe(&self, event: &Envelope) -> LogEvent {
+        let mut described = LogEvent {
+            revision: event.last,
+            ..LogEvent::default()
+        };
+        if let Actor::User { user, .. } = &event.actor {
+            described.actor.name = user.to_string();
+        }
+        described
+    }
+
+    fn is_out_of_time(&self) -> bool {
+        false
+    }
+}
+
+pub struct Copy(pub View);
+
+impl Sandbox for Copy {
+    fn fork(&self) -> Box<dyn Sandbox> {
+        Box::new(Self(self.0.clone()))
+    }
+
+    fn advance(&mut self, objects: &[Replacement], _: &[Key]) -> bool {
+        let mut state = State::restore(self.0.clone(), [], [], [], Outcomes::default());
+        for (key, object) in objects {
+            let what = object
+                .as_ref()
+                .map_or(Mutation::Remove, |it| Mutation::Create {
+                    body: it.body(),
+                    uid: it.uid(),
+                });
+            let command = Command::Objects(vec![Change {
+                key: key.clone(),
+                what,
+            }]);
+            let actor = Actor::Server {
+                name: "sandbox".into(),
+            };
+            apply(&mut state, self.0.time(), actor, Intent::Update, command);
+        }
+        self.0 = state.view().clone();
+        true
+    }
+
+    fn state(&self) -> View {
+        self.0.clone()
+    }
+
+    fn refusals(&self) -> Vec<Refusal> {
+        Vec::new()
+    }
+}
