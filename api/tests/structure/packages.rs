@@ -44,6 +44,7 @@ const LAYERS: &[(&str, &str)] = &[
         "diagnosis",
         "admission eventstore kinds protocol restore-rules types",
     ),
+    ("release-gate", "protocol"),
     ("archive-planner", "eventstore"),
     (
         "archive",
@@ -104,7 +105,7 @@ const LAYERS: &[(&str, &str)] = &[
     ("prerequisites", ""),
     (
         "client",
-        "atomic-file checkpoint encoding eventstore kinds outbound protocol types web",
+        "atomic-file checkpoint encoding eventstore kinds outbound protocol release-gate types web",
     ),
     (
         "adoption",

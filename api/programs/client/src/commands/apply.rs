@@ -6,9 +6,11 @@ use std::fs;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use protocol::{ApplyRequest, ApplyResult, Manifest, Received};
+use release_gate::Limits;
 
 use super::resource::escape;
 use crate::connection::Connection;
@@ -50,10 +52,13 @@ pub struct Args {
     /// Check everything and show the result, but write nothing
     #[arg(long)]
     dry_run: bool,
-    /// Wait up to this long until the changed objects, and all that depends on them, are healthy; otherwise say why, and exit with 1
+    /// Watch the changed objects and all that depends on them for at most this long. If one has then failed or is overdue, say why, and exit with 1
     #[arg(long, value_name = "DURATION", value_parser = crate::input::duration::seconds, conflicts_with_all = ["dry_run", "output"])]
     wait: Option<u64>,
-    /// If a new fault remains after --wait, undo this apply. It stops at a conflict, and deletes no data
+    /// How long all must stay well after the rollout [default: what the probes need, and at least 15s, or 60s with --undo-on-failure]
+    #[arg(long, value_name = "DURATION", value_parser = crate::input::duration::seconds, requires = "wait")]
+    quiet_period: Option<u64>,
+    /// Undo this apply if it is the first candidate for such a failure, and say whether the service is back. It stops at a conflict, and deletes no data
     #[arg(long, requires = "wait")]
     undo_on_failure: bool,
     /// Take over fields that other managers own
@@ -101,13 +106,17 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     output::print(args.connection.output, &report, || describe(&report))?;
     match args.wait.zip(report.revision) {
         Some((wait_s, revision)) => {
-            wait::Watch {
+            let limits = Limits {
+                wait: Duration::from_secs(wait_s),
+                quiet: args.quiet_period.map(Duration::from_secs),
+                undoes: args.undo_on_failure,
+            };
+            let release = wait::Release {
                 client: &client,
                 scope,
                 revision,
-            }
-            .run(&report, wait_s, args.undo_on_failure)
-            .await
+            };
+            release.watch(&report, limits).await
         }
         None => Ok(ExitCode::SUCCESS),
     }

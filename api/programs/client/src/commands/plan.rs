@@ -69,6 +69,10 @@ pub struct Args {
     )]
     at: Option<String>,
 
+    /// Also exit with 4 if a new object needs something that a program which was not run may supply
+    #[arg(long, conflicts_with = "since")]
+    fail_on_unknown: bool,
+
     /// The namespace [default: the context's, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
@@ -101,7 +105,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         add_page(&mut plan, client.post(&path, &request).await?);
     }
     output::print(args.connection.output, &plan, || if args.since.is_some() { past(&plan) } else { future(&plan) } + &notes(&plan))?;
-    Ok(match (&plan.incomplete, plan.counts.problems) {
+    let unknown = if args.fail_on_unknown {
+        plan.counts.unknown
+    } else {
+        0
+    };
+    Ok(match (&plan.incomplete, plan.counts.problems + unknown) {
         (Some(_), _) => PLAN_IS_INCOMPLETE.into(),
         (None, 0) => ExitCode::SUCCESS,
         (None, _) => PLAN_HAS_PROBLEMS.into(),
@@ -255,6 +264,12 @@ fn row(items: &[PlanItem]) -> Vec<String> {
 fn notes(plan: &Plan) -> String {
     let notes = [
         (plan.omitted > 0).then(|| format!("{} more items are not shown.", plan.omitted)),
+        (plan.counts.unknown > 0).then(|| {
+            format!(
+                "Unknown, because a program was not run: {}.",
+                plan.counts.unknown
+            )
+        }),
         (!plan.not_run.is_empty()).then(|| format!("Not run: {}.", plan.not_run.join("; "))),
         plan.hidden.then(|| {
             "Objects that you may not read are affected too, and are left out.".to_owned()

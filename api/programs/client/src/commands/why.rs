@@ -1,6 +1,7 @@
 //! `reckon why`: prints an object's present state, and the chains of causes from its creation and its deletion back to a request.
 
 pub(super) mod diagnosis;
+mod source_logs;
 mod state;
 
 use std::process::ExitCode;
@@ -55,11 +56,14 @@ pub struct Args {
     #[arg(long)]
     show_secrets: bool,
     #[command(flatten)]
+    source: source_logs::Source,
+    #[command(flatten)]
     connection: Connection,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
+    let source = args.source.client()?;
     let at = match &args.at {
         Some(at) => format!(
             "&at={}",
@@ -68,12 +72,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         None => String::new(),
     };
     let faults = async |namespace: &str| {
-        client
-            .read_optional::<Received<Faults>>(&format!(
-                "/reckon/v1/faults?namespace={}{at}",
-                escape(namespace)
-            ))
-            .await
+        let path = format!("/reckon/v1/faults?namespace={}{at}", escape(namespace));
+        let mut faults = client.read_optional::<Received<Faults>>(&path).await?;
+        if let Some((source, faults)) = source.as_ref().zip(faults.as_mut()) {
+            for group in &mut faults.groups {
+                source_logs::add(source, &mut group.diagnosis).await;
+            }
+        }
+        anyhow::Ok(faults)
     };
     let Some(first) = &args.object else {
         let namespace = args
@@ -110,6 +116,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     }
     if answer.chain.is_empty() && answer.state.is_none() {
         bail!("no cause found in the history for {target}");
+    }
+    if let Some((source, diagnosis)) = source.as_ref().zip(answer.diagnosis.as_mut()) {
+        source_logs::add(source, diagnosis).await;
     }
     let mut contents = String::new();
     if target.resource() == "namespaces"

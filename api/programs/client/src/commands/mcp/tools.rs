@@ -4,6 +4,9 @@ use anyhow::{Context, Result, bail, ensure};
 use rmcp::model::{self, JsonObject, ToolAnnotations};
 use serde_json::{Value, json};
 
+/// With this flag, the answer must be masked.
+pub const JSON_OUTPUT: &str = "--output=json";
+
 pub struct Tool {
     pub name: &'static str,
     description: &'static str,
@@ -110,8 +113,8 @@ pub const TOOLS: &[Tool] = &[
     },
     Tool {
         name: "get",
-        description: "Shows objects as they are, or as they were at a past moment.",
-        command: &["get", "--output=json"],
+        description: "Shows a kind as a table, or one object as YAML, now or at a past moment.",
+        command: &["get"],
         parameters: &[
             KIND_OR_OBJECT,
             NAMESPACE,
@@ -120,6 +123,25 @@ pub const TOOLS: &[Tool] = &[
             text("selector", "Only objects with these labels"),
         ],
         required: &["object"],
+    },
+    Tool {
+        name: "logs",
+        description: "Shows the end of a container's log, also after its pod was deleted or restarted.",
+        command: &["logs"],
+        parameters: &[
+            Parameter("pod", "string", Passed::Argument, "The pod's name"),
+            NAMESPACE,
+            text("container", "The container, if the pod has several"),
+            Parameter("previous", "boolean", Passed::Flag, "The run before"),
+            Parameter(
+                "tail",
+                "integer",
+                Passed::Flag,
+                "The number of lines. The default is 100",
+            ),
+            AT,
+        ],
+        required: &["pod"],
     },
     Tool {
         name: "plan",
@@ -200,6 +222,14 @@ impl Tool {
                     input = without_policies(&value)?;
                 }
             }
+        }
+        let names_object = last.iter().any(|it| it.contains('/'));
+        match self.name {
+            "get" if names_object => arguments.push(JSON_OUTPUT.to_owned()),
+            "logs" if !arguments.iter().any(|it| it.starts_with("--tail=")) => {
+                arguments.push("--tail=100".to_owned())
+            }
+            _ => {}
         }
         Ok(Invocation {
             command: self.command[0],

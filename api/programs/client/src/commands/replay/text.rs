@@ -38,37 +38,35 @@ fn round(round: &Round) -> Vec<String> {
     lines
 }
 
+/// What it read and decided comes first, and the whole objects last.
 fn decision(decision: &Decision) -> Result<Vec<String>> {
     let controller = escape(&decision.controller);
+    let own = key(&decision.key);
+    let read = match &decision.object {
+        Some(_) => format!("as of revision {}", output::cell(&decision.object_revision)),
+        None => "none".to_owned(),
+    };
     let mut lines = vec![
         format!(
-            "  {controller} on {}: {}",
-            key(&decision.key),
+            "  {controller} on {own}: {}",
             result(&decision.result, None)
         ),
         format!("    clock:    {}", decision.clock),
         format!("    woken by: {}", cause(decision.woken_by.as_ref())),
+        format!("    object:   {read}"),
     ];
-    match &decision.object {
-        None => lines.push("    object:   none".to_owned()),
-        Some(object) => {
-            lines.push(format!(
-                "    object:   as of revision {}",
-                output::cell(&decision.object_revision)
-            ));
-            lines.extend(indented_yaml(object, 6)?);
-        }
-    }
     let inputs = lines.len();
+    lines.extend(
+        decision
+            .waiting
+            .iter()
+            .map(|it| format!("    waits:    {}", escape(it))),
+    );
+    let mut contents = Vec::new();
     for draft in &decision.drafts {
         lines.push(format!("    proposes: {}", escape(&draft.intent_text)));
-        for expectation in &draft.expectations {
-            lines.push(format!(
-                "      if {} is {}",
-                key(&expectation.key),
-                expectation.is
-            ));
-        }
+        let expectations = draft.expectations.iter();
+        lines.extend(expectations.map(|it| format!("      if {} is {}", key(&it.key), it.is)));
         for write in &draft.writes {
             lines.push(format!("      {} {}", write.operation, key(&write.key)));
             lines.extend(write.diff.iter().flatten().map(field));
@@ -76,24 +74,34 @@ fn decision(decision: &Decision) -> Result<Vec<String>> {
                 None => {}
                 // The rest of an Event repeats the decision's object and clock.
                 Some(event) if write.operation == WriteOperation::Record => {
+                    let reason = text(&event["reason"]);
                     lines.push(escape(&format!(
-                        "        {}: {}",
-                        text(&event["reason"]),
+                        "        {reason}: {}",
                         text(&event["message"])
                     )));
                 }
-                Some(object) => lines.extend(indented_yaml(object, 8)?),
+                Some(object) => contents.push((format!("{}, as written", key(&write.key)), object)),
             }
         }
     }
-    if let Some(waiting) = &decision.waiting {
-        lines.push(format!("    waits:    {}", escape(waiting)));
-    }
-    if let Some(at) = &decision.requeue_at {
-        lines.push(format!("    again at: {at}"));
-    }
+    lines.extend(
+        decision
+            .requeue_at
+            .iter()
+            .map(|at| format!("    again at: {at}")),
+    );
     if lines.len() == inputs {
         lines.push("    proposes: nothing".to_owned());
+    }
+    contents.extend(
+        decision
+            .object
+            .iter()
+            .map(|it| (format!("{own}, as read"), it)),
+    );
+    for (title, object) in contents {
+        lines.push(format!("    {title}:"));
+        lines.extend(indented_yaml(object, 6)?);
     }
     lines.push(String::new());
     Ok(lines)

@@ -1,6 +1,9 @@
 //! The first lines of `reckon why`, and its answer for a namespace or the cluster.
 
-use protocol::{Certainty, Diagnosis, Faults, Key, Link, PathStep, Point, Unseen};
+use protocol::{
+    Certainty, Diagnosis, Faults, HealthState, Key, Link, PathStep, Point, Repair, RepairKind,
+    Unseen,
+};
 
 use crate::commands::event_text::{actor, changes, key, subject};
 use crate::commands::unseen;
@@ -14,6 +17,9 @@ struct Lines(String);
 
 pub fn text(diagnosis: &Diagnosis) -> String {
     let mut lines = Lines::default();
+    if !diagnosis.state.text().is_empty() {
+        lines.add("Health:", diagnosis.state.text());
+    }
     let or_earlier = if diagnosis.since_or_earlier && diagnosis.since.is_some() {
         " or earlier"
     } else {
@@ -50,6 +56,7 @@ pub fn text(diagnosis: &Diagnosis) -> String {
         .iter()
         .for_each(|why| lines.add("No log:", why));
     lines.path(&diagnosis.path);
+    let mut repair = diagnosis.repair.as_ref();
     for cause in &diagnosis.causes {
         lines.change(
             if cause.certainty == Certainty::Recorded {
@@ -60,7 +67,11 @@ pub fn text(diagnosis: &Diagnosis) -> String {
             &cause.change,
             &cause.evidence,
         );
-        cause.undo.iter().for_each(|it| lines.add("Undo:", it));
+        match repair.take() {
+            Some(repair) => lines.repair(repair),
+            // From a server before 0.5.
+            None => cause.undo.iter().for_each(|it| lines.add("Undo:", it)),
+        }
         cause.caveats.iter().for_each(|it| lines.add("But:", it));
     }
     if diagnosis.causes.is_empty() && diagnosis.symptom.is_some() {
@@ -73,10 +84,14 @@ pub fn text(diagnosis: &Diagnosis) -> String {
             },
         );
     }
-    diagnosis
-        .triggers
-        .iter()
-        .for_each(|it| lines.change("Trigger:", it, "it replaced the pods"));
+    repair.iter().for_each(|it| lines.repair(it));
+    diagnosis.triggers.iter().for_each(|it| {
+        lines.change(
+            "Trigger:",
+            it,
+            "it replaced the pods, as any restart would have",
+        )
+    });
     diagnosis
         .later
         .iter()
@@ -87,6 +102,17 @@ pub fn text(diagnosis: &Diagnosis) -> String {
             .iter()
             .all(|cause| cause.change.event.revision != it.event.revision)
     }));
+    diagnosis.branches.iter().for_each(|it| lines.branch(it));
+    for other in &diagnosis.other_faults {
+        lines.add("Other:", &format!("{}{}", key(&other.key), symptom(other)));
+    }
+    for change in &diagnosis.nearby {
+        lines.change(
+            "Nearby:",
+            change,
+            "it came before the symptom, and no rule links the two",
+        );
+    }
     lines.unseen(&diagnosis.unseen);
     lines.0
 }
@@ -98,6 +124,9 @@ pub fn faults(faults: &Faults) -> String {
     ));
     lines.recent(faults.recent.iter());
     lines.unseen(&faults.unseen);
+    if faults.groups.len() > 1 {
+        lines.0 += &roots(faults);
+    }
     for group in &faults.groups {
         lines.0 += &format!("\n{}\n{}", escape(&key(&group.key)), text(&group.diagnosis));
         let mut names = Vec::from_iter(
@@ -118,6 +147,53 @@ pub fn faults(faults: &Faults) -> String {
     lines.0
 }
 
+/// A line for every root.
+fn roots(faults: &Faults) -> String {
+    let row = |state: &HealthState, root: &Key, symptom: &Option<String>| {
+        vec![
+            state.text().to_owned(),
+            key(root),
+            symptom.clone().unwrap_or_default(),
+        ]
+    };
+    let diagnosed = faults
+        .groups
+        .iter()
+        .map(|group| match group.diagnosis.path.last() {
+            Some(root) => row(&group.state, &root.key, &root.symptom),
+            None => row(&group.state, &group.key, &group.diagnosis.symptom),
+        });
+    let others = faults
+        .more_roots
+        .iter()
+        .map(|it| row(&it.state, &it.key, &it.symptom));
+    let table = crate::output::table(
+        &["HEALTH", "ROOT", "SYMPTOM"],
+        diagnosed.chain(others).collect(),
+    );
+    let rest = match faults.more_roots.is_empty() {
+        true => String::new(),
+        false => format!(
+            "The first {} are explained below. For another, name it.\n",
+            faults.groups.len()
+        ),
+    };
+    format!("\n{table}{rest}")
+}
+
+fn symptom(step: &PathStep) -> String {
+    let since = since(step.since.as_ref());
+    step.symptom
+        .as_ref()
+        .map(|it| format!(": {it}{since}"))
+        .unwrap_or_default()
+}
+
+fn hop(step: &PathStep) -> String {
+    let relation = step.relation.as_deref().unwrap_or_default();
+    format!("→ {relation} {}{}", key(&step.key), symptom(step))
+}
+
 impl Lines {
     fn add(&mut self, label: &str, rest: &str) {
         self.0 += &format!("{label:<9}{}\n", escape(rest));
@@ -136,23 +212,36 @@ impl Lines {
 
     fn path(&mut self, path: &[PathStep]) {
         for (index, step) in path.iter().enumerate().skip(1) {
-            let symptom = step
-                .symptom
-                .as_ref()
-                .map(|it| format!(": {it}{}", since(step.since.as_ref())))
-                .unwrap_or_default();
-            self.add(
-                if index == 1 { "Path:" } else { "" },
-                &format!(
-                    "→ {} {}{symptom}",
-                    step.relation.as_deref().unwrap_or_default(),
-                    key(&step.key)
-                ),
-            );
+            self.add(if index == 1 { "Path:" } else { "" }, &hop(step));
         }
         if let Some(last) = path.iter().rfind(|it| it.reason.is_some()) {
             self.report(last.pod.as_ref(), last.reason.as_deref(), &last.log);
         }
+    }
+
+    fn branch(&mut self, steps: &[PathStep]) {
+        for (index, step) in steps.iter().enumerate() {
+            match index {
+                0 => self.add("Branch:", &key(&step.key)),
+                _ => self.add("", &hop(step)),
+            }
+        }
+    }
+
+    fn repair(&mut self, repair: &Repair) {
+        let mut commands = repair.commands.iter();
+        match (&repair.kind, commands.next()) {
+            (RepairKind::Undo, Some(undo)) => self.add("Undo:", undo),
+            (RepairKind::DryRun, Some(dry_run)) => {
+                self.add("Try:", &format!("{dry_run}  # untested"))
+            }
+            (RepairKind::Supply, _) => self.add("Missing:", &repair.reason),
+            (_, first) => {
+                self.add("Stale:", &repair.reason);
+                first.iter().for_each(|it| self.add("Restart:", it));
+            }
+        }
+        commands.for_each(|it| self.add("Then:", it));
     }
 
     fn change(&mut self, label: &str, link: &Link, evidence: &str) {
@@ -179,9 +268,9 @@ impl Lines {
     fn recent<'a>(&mut self, links: impl Iterator<Item = &'a Link>) {
         links.for_each(|it| {
             self.change(
-                "Suspect:",
+                "Recent:",
                 it,
-                "a recent change, if there is a fault that no status shows",
+                "it may matter if there is a fault that no status shows",
             )
         });
     }

@@ -1,0 +1,155 @@
+//! What the last answer means for a release. What is still in progress then is overdue.
+
+use protocol::{Certainty, FaultGroup, Faults, HealthState, Key, UnseenReason, Watched};
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Verdict {
+    Passed,
+    /// The changed objects are well. A dependant is not, and its first candidate is another change.
+    PassedBesideOtherFault,
+    /// Something has failed or is overdue, and its first candidate is the release.
+    Guilty,
+    /// A changed object has failed or is overdue, and its first candidate is another change.
+    OtherCause,
+    /// Something has failed or is overdue, and nothing points to one change.
+    Unexplained,
+    /// The check reached one of its bounds.
+    Incomplete,
+}
+
+impl Verdict {
+    pub fn is_success(self) -> bool {
+        matches!(self, Self::Passed | Self::PassedBesideOtherFault)
+    }
+}
+
+/// The changed objects, and the dependants that are worse off than before. A server before 0.5 gives no states.
+pub fn watched(faults: &Faults) -> Vec<Watched> {
+    let of = |key: &Key, state, changed| Watched {
+        key: key.clone(),
+        state,
+        changed,
+        symptom: None,
+    };
+    let failed = faults.groups.iter();
+    let failed = failed.map(|it| of(&it.key, HealthState::Failed, true));
+    let unfinished = faults.unfinished.iter();
+    let unfinished = unfinished.map(|it| of(it, HealthState::InProgress, true));
+    let of_older_server = || failed.chain(unfinished).collect();
+    faults.watched.clone().unwrap_or_else(of_older_server)
+}
+
+fn is_complete(faults: &Faults) -> bool {
+    let mut unseen = faults.unseen.iter();
+    unseen.all(|it| it.reason != UnseenReason::Limit)
+}
+
+pub(crate) fn is_well(faults: &Faults) -> bool {
+    is_complete(faults) && watched(faults).iter().all(|it| !it.state.is_unwell())
+}
+
+/// `revision` is that of the release's event.
+pub fn verdict(faults: &Faults, revision: u64) -> Verdict {
+    let mut unwell = watched(faults);
+    unwell.retain(|it| it.state.is_unwell());
+    let blame = |object: &Watched| {
+        let group = faults.groups.iter().find(|it| has(it, &object.key))?;
+        first_candidate(group, revision)
+    };
+    let blamed = Vec::from_iter(unwell.iter().map(blame));
+    if blamed.contains(&Some(revision)) {
+        Verdict::Guilty
+    } else if blamed.contains(&None) {
+        Verdict::Unexplained
+    } else if unwell.iter().any(|it| it.changed) {
+        Verdict::OtherCause
+    } else if !is_complete(faults) {
+        Verdict::Incomplete
+    } else if unwell.is_empty() {
+        Verdict::Passed
+    } else {
+        Verdict::PassedBesideOtherFault
+    }
+}
+
+fn has(group: &FaultGroup, key: &Key) -> bool {
+    let mut steps = group.diagnosis.path.iter().chain(&group.affected);
+    group.key == *key || steps.any(|step| step.key == *key)
+}
+
+/// None also if the release is only suspected, and a dependency of the failing object has failed since.
+fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
+    let first = group.diagnosis.causes.first()?;
+    let mut roots = group.diagnosis.branches.iter().filter_map(|it| it.last());
+    let has_later_fault = roots.any(|root| {
+        let is_later = root.since.as_ref().is_some_and(|it| it.revision > revision);
+        is_later && root.state == HealthState::Failed
+    });
+    let is_tested = first.certainty == Certainty::Recorded || first.undo.is_some();
+    let candidate = first.change.event.revision;
+    (candidate != revision || is_tested || !has_later_fault).then_some(candidate)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Verdict::*;
+    use super::*;
+    use serde_json::{Value, json};
+
+    const OURS: u64 = 10;
+
+    fn check(answer: Value, expected: Verdict) {
+        let faults = serde_json::from_value(answer.clone()).unwrap();
+        assert_eq!(verdict(&faults, OURS), expected, "{answer}");
+    }
+
+    fn group(causes: &[u64], branches: &Value) -> Value {
+        let causes = Vec::from_iter(causes.iter().map(|it| json!({"change": {"revision": it}})));
+        json!({"diagnosis": {"causes": causes, "branches": branches}})
+    }
+
+    #[test]
+    fn only_the_first_candidate_of_a_failure_is_guilty() {
+        for (state, changed, causes, expected) in [
+            ("asAsked", true, &[][..], Passed),
+            ("unknown", true, &[], Passed),
+            ("atRisk", true, &[OURS], Passed),
+            ("failed", true, &[OURS, 9], Guilty),
+            ("inProgress", true, &[OURS], Guilty),
+            ("failed", false, &[OURS], Guilty),
+            ("failed", true, &[12, OURS], OtherCause),
+            ("failed", false, &[12, OURS], PassedBesideOtherFault),
+            ("inProgress", true, &[], Unexplained),
+            ("failed", false, &[], Unexplained),
+        ] {
+            let watched = json!([{"state": state, "changed": changed}]);
+            check(
+                json!({"watched": watched, "groups": [group(causes, &json!([]))]}),
+                expected,
+            );
+        }
+    }
+
+    #[test]
+    fn a_dependency_that_fails_meanwhile_casts_doubt() {
+        for (since, expected) in [(OURS - 1, Guilty), (OURS + 1, Unexplained)] {
+            let branches = json!([[{"state": "failed", "since": {"revision": since}}]]);
+            let watched = json!([{"state": "failed", "changed": true}]);
+            check(
+                json!({"watched": watched, "groups": [group(&[OURS], &branches)]}),
+                expected,
+            );
+        }
+    }
+
+    #[test]
+    fn an_older_server_and_a_bound_are_understood() {
+        check(json!({}), Passed);
+        check(json!({"groups": [group(&[OURS], &json!([]))]}), Guilty);
+        check(json!({"unfinished": [{}]}), Unexplained);
+        check(
+            json!({"watched": [], "unseen": [{"reason": "limit"}]}),
+            Incomplete,
+        );
+    }
+}
