@@ -5,7 +5,7 @@ import { useMemo } from "react";
 import { SECOND } from "../format";
 import { useParams } from "../state/location";
 import { json, withQuery } from "./client";
-import { type Health, isUnwell } from "./health";
+import { type Health, stateBadge } from "./health";
 import { caching } from "./queries";
 import type { Faults, Key } from "./types";
 
@@ -25,18 +25,21 @@ export function useFaults(namespace?: string) {
 
 const idOf = (key: Key) => `${key.resource}/${key.namespace}/${key.name}`;
 
-/** Adds to a badge, which only words an object's status, a fault that the status does not show. */
+/** Gives a badge, which only words an object's status, the server's verdict on that object. */
 export function useJudge(namespace?: string) {
   const groups = useFaults(namespace).data?.groups;
   return useMemo(() => {
-    const keys = groups?.flatMap(({ key, diagnosis, affected }) => [
-      key,
-      ...[...(diagnosis.path ?? []), ...affected].flatMap((it) => (it.symptom ? [it.key] : [])),
+    const steps = groups?.flatMap(({ key, diagnosis, affected }) => [
+      { key, state: diagnosis.state },
+      ...[...(diagnosis.path ?? []), ...affected].filter((it) => it.symptom),
     ]);
-    const faulty = new Set(keys?.map(idOf));
-    return <T extends Health | undefined>(key: Key, own: T): Health | T =>
-      faulty.has(idOf(key)) && !(own && isUnwell(own))
-        ? { text: own ? `${own.text}, unhealthy` : "Unhealthy", tone: "warn" }
-        : own;
+    const states = new Map(steps?.map(({ key, state }) => [idOf(key), state]));
+    return <T extends Health | undefined>(key: Key, own: T): Health | T => {
+      const state = states.get(idOf(key));
+      if (!state || state === "asAsked") return own;
+      const { text, tone } = stateBadge(state);
+      if (!own) return { text, tone };
+      return { text: own.tone === tone ? own.text : `${own.text}, ${text.toLowerCase()}`, tone };
+    };
   }, [groups]);
 }

@@ -1,6 +1,7 @@
 // The state of a pod, a node or a workload in a few words.
 
 import type { KubeObject } from "./kubernetes";
+import type { HealthState } from "./types";
 
 export type Tone = "good" | "warn" | "bad" | "plain";
 
@@ -8,6 +9,17 @@ export interface Health {
   text: string;
   tone: Tone;
 }
+
+const STATES: Record<HealthState, Health> = {
+  asAsked: { text: "As asked", tone: "plain" },
+  inProgress: { text: "In progress", tone: "warn" },
+  atRisk: { text: "At risk", tone: "warn" },
+  failed: { text: "Failed", tone: "bad" },
+  unknown: { text: "Unknown", tone: "plain" },
+};
+
+/** The server's verdict. A later release may add states. */
+export const stateBadge = (state: HealthState): Health => STATES[state] ?? STATES.unknown;
 
 const STARTING = ["Pending", "ContainerCreating", "PodInitializing", "SchedulingGated", "NotReady"];
 

@@ -820,7 +820,22 @@ export type Consequence =
   | "interrupted"
   | "volumeDeleted"
   | "warning"
-  | "broken";
+  | "broken"
+  | "unknown";
+
+/**
+ * A run of one of a pod's containers.
+ */
+export interface ContainerRun {
+  /**
+   * The container's name.
+   */
+  container: string;
+  /**
+   * The run before the current one.
+   */
+  previous: boolean;
+}
 
 /**
  * A change that is, or may be, behind a symptom.
@@ -839,7 +854,7 @@ export interface Culprit {
    */
   change: Link;
   /**
-   * The command that inverts it.
+   * The command that inverts it, if that is the repair.
    */
   undo: string | null;
   /**
@@ -940,6 +955,10 @@ export interface Deletion {
  */
 export interface Diagnosis {
   /**
+   * Absent before 0.5.
+   */
+  state: HealthState;
+  /**
    * Null if it is healthy.
    */
   symptom: string | null;
@@ -964,6 +983,10 @@ export interface Diagnosis {
    */
   log: string[];
   /**
+   * The run that `log` is from. Absent before 0.5.
+   */
+  run?: ContainerRun | null;
+  /**
    * Why the log could not be read.
    */
   noLog: string | null;
@@ -984,7 +1007,23 @@ export interface Diagnosis {
    */
   path?: PathStep[];
   /**
-   * Restarts that may have brought an earlier change to light; newest first.
+   * The other failing dependencies, each from the object at which it branches off. Absent before 0.5.
+   */
+  branches?: PathStep[][];
+  /**
+   * What to do about it, if anything is known. Absent before 0.5.
+   */
+  repair?: Repair | null;
+  /**
+   * Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
+   */
+  otherFaults?: PathStep[];
+  /**
+   * Without a recorded cause: users' other changes in the namespace around the start of the symptom; newest first. Absent before 0.5.
+   */
+  nearby?: Link[];
+  /**
+   * Restarts, and changes with the effect of one, that may have brought an earlier change to light; newest first.
    */
   triggers?: Link[];
   /**
@@ -1291,6 +1330,10 @@ export interface FaultGroup {
    */
   key: Key;
   /**
+   * The worst of its objects' states. Absent before 0.5.
+   */
+  state: HealthState;
+  /**
    * Its path ends at the root.
    */
   diagnosis: Diagnosis;
@@ -1317,9 +1360,21 @@ export interface Faults {
    */
   unhealthy: number;
   /**
-   * One for each root. Those that affect the most objects come first.
+   * One for each root. The worst come first, and then those that affect the most objects.
    */
   groups: FaultGroup[];
+  /**
+   * The roots beyond the bound of `groups`, in the same order. Absent before 0.5.
+   */
+  moreRoots?: PathStep[];
+  /**
+   * With `affectedBy`. Absent before 0.5.
+   */
+  watched?: Watched[] | null;
+  /**
+   * With `affectedBy` and `probes`: how long the probes of the changed workloads, and then of their dependants, take to report a failure.
+   */
+  probeSeconds?: number | null;
   /**
    * For a healthy namespace: the last hour's changes of all that its workloads depend on.
    */
@@ -1489,6 +1544,10 @@ export interface HealthSpan {
    */
   health: Health;
   /**
+   * At the end of the period, by the object's status alone. Absent before 0.5.
+   */
+  state: HealthState;
+  /**
    * At the end of the period.
    */
   symptom: string;
@@ -1501,6 +1560,11 @@ export interface HealthSpan {
    */
   to: Point | null;
 }
+
+/**
+ * Whether an object does what its author asked for. `atRisk`: it works, and may stop. `unknown`: nothing reports on it.
+ */
+export type HealthState = "asAsked" | "inProgress" | "atRisk" | "failed" | "unknown";
 
 /**
  * An install, upgrade, rollback or uninstall.
@@ -2395,6 +2459,10 @@ export interface PathStep {
    */
   inferred: boolean;
   /**
+   * Absent before 0.5.
+   */
+  state: HealthState;
+  /**
    * Null if it only passes the fault on.
    */
   symptom: string | null;
@@ -2414,6 +2482,10 @@ export interface PathStep {
    * Only of the root.
    */
   log: string[];
+  /**
+   * The run that `log` is from. Absent before 0.5.
+   */
+  run?: ContainerRun | null;
 }
 
 /**
@@ -2528,6 +2600,10 @@ export interface PlanCounts {
    * Items that should stop a pipeline.
    */
   problems: number;
+  /**
+   * New objects' needs that a program which was not run may supply. Absent before 0.5.
+   */
+  unknown: number;
   /**
    * With `since`: the past changes that were checked.
    */
@@ -2803,6 +2879,29 @@ export interface ReleasedHold {
    */
   name: string;
 }
+
+/**
+ * The advice for one root.
+ */
+export interface Repair {
+  /**
+   * Its sort.
+   */
+  kind: RepairKind;
+  /**
+   * For `restart` and `supply`: the reason, for people.
+   */
+  reason: string;
+  /**
+   * To run in this order.
+   */
+  commands: string[];
+}
+
+/**
+ * `undo`: a trial or a node's report supports it. `dryRun`: it is untested. `restart`: pods are out of date. `supply`: something is missing.
+ */
+export type RepairKind = "undo" | "dryRun" | "restart" | "supply";
 
 /**
  * Why a replay stopped.
@@ -4356,6 +4455,28 @@ export interface WaitReason {
    * The details, for people.
    */
   message: string;
+}
+
+/**
+ * An object that an event has changed, or a dependant that is worse off since.
+ */
+export interface Watched {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * Its health.
+   */
+  state: HealthState;
+  /**
+   * The event has changed it.
+   */
+  changed: boolean;
+  /**
+   * Null if it has none.
+   */
+  symptom: string | null;
 }
 
 /**

@@ -1,6 +1,7 @@
 // The first lines of `reckon why`, as a path from the symptom to the change behind it.
 
-import type { Link as Change, Culprit, Diagnosis, PathStep } from "../api/types";
+import { stateBadge } from "../api/health";
+import type { Link as Change, Culprit, Diagnosis, PathStep, Repair } from "../api/types";
 import { duration, fieldText, visible, when } from "../format";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
@@ -9,7 +10,7 @@ import { NotSeen } from "./unseen";
 const FIELDS_MAX = 3;
 
 export function DiagnosisFacts({ of }: { of: Diagnosis }) {
-  const { symptom, noLog, causes, lastOutage, path = [] } = of;
+  const { symptom, noLog, causes, lastOutage, path = [], repair } = of;
   return (
     <div className="diagnosis">
       <ol className="path" aria-label="From the symptom to the change">
@@ -18,7 +19,7 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             <Report {...of} />
           ) : (
             <p>
-              <Badge text="No symptom" tone="good" />{" "}
+              <Badge {...(of.state === "asAsked" || !of.state ? { text: "No symptom", tone: "good" } : stateBadge(of.state))} />{" "}
               {lastOutage?.to &&
                 `It was last ${lastOutage.health} at ${when(lastOutage.from)}, for ${duration(Date.parse(lastOutage.to.time) - Date.parse(lastOutage.from.time))}.`}
             </p>
@@ -36,31 +37,66 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             <Report {...step} />
           </li>
         ))}
-        {causes.map((cause) => (
+        {causes.map((cause, index) => (
           <li key={cause.change.revision} className={cause.certainty === "recorded" ? "act" : "act inferred"}>
-            <Cause {...cause} />
+            <Cause {...cause} isUntested={index === 0 && repair?.kind === "dryRun"} />
           </li>
         ))}
       </ol>
       {symptom && causes.length === 0 && (
         <p>No change was found that explains it{of.partial && ", in the part that was seen"}.</p>
       )}
+      {repair && <Advice {...repair} />}
+      <Faults title="Other failing dependencies" of={of.branches?.flatMap((branch) => branch.slice(-1))} />
       <Changes title="Restarts that brought it to light" of={of.triggers} />
       <Changes title="Changed after it began" of={of.later} />
       <Changes title="Recent changes of what it depends on" of={of.recent} />
+      <Faults title="Other faults in the namespace" of={of.otherFaults} />
+      <Changes title="Other changes shortly before" of={of.nearby} />
       <NotSeen of={of.unseen} />
     </div>
   );
 }
 
-type Reported = Pick<PathStep, "symptom" | "since" | "pod" | "reason" | "log"> & { sinceOrEarlier?: boolean };
+/** The buttons of the first cause stand for an undo's own command. */
+function Advice({ kind, reason, commands }: Repair) {
+  const shown = commands.filter((command) => !command.startsWith("reckon undo "));
+  const title = { undo: "After the undo", dryRun: "Untested", restart: "Stale", supply: "Missing" }[kind];
+  return (
+    (reason || shown.length > 0) && (
+      <section aria-label="Repair">
+        <p>
+          <Badge text={title ?? kind} tone="warn" /> {visible(reason)}
+        </p>
+        {shown.length > 0 && <pre>{visible(shown.join("\n"))}</pre>}
+      </section>
+    )
+  );
+}
 
-function Report({ symptom, since, sinceOrEarlier, pod, reason, log }: Reported) {
+export function Faults({ title, of = [] }: { title: string; of?: PathStep[] }) {
+  return (
+    of.length > 0 && (
+      <section aria-label={title}>
+        <p className="muted">{title}</p>
+        {of.map(({ key, state, symptom }) => (
+          <p key={Object.values(key).join("/")}>
+            <Badge {...stateBadge(state)} /> <ObjectLink of={key} /> {visible(symptom ?? "")}
+          </p>
+        ))}
+      </section>
+    )
+  );
+}
+
+type Reported = Pick<PathStep, "state" | "symptom" | "since" | "pod" | "reason" | "log"> & { sinceOrEarlier?: boolean };
+
+function Report({ state, symptom, since, sinceOrEarlier, pod, reason, log }: Reported) {
   return (
     <>
       {symptom && (
         <p>
-          <strong>{visible(symptom)}</strong>{" "}
+          {state && <Badge {...stateBadge(state)} />} <strong>{visible(symptom)}</strong>{" "}
           {since && (
             <span className="muted">
               since {when(since)} UTC{sinceOrEarlier && " or earlier"}
@@ -111,7 +147,7 @@ function Changes({ title, of = [] }: { title: string; of?: Change[] }) {
   );
 }
 
-function Cause({ certainty, evidence, change, undo, caveats }: Culprit) {
+function Cause({ certainty, evidence, change, undo, caveats, isUntested }: Culprit & { isUntested: boolean }) {
   const title = certainty === "recorded" ? "Cause" : "Suspect";
   return (
     <section aria-label={title}>
@@ -125,7 +161,7 @@ function Cause({ certainty, evidence, change, undo, caveats }: Culprit) {
           An undo may not be enough: {visible(caveat)}.
         </p>
       ))}
-      {undo && (
+      {(undo || (isUntested && change.changeRevision)) && (
         <div className="actions">
           <Link
             className="button"
@@ -135,7 +171,7 @@ function Cause({ certainty, evidence, change, undo, caveats }: Culprit) {
             Show the change
           </Link>
           <Link className="button" to="undo" query={{ revision: change.revision, ns: change.key?.namespace, at: "" }}>
-            Undo {change.revision}
+            {undo ? `Undo ${change.revision}` : `Preview an untested undo of ${change.revision}`}
           </Link>
         </div>
       )}

@@ -6,7 +6,7 @@ import { keyText } from "../api/kinds";
 import type { FaultGroup } from "../api/types";
 import { count } from "../format";
 import { useParams } from "../state/location";
-import { DiagnosisFacts } from "./diagnosis";
+import { DiagnosisFacts, Faults } from "./diagnosis";
 import { Badge } from "./labels";
 import { ObjectLink } from "./link";
 import { Loaded } from "./states";
@@ -22,7 +22,7 @@ export function WhatIsWrong() {
     <section className="stack" aria-label={title}>
       <h2>{title}</h2>
       <Loaded query={query} what="the faults">
-        {({ groups, checked, unseen }) => (
+        {({ groups, moreRoots, checked, unseen }) => (
           <>
             {groups.length === 0 && (
               <p>
@@ -32,6 +32,7 @@ export function WhatIsWrong() {
             {groups.map((group) => (
               <Group key={Object.values(group.key).join("/")} of={group} />
             ))}
+            <Faults title="More roots" of={moreRoots} />
             <NotSeen of={unseen} />
           </>
         )}
