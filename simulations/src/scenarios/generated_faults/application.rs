@@ -6,7 +6,8 @@ use types::json::{entries, text};
 use crate::fakes::SimRng;
 
 /// The kind, its API version, its plural, and whether it is namespaced.
-const KINDS: [(&str, &str, &str, bool); 18] = [
+const KINDS: [(&str, &str, &str, bool); 19] = [
+    ("Job", "batch/v1", "jobs", true),
     ("Deployment", "apps/v1", "deployments", true),
     ("Service", "v1", "services", true),
     ("ConfigMap", "v1", "configmaps", true),
@@ -60,8 +61,8 @@ pub struct Application {
     /// The tier that is to be broken.
     victim: usize,
     pub objects: Vec<Value>,
-    /// The object that random changes leave alone, because they might create it again.
-    pub spared: Value,
+    /// The objects that random changes leave alone, because they might create them again.
+    pub spared: Vec<Value>,
 }
 
 pub fn named(kind: &str, name: &str) -> Value {
@@ -146,7 +147,7 @@ impl Application {
             tiers,
             victim,
             objects,
-            spared: Value::Null,
+            spared: Vec::new(),
         }
     }
 
@@ -156,7 +157,7 @@ impl Application {
 }
 
 /// The victim has a node and a claim of its own.
-fn tier(rng: &SimRng, name: &str, next: Option<&str>, is_victim: bool) -> Vec<Value> {
+pub fn tier(rng: &SimRng, name: &str, next: Option<&str>, is_victim: bool) -> Vec<Value> {
     let (labels, mut addresses) = (
         json!({"app": name, "track": "live"}),
         [const { String::new() }; 3],

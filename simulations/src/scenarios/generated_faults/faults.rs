@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::application::{Application, in_container, in_pod, named, object};
+use super::application::{in_container, in_pod, named, object};
 
 pub enum Edit {
     Apply(Vec<Value>),
@@ -10,13 +10,64 @@ pub enum Edit {
     Delete,
 }
 
-/// Each with its name and the guilty object.
+pub struct Fault {
+    pub sort: &'static str,
+    /// The guilty object.
+    pub object: Value,
+    pub edit: Edit,
+}
+
+/// Only a running program shows these, so no trial can.
+const NEED_A_PROGRAM: [&str; 9] = [
+    "a wrong command",
+    "a wrong variable",
+    "a low memory limit",
+    "a lost setting",
+    "a wrong setting",
+    "a feature flag",
+    "a wrong password",
+    "a deleted binding",
+    "a narrowed role",
+];
+/// These harm no running pod.
+pub const LATENT: [&str; 15] = [
+    "a deleted ConfigMap",
+    "a lost setting",
+    "a wrong setting",
+    "a deleted Secret",
+    "a Secret's lost key",
+    "a wrong password",
+    "a deleted account",
+    "a small quota",
+    "a narrow limit range",
+    "Pod Security",
+    "an admission policy",
+    "a deleted priority class",
+    "a taint",
+    "a cordon",
+    "a node's label",
+];
+
+impl Fault {
+    pub fn shows_in_a_sandbox(&self) -> bool {
+        !NEED_A_PROGRAM.contains(&self.sort)
+    }
+
+    /// Whether it is a release that fails in the Deployment's own pods.
+    pub fn is_in_the_template(&self) -> bool {
+        self.object["kind"] == "Deployment"
+            && matches!(self.edit, Edit::Apply(_))
+            && !["no replicas", "the pods' labels"].contains(&self.sort)
+    }
+}
+
+/// Those of one tier.
 #[rustfmt::skip]
-pub fn all(application: &Application) -> Vec<(&'static str, Value, Edit)> {
-    let own = application.victim();
-    let patch = |sort, kind, name, patch| (sort, named(kind, name), Edit::Patch(patch));
-    let delete = |sort, kind, name| (sort, named(kind, name), Edit::Delete);
-    let deploy = |sort, fields| (sort, named("Deployment", own), Edit::Apply(vec![object("Deployment", own, &fields)]));
+pub fn all(own: &'static str) -> Vec<Fault> {
+    let patch = |sort, kind, name, patch| Fault { sort, object: named(kind, name), edit: Edit::Patch(patch) };
+    let delete = |sort, kind, name| Fault { sort, object: named(kind, name), edit: Edit::Delete };
+    let apply = |sort, object, objects| Fault { sort, object, edit: Edit::Apply(objects) };
+    let deploy = |sort, fields| apply(sort, named("Deployment", own), vec![object("Deployment", own, &fields)]);
     let container = |sort, fields| deploy(sort, in_container(fields));
     let rule = json!({"apiGroups": [""], "apiVersions": ["v1"], "operations": ["CREATE"], "resources": ["pods"]});
     let policy = vec![
@@ -60,13 +111,13 @@ pub fn all(application: &Application) -> Vec<(&'static str, Value, Edit)> {
         patch("a small quota", "ResourceQuota", "team", json!({"spec": {"hard": {"requests.memory": "8Mi"}}})),
         patch("a narrow limit range", "LimitRange", "sizes", json!({"spec": {"limits": [{"type": "Container", "max": {"memory": "64Mi"}}]}})),
         patch("Pod Security", "Namespace", "shop", json!({"metadata": {"labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})),
-        ("an admission policy", policy[1].clone(), Edit::Apply(policy)),
+        apply("an admission policy", policy[1].clone(), policy),
         delete("a deleted priority class", "PriorityClass", "serving"),
         delete("a deleted runtime class", "RuntimeClass", "boxed"),
         delete("a deleted claim", "PersistentVolumeClaim", "data"),
         patch("a taint", "Node", "own", json!({"spec": {"taints": [{"key": "reserved", "effect": "NoSchedule"}]}})),
         patch("a cordon", "Node", "own", json!({"spec": {"unschedulable": true}})),
         patch("a node's label", "Node", "own", json!({"metadata": {"labels": {"pool": null}}})),
-        ("a preemption", named("PriorityClass", "urgent"), Edit::Apply(vec![object("PriorityClass", "urgent", &json!({"value": 1000})), hog])),
+        apply("a preemption", named("PriorityClass", "urgent"), vec![object("PriorityClass", "urgent", &json!({"value": 1000})), hog]),
     ]
 }

@@ -24,8 +24,10 @@ pub fn of(live: &Value, number: u64) -> Value {
 
 pub fn any(rng: &SimRng, application: &Application, number: u64, may_start_pods: bool) -> Value {
     let is_spared = |it: &Value| {
-        it["kind"] == application.spared["kind"]
-            && it["metadata"]["name"] == application.spared["metadata"]["name"]
+        let is_same = |spared: &Value| {
+            it["kind"] == spared["kind"] && it["metadata"]["name"] == spared["metadata"]["name"]
+        };
+        application.spared.iter().any(is_same)
     };
     loop {
         let tier = *rng.pick(&application.tiers).unwrap();

@@ -1,27 +1,39 @@
-//! Generates an application of several tiers, breaks one thing that it needs among ten harmless changes, and asks `why` and `plan`.
+//! Generates an application of several tiers, in which `outages` asks `why` and `plan` about faults, and `releases` tests the gate.
 //! `node` decides what works by a model of the programs, which shares no code with the diagnosis. There are no logs to read.
 
 mod application;
 mod faults;
 mod harmless;
 mod node;
+mod outages;
+mod releases;
 
+use std::ops::Range;
 use std::time::Duration;
 
+use eventstore::{Actor, Key};
 use http::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
-use types::json::{items, text};
 
-use super::{Harness, SEED, done, run_scenario};
+use super::{Harness, SEED, done};
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::leaks::Incarnations;
 use application::{Application, path_of};
-use faults::Edit;
+use faults::{Edit, Fault};
 
 /// No agent keeps the nodes alive.
 const NODE_GRACE_S: u64 = 86_400;
+
+/// `RECKON_SEEDS=from..to` replaces a long test's seeds.
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(given) = std::env::var("RECKON_SEEDS") else {
+        return default;
+    };
+    let (from, to) = given.split_once("..").expect("RECKON_SEEDS is from..to");
+    from.parse().unwrap()..to.parse().unwrap()
+}
 
 struct Stage {
     harness: Harness,
@@ -30,9 +42,34 @@ struct Stage {
     harmless: u64,
     /// What `plan` has said of harmless changes.
     false_alarms: Vec<String>,
+    /// The tier whose program has stopped answering for no reason in the cluster.
+    failing_alone: Option<&'static str>,
 }
 
 impl Stage {
+    /// With nodes, and with the application installed.
+    async fn new(rng: SimRng, application: Application) -> Self {
+        let cluster = SimCluster::new(SEED, 1, None, NODE_GRACE_S, Incarnations::default());
+        let stage = Self {
+            harness: Harness::from_cluster(cluster, 0).await,
+            rng,
+            application,
+            harmless: 0,
+            false_alarms: Vec::new(),
+            failing_alone: None,
+        };
+        node::register(&stage).await;
+        stage
+            .submit("deployer", "apply", &stage.application.objects)
+            .await;
+        stage.settle().await;
+        stage
+    }
+
+    async fn get(&self, path: &str) -> Value {
+        self.send("reader", Method::GET, path, &Value::Null).await
+    }
+
     async fn send(&self, user: &str, method: Method, path: &str, body: &Value) -> Value {
         done(
             self.harness
@@ -88,19 +125,27 @@ impl Stage {
         self.settle().await;
     }
 
-    async fn inject(&mut self, guilty: &Value, edit: &Edit) {
-        match edit {
-            Edit::Apply(objects) => self.submit("culprit", "apply", objects).await,
-            Edit::Patch(patch) => {
-                self.send("culprit", Method::PATCH, &path_of(guilty), patch)
-                    .await
-            }
-            Edit::Delete => {
-                self.send("culprit", Method::DELETE, &path_of(guilty), &Value::Null)
-                    .await
-            }
+    /// Returns the revision of the change.
+    async fn inject(&mut self, user: &str, fault: &Fault) -> u64 {
+        let guilty = &fault.object;
+        let path = path_of(guilty);
+        let before = self.harness.replica(0).view().revision;
+        match &fault.edit {
+            Edit::Apply(objects) => self.submit(user, "apply", objects).await,
+            Edit::Patch(patch) => self.send(user, Method::PATCH, &path, patch).await,
+            Edit::Delete => self.send(user, Method::DELETE, &path, &Value::Null).await,
         };
-        self.application.spared = guilty.clone();
+        self.application.spared.push(guilty.clone());
+        let events = self
+            .harness
+            .replica(0)
+            .store()
+            .events(before + 1..=u64::MAX, 100)
+            .unwrap();
+        let is_own =
+            |actor: &Actor| matches!(actor, Actor::User { user: name, .. } if name == user);
+        let own = events.iter().find(|event| is_own(&event.envelope.actor));
+        own.expect("the change has an event").revision()
     }
 
     async fn replace_pods(&self, victim: &str) {
@@ -129,151 +174,12 @@ impl Stage {
     }
 
     async fn is_healthy(&self, tier: &str) -> bool {
-        let deployment = self
-            .send(
-                "reader",
-                Method::GET,
-                &path_of(&application::named("Deployment", tier)),
-                &Value::Null,
-            )
-            .await;
-        deployment["status"]["availableReplicas"]
-            .as_i64()
-            .unwrap_or(0)
-            >= deployment["spec"]["replicas"].as_i64().unwrap()
-            && deployment["status"]["unavailableReplicas"].is_null()
+        let view = self.harness.replica(0).view();
+        let deployment = view.get(&Key::new("apps/deployments", "shop", tier));
+        deployment.map(|it| it.to_value()).is_some_and(|it| {
+            let available = it["status"]["availableReplicas"].as_i64().unwrap_or(0);
+            available >= it["spec"]["replicas"].as_i64().unwrap()
+                && it["status"]["unavailableReplicas"].is_null()
+        })
     }
-}
-
-#[derive(Default)]
-struct Score {
-    first: u64,
-    causes: u64,
-    errors: Vec<String>,
-}
-
-async fn run(seed: u64, score: &mut Score) {
-    let harness = Harness::from_cluster(
-        SimCluster::new(SEED, 1, None, NODE_GRACE_S, Incarnations::default()),
-        0,
-    )
-    .await;
-    let rng = SimRng::new(seed, 1);
-    let application = Application::draw(&rng);
-    let mut sorts = faults::all(&application);
-    let (sort, guilty, edit) = sorts.swap_remove(seed as usize % sorts.len());
-    let mut stage = Stage {
-        harness,
-        rng,
-        application,
-        harmless: 0,
-        false_alarms: Vec::new(),
-    };
-    node::register(&stage).await;
-    stage
-        .submit("deployer", "apply", &stage.application.objects)
-        .await;
-    stage.settle().await;
-    let own_at = stage.rng.below(5);
-    for count in 0..5 {
-        stage
-            .harmless_change((count == own_at).then_some(&guilty), true)
-            .await;
-    }
-    let (front, victim) = (stage.application.tiers[0], stage.application.victim());
-    assert!(
-        stage.is_healthy(front).await,
-        "seed {seed}: the application never worked"
-    );
-    stage.inject(&guilty, &edit).await;
-    // The node reports only afterwards, so this one lies between the fault and most symptoms.
-    stage.harmless_change(None, false).await;
-    if stage.is_healthy(front).await && stage.is_healthy(victim).await {
-        stage.replace_pods(victim).await;
-    }
-    for count in 0..4 {
-        stage
-            .harmless_change((count == 1).then_some(&guilty), false)
-            .await;
-    }
-    let asked = if stage.is_healthy(front).await {
-        victim
-    } else {
-        front
-    };
-    assert!(
-        !stage.is_healthy(asked).await,
-        "seed {seed}: {sort} broke nothing"
-    );
-    let answer = stage
-        .send(
-            "reader",
-            Method::GET,
-            &format!(
-                "/reckon/v1/why?resource=apps/deployments&namespace=shop&name={asked}&diagnose=true"
-            ),
-            &Value::Null,
-        )
-        .await;
-    score.errors.extend(
-        stage
-            .false_alarms
-            .iter()
-            .map(|it| format!("seed {seed}, {sort}: plan objects to {it}")),
-    );
-    score.add(&format!("seed {seed}, {sort}"), &answer["diagnosis"]);
-}
-
-impl Score {
-    fn add(&mut self, case: &str, diagnosis: &Value) {
-        let (causes, is_right) = (items(&diagnosis["causes"]), |it: &Value| {
-            it["change"]["actor"]["name"] == "culprit"
-        });
-        let path = items(&diagnosis["path"])
-            .iter()
-            .map(|it| text(&it["key"]["name"]).to_owned());
-        let named = causes.iter().map(|it| {
-            json!([
-                it["certainty"],
-                it["change"]["actor"]["name"],
-                it["change"]["key"]["resource"],
-                it["change"]["diff"][0]["path"],
-                it["evidence"]
-            ])
-            .to_string()
-        });
-        let told = format!("{case}: {}", Vec::from_iter(path.chain(named)).join(" "));
-        let is_first = causes.first().is_some_and(is_right);
-        println!("{} {told}", if is_first { "right" } else { "missed" });
-        self.first += u64::from(is_first);
-        self.causes += u64::from(is_first && causes[0]["certainty"] == "recorded");
-        self.errors.extend(
-            causes
-                .iter()
-                .any(|it| it["certainty"] == "recorded" && !is_right(it))
-                .then(|| format!("a wrong cause in {told}")),
-        );
-    }
-}
-
-fn check(seeds: std::ops::Range<u64>) {
-    let (mut score, count) = (Score::default(), seeds.end - seeds.start);
-    seeds.for_each(|seed| run_scenario(run(seed, &mut score)));
-    println!(
-        "{} of {count} name the change first, {} of them as the cause",
-        score.first, score.causes
-    );
-    assert!(score.errors.is_empty(), "{}", score.errors.join("\n"));
-    assert!(score.first * 10 >= count * 9 && score.causes > 0);
-}
-
-#[test]
-fn why_finds_each_sort_of_fault() {
-    check(0..faults::all(&Application::draw(&SimRng::new(0, 1))).len() as u64);
-}
-
-#[test]
-#[ignore = "long"]
-fn full_why_finds_270_of_300_faults() {
-    check(1_000..1_300);
 }

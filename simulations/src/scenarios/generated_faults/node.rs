@@ -1,13 +1,17 @@
 //! Two nodes, and the programs on them. A program reads its settings when it starts, and is ready while it can list pods and reach the
-//! next tier.
+//! next tier. The variable `HABIT` makes it start slowly, exit once, or crash late. A Job's program ends after a time.
 
-use eventstore::{Key, View};
+use eventstore::{Key, Time, View};
 use http::Method;
 use serde_json::{Value, json};
 use types::json::{items, text};
 
 use super::Stage;
 use super::application::object;
+
+const SLOW_START_S: i64 = 25;
+const LATE_CRASH_S: i64 = 35;
+const JOB_S: i64 = 30;
 
 pub async fn register(stage: &Stage) {
     for name in ["own", "shared"] {
@@ -32,9 +36,8 @@ pub async fn report(stage: &Stage) -> bool {
             format!("/api/v1/namespaces/shop/pods/{}", stored.key.name),
         );
         let known = &pod["status"]["containerStatuses"][0];
-        if pod["spec"]["nodeName"].is_null()
-            || known["restartCount"] == 1 && !stored.is_terminating()
-        {
+        let has_ended = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
+        if pod["spec"]["nodeName"].is_null() || (has_ended && !stored.is_terminating()) {
             continue;
         }
         if stored.is_terminating() {
@@ -47,12 +50,13 @@ pub async fn report(stage: &Stage) -> bool {
                 )
                 .await;
         } else {
-            let mut container = if known["state"]["running"].is_object() {
-                known.clone()
-            } else {
-                start(stage, &view, &pod).await
+            let now = stage.harness.replica(0).now();
+            let mut container = match known["state"]["running"].is_object() {
+                true => go_on(&pod, known, now),
+                false => start(stage, &view, &pod, now).await,
             };
-            let is_ready = container["state"]["running"].is_object() && is_ready(&view, &pod);
+            let is_ready =
+                run_s(&container, now).is_some_and(|run_s| is_ready(stage, &view, &pod, run_s));
             if known["ready"] == is_ready && known["state"] == container["state"] {
                 continue;
             }
@@ -60,7 +64,7 @@ pub async fn report(stage: &Stage) -> bool {
                 ("main".into(), "app".into(), is_ready.into());
             let [a, b, ..] = *stored.uid().as_bytes();
             let status = json!({"status": {
-                "phase": if container["restartCount"].is_null() { "Pending" } else { "Running" }, "podIP": format!("10.1.{a}.{b}"),
+                "phase": phase(&container), "podIP": format!("10.1.{a}.{b}"),
                 "conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "False" }}], "containerStatuses": [container],
             }});
             stage
@@ -70,6 +74,35 @@ pub async fn report(stage: &Stage) -> bool {
         has_reported = true;
     }
     has_reported
+}
+
+fn phase(container: &Value) -> &'static str {
+    match container["state"]["terminated"]["exitCode"].as_i64() {
+        Some(0) => "Succeeded",
+        Some(_) => "Failed",
+        None if container["restartCount"].is_null() => "Pending",
+        None => "Running",
+    }
+}
+
+fn run_s(container: &Value, now: Time) -> Option<i64> {
+    let started = Time::parse(container["state"]["running"]["startedAt"].as_str()?)?;
+    Some(now.since_ms(started) / 1_000)
+}
+
+/// The status of a running container a moment later.
+fn go_on(pod: &Value, known: &Value, now: Time) -> Value {
+    let run_s = run_s(known, now).unwrap_or(0);
+    let restarts = known["restartCount"].as_i64().unwrap_or(0);
+    let ended = |code: u8| json!({"terminated": {"exitCode": code, "startedAt": known["state"]["running"]["startedAt"], "finishedAt": now.to_string()}});
+    let restarted = json!({"restartCount": restarts + 1, "state": {"running": {"startedAt": now.to_string()}}, "lastState": ended(1)});
+    match variable(&pod["spec"]["containers"][0], "HABIT") {
+        "exits-once" if restarts == 0 => restarted,
+        "crashes-late" if run_s >= LATE_CRASH_S => restarted,
+        "completes" if run_s >= JOB_S => json!({"restartCount": 0, "state": ended(0)}),
+        "fails" if run_s >= JOB_S => json!({"restartCount": 0, "state": ended(1)}),
+        _ => known.clone(),
+    }
 }
 
 fn get(view: &View, resource: &str, name: &str) -> Value {
@@ -86,15 +119,14 @@ fn variable<'a>(container: &'a Value, name: &str) -> &'a str {
 }
 
 /// The container's status.
-async fn start(stage: &Stage, view: &View, pod: &Value) -> Value {
+async fn start(stage: &Stage, view: &View, pod: &Value, now: Time) -> Value {
     let (container, tier) = (
         &pod["spec"]["containers"][0],
         text(&pod["metadata"]["labels"]["app"]),
     );
     let waiting = |reason: &str, message: &str| json!({"state": {"waiting": {"reason": reason, "message": message}}});
     let crashed = |code: u8, reason: &str| json!({"restartCount": 1, "state": {"waiting": {"reason": "CrashLoopBackOff"}}, "lastState": {"terminated": {"exitCode": code, "reason": reason}}});
-    let running =
-        json!({"restartCount": 0, "state": {"running": {"startedAt": view.time().to_string()}}});
+    let running = json!({"restartCount": 0, "state": {"running": {"startedAt": now.to_string()}}});
     let mut secrets = Vec::new();
     for source in items(&container["env"])
         .iter()
@@ -132,7 +164,7 @@ async fn start(stage: &Stage, view: &View, pod: &Value) -> Value {
     }
 }
 
-fn is_ready(view: &View, pod: &Value) -> bool {
+fn is_ready(stage: &Stage, view: &View, pod: &Value, run_s: i64) -> bool {
     let (container, tier) = (
         &pod["spec"]["containers"][0],
         text(&pod["metadata"]["labels"]["app"]),
@@ -153,6 +185,8 @@ fn is_ready(view: &View, pod: &Value) -> bool {
         .unwrap();
     tier == "batch"
         || (may_list
+            && stage.failing_alone != Some(tier)
+            && (variable(container, "HABIT") != "starts-slowly" || run_s >= SLOW_START_S)
             && container["readinessProbe"]["httpGet"]["port"] == 8080
             && config["data"]["beta"] != "on"
             && (next.is_empty() || answers(view, next)))
