@@ -17,9 +17,26 @@ fn why_names_the_change_behind_ten_incidents() {
 
 #[test]
 #[ignore = "system"]
+fn advice_and_the_release_gate_do_no_harm() {
+    passes("investigation/advice", &[reckon()]);
+}
+
+#[test]
+#[ignore = "system"]
 fn plans_cover_volumes_rights_and_past_changes() {
     if prerequisites::program("helm").is_some() {
         passes("investigation/plans", &[reckon()]);
+    }
+}
+
+#[test]
+#[ignore = "long"]
+fn full_plan_passes_sound_installations() {
+    if let Some(folder) = prerequisites::reference("manifests") {
+        passes(
+            "investigation/installations",
+            &[reckon(), folder.to_str().unwrap()],
+        );
     }
 }
 

@@ -19,7 +19,7 @@ async def tools(*flags: str) -> AsyncIterator[Callable[..., Awaitable[re.Match[s
     async with stdio_client(server) as streams, ClientSession(*streams) as session:
         await session.initialize()
         listed = (await session.list_tools()).model_dump(by_alias=True)["tools"]
-        assert [tool["name"] for tool in listed if tool["annotations"]["readOnlyHint"]] == ["why", "history", "diff", "blame", "get", "plan", "undo_dry_run"]
+        assert [tool["name"] for tool in listed if tool["annotations"]["readOnlyHint"]] == ["why", "history", "diff", "blame", "get", "logs", "plan", "undo_dry_run"]
 
         async def call(tool: str, expected: str, fails: bool = False, **arguments: object) -> re.Match[str]:
             result = (await session.call_tool(tool, {"namespace": "shop"} | arguments)).model_dump(by_alias=True)
@@ -40,8 +40,10 @@ async def main() -> None:
         await call("get", "app: web", object="service/web", at=earlier)
         await call("plan", "does not exist", delete="secret/web")
         await call("plan", "would be refused", manifests="apiVersion: v1\nkind: ResourceQuota\nmetadata: {name: none}\nspec: {hard: {pods: 0}}")
+        await call("get", "password", object="secret/web", at=earlier)
+        await call("get", r"^NAME +TYPE +DATA.*\nweb +Opaque", object="secrets", at=earlier)
+        await call("logs", "not found", True, pod="none")
         for secret in ("secret/web", "secrets"):
-            await call("get", "password", object=secret, at=earlier)
             await call("history", "rotator.*password", object=secret)
             await call("diff", "password", object=secret, **{"from": earlier})
         await call("blame", "password", object="secret/web")

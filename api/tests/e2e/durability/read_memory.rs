@@ -149,3 +149,31 @@ fn full_no_route_takes_a_server_beyond_its_memory() {
     }
     lab.write(1, "afterwards", 1);
 }
+
+#[test]
+#[ignore = "long"]
+fn full_another_namespaces_past_does_not_stop_why_and_plan() {
+    let lab = Lab::new(1, "").form(1);
+    lab.sh("reckon retention set --namespace-budget off; kubectl create namespace team");
+    lab.sh("kubectl -n team create deployment web --image none; kubectl -n team create rolebinding ann --clusterrole edit --user ann");
+    let admin = lab.api(1);
+    for number in 0..300 {
+        let body = json!({"metadata": {"name": format!("large-{number}")}, "data": {"a": "x".repeat(1_000_000)}});
+        assert_eq!(call(&admin, Method::POST, MAPS, &body).code, 201);
+    }
+    let moment = lab.status(1)["revision"].as_u64().unwrap();
+    for number in 0..300 {
+        let path = format!("{MAPS}/large-{number}");
+        assert_eq!(call(&admin, Method::DELETE, &path, &Value::Null).code, 200);
+    }
+    let flags = format!("--as ann -n team --at {moment}");
+    let why = lab.sh(&format!("reckon why deployment/web {flags}"));
+    assert!(
+        why.contains("0 of 1 pods") && !why.contains("a trial in a sandbox"),
+        "{why}"
+    );
+    lab.says(
+        &format!("reckon plan --delete deployment/web {flags}"),
+        "Pods: 1 stop",
+    );
+}
