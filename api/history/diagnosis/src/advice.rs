@@ -9,7 +9,7 @@ use types::pod::references::{self, Place};
 
 use crate::candidates::Candidate;
 use crate::graph::Relation;
-use crate::health::{defects, pods};
+use crate::health::{Defect, defects, pods};
 use crate::inverse::{self, Inverse};
 use crate::object::Decoded;
 use crate::rank::{Finding, Lead};
@@ -85,7 +85,7 @@ pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
     if let Some(restart) = outdated_pod(scene, root) {
         return Some(restart);
     }
-    let mut defects = defects::of(scene, object, Stage::ALL);
+    let mut defects = all_defects(scene, object);
     defects.retain(|it| !it.is_doubtful);
     if let Some(expired) = defects.iter().find(|it| it.since.is_some()) {
         let reason = format!("a valid certificate: {}", expired.text);
@@ -112,10 +112,16 @@ pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
 pub fn has_expired(scene: Scene, hop: &Hop) -> bool {
     let object = hop.object.as_ref().filter(|_| hop.fault.is_some());
     object.is_some_and(|it| {
-        defects::of(scene, it, Stage::ALL)
+        all_defects(scene, it)
             .iter()
             .any(|defect| defect.since.is_some())
     })
+}
+
+/// Also of the stages at which the object does not fail. What the caller may not see of those is no gap in the answer.
+fn all_defects(scene: Scene, object: &Decoded) -> Vec<Defect> {
+    let reader = Reader::new(scene.reader.records);
+    defects::of(scene.read_by(&reader), object, Stage::ALL)
 }
 
 fn repair(kind: RepairKind, reason: String, commands: impl IntoIterator<Item = String>) -> Repair {

@@ -11,6 +11,7 @@ use restore_rules::{Read, diff};
 use types::error::shortened;
 
 use crate::candidates::{self, Candidate, Timing};
+use crate::graph::Relation;
 use crate::health::{Run, pods};
 use crate::onset::{self, Onset};
 use crate::rank::{self, Finding, Lead};
@@ -126,8 +127,9 @@ impl Case {
             it.candidate.timing == Timing::Later && !it.is_confirmed()
         });
         let mut later = Vec::from_iter(later.map(|it| it.candidate));
-        // Without a cause, the namespace's changes are listed too.
-        later.retain(|it| !it.is_unlikely);
+        later.retain(|it| {
+            !it.is_unlikely && it.dependency.relation != Some(Relation::SharesRoomWith)
+        });
         self.diagnosis.later = newest(scene, later);
         let is_restart = |it: &mut Lead| {
             it.finding == Finding::Exposed || (it.candidate.is_restart() && !it.is_confirmed())

@@ -103,8 +103,12 @@ fn examine(scene: Scene, object: &Decoded) -> Option<(Fault, Onset)> {
             Stage::Status => !it.is_doubtful,
             _ => it.since.is_some(),
         };
+        let stages = match fault.stage {
+            Stage::Status => Stage::ALL,
+            stage => stage.alone(),
+        };
         if matches!(fault.stage, Stage::Status | Stage::Runtime)
-            && let Some(defect) = defects::of(scene, object, Stage::ALL)
+            && let Some(defect) = defects::of(scene, object, stages)
                 .into_iter()
                 .find(explains)
         {
