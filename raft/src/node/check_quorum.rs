@@ -1,7 +1,7 @@
-//! CheckQuorum (Ongaro's dissertation, section 6.2): a leader that reaches only a minority of the voters transfers leadership.
+//! CheckQuorum (Ongaro's dissertation, section 6.2): a leader that hears only a minority of the voters steps down.
 //!
-//! Such a leader commits nothing, yet its followers vote for no other candidate. A leader that reaches no voter blocks no election, and
-//! stays. openraft's `quorum_loss_probe_interval` is not used, because one slow sync on two followers would trigger it.
+//! Such a leader commits nothing, yet the followers that its heartbeats reach vote for no other candidate. openraft's
+//! `quorum_loss_probe_interval` is not used, because one slow sync on two followers would trigger it.
 
 use std::sync::Weak;
 use std::time::Duration;
@@ -12,49 +12,72 @@ use super::{Inner, Node};
 use crate::membership::ReplicationStatus;
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Consecutive checks that must find only a minority. A restarting server is back sooner.
-const FAILED_CHECKS_MAX: u32 = 3;
+/// Consecutive checks that must find only a minority before a transfer. A restarting server is back sooner.
+const CHECKS_BEFORE_TRANSFER: u32 = 3;
+/// Consecutive checks that must find no other voter before the term ends. This is rarely urgent: the leader blocks an election only if
+/// its messages arrive and the responses do not.
+const CHECKS_BEFORE_RESIGNING: u32 = 10;
+
+/// The voters that respond to the leader.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Responding {
+    Majority,
+    Minority,
+    OnlyLeader,
+}
+
+impl Responding {
+    fn of(replication_status: &ReplicationStatus) -> Self {
+        let members = replication_status.members.iter();
+        let voters = members.filter(|member| member.voter);
+        let answering = voters.clone().filter(|member| member.answers).count();
+        if 2 * answering > voters.count() {
+            Self::Majority
+        } else if answering > 1 {
+            Self::Minority
+        } else {
+            Self::OnlyLeader
+        }
+    }
+}
 
 pub(crate) async fn watch(node: Weak<Inner>) {
-    let mut failed_checks = 0;
+    let mut previous = None;
+    let mut checks = 0_u32;
     loop {
         sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
         };
-        let blocks_election = node
-            .replication_status()
-            .as_ref()
-            .is_some_and(leads_a_minority);
-        failed_checks = if blocks_election {
-            failed_checks + 1
-        } else {
-            0
-        };
-        if failed_checks < FAILED_CHECKS_MAX {
-            continue;
+        let responding = node.replication_status().as_ref().map(Responding::of);
+        if responding != previous {
+            previous = responding;
+            checks = 0;
         }
-        failed_checks = 0;
-        match node.transfer_leadership(None).await {
-            Ok(leader) => {
-                tracing::warn!(
-                    leader,
-                    "transferred leadership because this server cannot reach a majority"
-                )
+        checks = checks.saturating_add(1);
+        match responding {
+            Some(Responding::Minority) if checks >= CHECKS_BEFORE_TRANSFER => transfer(&node).await,
+            Some(Responding::OnlyLeader) if checks >= CHECKS_BEFORE_RESIGNING => {
+                if node.resign().await {
+                    tracing::warn!("stepped down as the leader because no other voter responds");
+                }
             }
-            Err(error) => {
-                tracing::warn!(%error, "failed to transfer leadership; this server cannot reach a majority");
-            }
+            _ => continue,
         }
+        checks = 0;
     }
 }
 
-/// The leader itself counts as responding.
-fn leads_a_minority(replication_status: &ReplicationStatus) -> bool {
-    let voters = replication_status
-        .members
-        .iter()
-        .filter(|member| member.voter);
-    let answering = voters.clone().filter(|member| member.answers).count();
-    answering > 1 && 2 * answering <= voters.count()
+async fn transfer(node: &Node) {
+    match node.transfer_leadership(None).await {
+        Ok(leader) => {
+            tracing::warn!(
+                leader,
+                "transferred leadership because this server cannot reach a majority"
+            )
+        }
+        Err(error) => {
+            tracing::warn!(%error, "failed to transfer leadership; this server cannot reach a majority");
+        }
+    }
 }

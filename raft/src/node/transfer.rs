@@ -54,11 +54,7 @@ impl Node {
     /// this one may be re-elected.
     pub async fn transfer_leadership(&self, to: Option<NodeId>) -> Result<NodeId, TransferError> {
         let target = self.successor(to).await?;
-        let leader = OutgoingLeader {
-            id: self.inner.id,
-            raft: self.inner.raft.clone(),
-            status: self.watch(),
-        };
+        let leader = self.outgoing();
         // A separate task, because the transfer must finish even if the caller is cancelled.
         let (sender, ended) = oneshot::channel();
         self.inner.spawn(async move {
@@ -67,6 +63,30 @@ impl Node {
         match timeout(DEADLINE, ended).await {
             Ok(ended) => ended.unwrap_or(Err(TransferError::Stopped)),
             Err(_) => Err(TransferError::TimedOut),
+        }
+    }
+
+    /// Ends this server's term without a successor, which stops its heartbeats. Returns whether it did. It then campaigns like any
+    /// follower.
+    pub(super) async fn resign(&self) -> bool {
+        let leader = self.outgoing();
+        let other = {
+            let metrics = self.inner.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            let mut voters = metrics.membership_config.voter_ids();
+            voters.find(|voter| *voter != leader.id)
+        };
+        match (leader.term().await, other) {
+            (Some(term), Some(other)) => leader.end_term(term, other).await,
+            _ => false,
+        }
+    }
+
+    fn outgoing(&self) -> OutgoingLeader {
+        OutgoingLeader {
+            id: self.inner.id,
+            raft: self.inner.raft.clone(),
+            status: self.watch(),
         }
     }
 
@@ -185,7 +205,7 @@ impl OutgoingLeader {
         // Otherwise the leader's lease would reject the vote.
         request.leadership_transfer_from = Some(own);
         if let Err(error) = self.raft.vote(request).await {
-            tracing::warn!(%error, "failed to step down after a failed leadership transfer");
+            tracing::warn!(%error, "failed to step down as the leader");
         }
         true
     }

@@ -27,6 +27,32 @@ fn leader_that_reaches_only_a_minority_steps_down() {
     });
 }
 
+/// Its heartbeats still arrive, so no follower would campaign.
+#[test]
+fn leader_that_receives_nothing_steps_down() {
+    for servers in [3, 5] {
+        run_scenario(async {
+            let harness = Harness::from_cluster(cluster(servers), 0).await;
+            let leader = harness.leader().unwrap();
+            let followers = harness.followers();
+            let names = Vec::from_iter(followers.iter().map(|it| harness.name(*it)));
+            let net = harness.cluster.net.clone();
+            net.cut_one_way(&names, &[harness.name(leader)]);
+            sleep(Duration::from_secs(15)).await;
+            done(harness.create(followers[0], "meanwhile").await);
+            let successor = harness.leader().unwrap();
+            assert_ne!(successor, leader);
+
+            // Its return causes no election.
+            let term = harness.status(successor).term;
+            net.heal();
+            sleep(Duration::from_secs(5)).await;
+            done(harness.create(leader, "afterwards").await);
+            assert_eq!(harness.status(leader).term, term);
+        });
+    }
+}
+
 #[test]
 fn a_leader_that_reaches_a_majority_stays() {
     run_scenario(async {
