@@ -415,6 +415,10 @@ struct SimDisk {
 
 impl SimDisk {
     fn map(&self) -> Result<Map, DiskError> {
+        self.read(|database| database.current.clone())
+    }
+
+    fn read<T>(&self, read: impl FnOnce(&Database) -> T) -> Result<T, DiskError> {
         let mut content = self.disks.lock_if_open(self.incarnation, &self.name)?;
         let corrupt = content.faults.corrupt_read_rate;
         if corrupt > 0 && !content.read_faults_suppressed && content.rng.happens(corrupt) {
@@ -424,7 +428,7 @@ impl SimDisk {
         content
             .databases
             .get(&self.name)
-            .map(|database| database.current.clone())
+            .map(read)
             .ok_or_else(|| invalid(&self.name))
     }
 
@@ -519,11 +523,7 @@ impl Disk for SimDisk {
     }
 
     fn size(&self) -> Result<u64, DiskError> {
-        Ok(self
-            .map()?
-            .iter()
-            .map(|(key, value)| (key.len() + value.len()) as u64)
-            .sum())
+        self.read(|database| database.bytes)
     }
 }
 

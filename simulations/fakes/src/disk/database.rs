@@ -14,6 +14,8 @@ pub type Map = OrdMap<Bytes, Bytes>;
 #[derive(Clone, Default)]
 pub struct Database {
     pub current: Map,
+    /// The size of the keys and values in `current`.
+    pub bytes: u64,
     /// The undo record of each batch since the last sync, oldest first.
     pub unsynced: VecDeque<Undo>,
     pub statistics: Statistics,
@@ -28,6 +30,7 @@ impl Database {
     /// A database with these contents, all of them synced.
     pub fn of(current: Map) -> Self {
         Self {
+            bytes: current.iter().map(|(key, value)| size(key, value)).sum(),
             current,
             ..Self::default()
         }
@@ -47,18 +50,18 @@ impl Database {
             match operation {
                 Operation::Put { key, .. } if skips(&key) => {}
                 Operation::Put { key, value } => {
-                    let before = self.current.insert(key.clone(), value);
+                    let before = self.set(&key, Some(value));
                     undo.push((key, before));
                 }
                 Operation::Delete { key } => {
-                    let before = self.current.remove(&key);
+                    let before = self.set(&key, None);
                     undo.push((key, before));
                 }
                 Operation::DeleteRange { from, to } | Operation::DeleteRangeLazily { from, to } => {
                     let deleted = self.current.range(from..to);
                     let deleted: Vec<_> = deleted.map(|(key, _)| key.clone()).collect();
                     for key in deleted {
-                        let before = self.current.remove(&key);
+                        let before = self.set(&key, None);
                         undo.push((key, before));
                     }
                 }
@@ -78,15 +81,28 @@ impl Database {
     /// Undoes all but the first `kept` batches since the last sync.
     pub fn crash(&mut self, kept: usize) {
         self.packed = None;
-        for undo in self.unsynced.drain(..).skip(kept).rev() {
+        let unsynced = std::mem::take(&mut self.unsynced);
+        for undo in unsynced.into_iter().skip(kept).rev() {
             for (key, before) in undo.into_iter().rev() {
-                match before {
-                    Some(value) => self.current.insert(key, value),
-                    None => self.current.remove(&key),
-                };
+                self.set(&key, before);
             }
         }
     }
+
+    /// Writes or deletes a key, and returns its previous value.
+    fn set(&mut self, key: &Bytes, value: Option<Bytes>) -> Option<Bytes> {
+        self.bytes += value.as_ref().map_or(0, |value| size(key, value));
+        let before = match value {
+            Some(value) => self.current.insert(key.clone(), value),
+            None => self.current.remove(key),
+        };
+        self.bytes -= before.as_ref().map_or(0, |before| size(key, before));
+        before
+    }
+}
+
+fn size(key: &Bytes, value: &Bytes) -> u64 {
+    (key.len() + value.len()) as u64
 }
 
 /// An immutable snapshot of a database.
