@@ -105,6 +105,7 @@ impl Mistakes {
     }
 
     pub async fn check_expiry(&mut self, retained: &Retained) -> Result<(), Violation> {
+        self.kept.note_pruning(&self.files, retained).await?;
         self.kept
             .check_expiry(&self.files, retained, &mut self.counts)
             .await
