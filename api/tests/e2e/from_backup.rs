@@ -102,7 +102,7 @@ fn a_namespace_and_an_object_come_from_another_clusters_backup() {
         (
             &["-n", "shop", "cm/settings"],
             1,
-            "skipped: its namespace does not exist",
+            "not back: its namespace does not exist",
         ),
         (&["-n", "shpo"], 1, "does not exist at revision"),
         (

@@ -1,5 +1,6 @@
 //! A restore into a running cluster.
 
+use crate::open_enum::open_enum;
 use crate::{Backup, ChangeType, FieldChange, Key, Received};
 use schemars::JsonSchema;
 use serde::de::{DeserializeOwned, IgnoredAny};
@@ -40,13 +41,23 @@ pub struct RestoreRequest {
     /// Restores only the objects whose labels match, now or at the moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<String>,
+    /// These objects stay in their present versions.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub keep: Vec<Key>,
+    /// These objects get their earlier versions, despite a conflict, harm, a program's change, live state or a finalizer. One that is gone
+    /// returns, even if it was not selected.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub revert: Vec<Key>,
+    /// Rolls the workloads whose pods still carry the change.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub restart: bool,
     /// Also reverts declared live state, and what programs wrote.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub include_live_state: bool,
-    /// The programs whose changes stay.
+    /// The users whose changes stay.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub keep_users: Vec<String>,
-    /// The programs whose changes are reverted.
+    /// The users whose changes are reverted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub revert_users: Vec<String>,
     /// The claims, as `NAME` or `NAMESPACE/NAME`, that were made again and get their earlier volumes back.
@@ -113,7 +124,7 @@ pub struct UndoSelection {
     /// The changes from this revision or RFC 3339 time on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub since: Option<String>,
-    /// With `since`: the last revision or time.
+    /// With `since`: the last revision or time. With `release`: the last revision.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub until: Option<String>,
     /// With `since`: only this kind or object.
@@ -134,6 +145,12 @@ pub struct UndoSelection {
     /// Undoes what has no conflict. Otherwise a conflict stops the whole undo.
     #[serde(default, skip_serializing_if = "Not::not")]
     pub skip_conflicts: bool,
+    /// Gives all that has a conflict its earlier value.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub revert_conflicts: bool,
+    /// With `revision`: reverts only these fields, named as in a diff's `path`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub only_fields: Vec<String>,
 }
 
 /// The backup that a client has read.
@@ -186,16 +203,37 @@ pub struct RestoreResult {
     /// For an undo: the selected events.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub undone: Vec<u64>,
-    /// For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
+    /// For an undo: what has changed again, and stays so.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub conflicts: Vec<RestoreNote>,
     /// 0 if everything selected is back, or would be after a dry run; otherwise 1. Servers before 0.4 omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub exit_code: Option<u8>,
-    /// What only the caller can decide. Their objects are also in `left`.
+    /// The selected objects that are not back. Only these give the exit code 1. Servers before 0.5 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub not_back: Vec<RestoreNote>,
+    /// The selected objects that stay as they are in whole or in part, with the reason. Servers before 0.5 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub kept: Vec<RestoreNote>,
+    /// Whether a conflict or harm without an answer stopped it. Servers before 0.5 omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub stopped: Option<bool>,
+    /// Why the result was not tried in a sandbox.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub untried: Option<String>,
+    /// The pods that will go on carrying the change.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub stale_pods: Vec<RestoreNote>,
+    /// The same request with `restart`, if that replaces one of those pods.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub restart: Option<RestoreCommand>,
+    /// If Helm's last operation was undone already: the undo of the one before.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub earlier_operation: Option<RestoreCommand>,
+    /// What only the caller can decide. Their objects are also in `left` or `conflicts`.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub questions: Vec<RestoreQuestion>,
-    /// Commands that bring back more of the rest, to be run in order. None destroys data.
+    /// The command that brings back more of the rest. It destroys no data, and reverts no lock. Servers before 0.5 may give several, to be run in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cures: Vec<RestoreCommand>,
     /// Only the kinds that the caller may list were compared.
@@ -212,7 +250,17 @@ pub struct RestoreResult {
     pub items: Option<Vec<RestoreItem>>,
 }
 
-/// Whether to revert a program's changes, or to replace a claim.
+impl RestoreResult {
+    /// Whether all that was selected is back or kept, no later change stays in its way, and no pod goes on carrying it.
+    pub fn is_complete(&self) -> bool {
+        self.exit_code != Some(1)
+            && self.left.is_empty()
+            && self.conflicts.is_empty()
+            && self.stale_pods.is_empty()
+    }
+}
+
+/// Whether an object, or what a program changed, gets its earlier version. No keeps the present one.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreQuestion {
@@ -224,6 +272,12 @@ pub struct RestoreQuestion {
     /// The claim, to be added to `replaceClaims`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub claim: Option<String>,
+    /// The object, to be added to `revert` or `keep`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub object: Option<Key>,
+    /// For a conflict: its fields, from their present values to the earlier ones. A Secret has none.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub diff: Vec<FieldChange>,
     /// The objects concerned.
     pub objects: Vec<RestoreNote>,
     /// The same request with the answer yes.
@@ -258,10 +312,22 @@ pub struct RestoreItem {
     /// The users whose later changes of the object are discarded.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub discards: Vec<String>,
+    /// Present if the change does not lead back to an earlier version.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub purpose: Option<RestorePurpose>,
+}
+
+open_enum! {
+    /// `retain`: a volume gets the policy Retain. `replace`: a pod that blocks its controller is deleted. `restart`: a workload is rolled.
+    RestorePurpose {
+        Retain = "retain",
+        Replace = "replace",
+        Restart = "restart",
+    }
 }
 
 /// An object that is not as it was.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default)]
 pub struct RestoreNote {
     /// The object, as `RESOURCE/NAMESPACE/NAME`.

@@ -36,6 +36,8 @@ pub const ROUTES: &[Route] = &[
     route("GET", "faults", "List all that is unhealthy, grouped by root", &[Json(of::<Faults>)]).query(&[
         NAMESPACE, AT,
         optional("affectedBy", Number, "Only the new faults of this event's objects, and of what depends on them."),
+        optional("alsoBy", Text, "With `affectedBy`: up to 200 further events, separated by commas."),
+        optional("baseline", Number, "With `affectedBy`: the revision to compare with. The default is the one before that event."),
         optional("probes", Flag, "With `affectedBy`: also give `probeSeconds`."),
     ]),
     route("GET", "health", "Show the health of workloads and nodes over time", &[Json(of::<HealthPage>)]).query(&[

@@ -9,10 +9,15 @@ pub fn shell_quote(text: &str) -> String {
         text.to_string()
     } else if text.contains(is_invisible) {
         let escaped = text.bytes().map(|byte| match byte {
-            b' '..=b'~' if !br"'\".contains(&byte) => char::from(byte).to_string(),
+            b' '..=b'~' if !br"'\%-".contains(&byte) => char::from(byte).to_string(),
             _ => format!(r"\{byte:03o}"),
         });
-        format!("$'{}'", String::from_iter(escaped))
+        let escaped = String::from_iter(escaped);
+        // dash lacks `$'…'`, but a command substitution drops final line breaks.
+        match text.ends_with('\n') {
+            true => format!("$'{escaped}'"),
+            false => format!(r#""$(printf '{escaped}')""#),
+        }
     } else {
         format!("'{}'", text.replace('\'', r"'\''"))
     }

@@ -58,13 +58,12 @@ pub fn of_lead(
     let undo = undo_command(scene, candidate);
     match outcome.flatten() {
         Some(Ok(())) => {
-            let replacement = caveats::why_pods_stay(scene, hop, candidate)
-                .and_then(|_| replace_pods(scene, hop));
-            Some(repair(
-                RepairKind::Undo,
-                String::new(),
-                [undo].into_iter().chain(replacement),
-            ))
+            let commands = match caveats::why_pods_stay(scene, hop, candidate) {
+                None => vec![undo],
+                Some(_) if undo_can_restart(scene, hop, candidate) => vec![undo + " --restart"],
+                Some(_) => [undo].into_iter().chain(replace_pods(scene, hop)).collect(),
+            };
+            Some(repair(RepairKind::Undo, String::new(), commands))
         }
         Some(Err(harm)) => {
             lead.caveats.push(harm);
@@ -134,7 +133,9 @@ fn repair(kind: RepairKind, reason: String, commands: impl IntoIterator<Item = S
 
 fn undo_command(scene: Scene, candidate: &Candidate) -> String {
     let namespace = &candidate.key().namespace;
-    let command = format!("reckon undo {}", candidate.event.last);
+    let fields = candidate.only_fields().into_iter();
+    let fields = String::from_iter(fields.map(|path| format!(" --field {}", shell_quote(&path))));
+    let command = format!("reckon undo {}{fields}", candidate.event.last);
     match scene.reader.records.is_administrator() || namespace.is_empty() {
         true => command,
         false => format!("{command} -n {namespace}"),
@@ -175,7 +176,7 @@ fn try_undo(
     let Inverse {
         objects,
         has_conflict,
-    } = inverse::of_event(scene, &candidate.event)?;
+    } = inverse::of_event(scene, &candidate.event, &candidate.only_fields())?;
     if has_conflict {
         return None;
     }
@@ -200,6 +201,16 @@ fn try_undo(
         Some(harm) => Err(format!("its undo would break {}: {}", harm.key, harm.text)),
         None => Ok(()),
     })
+}
+
+/// Whether `undo --restart` replaces the failing pods. It does not know what a webhook gave them, and respects `OnDelete`.
+fn undo_can_restart(scene: Scene, hop: &Hop, candidate: &Candidate) -> bool {
+    let rolls = |workload: Decoded| {
+        [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS].contains(&workload.resource())
+            && workload["spec"]["updateStrategy"]["type"] != "OnDelete"
+    };
+    candidate.dependency.relation != Some(Relation::MutatedBy)
+        && hop.object.as_ref().is_some_and(|it| rolls(scene.top(it)))
 }
 
 /// Deletes the pods that are not ready, if a controller replaces them at no cost.

@@ -77,6 +77,17 @@ impl Dependency {
 }
 
 impl Candidate {
+    /// What a mirror found after a gap may be the work of several users, so only the fields that can matter are tried and undone. Empty
+    /// for the whole change.
+    pub fn only_fields(&self) -> Vec<String> {
+        let is_found = matches!(self.event.intent, eventstore::Intent::Listed { .. });
+        let lines = self
+            .lines
+            .iter()
+            .filter(|_| is_found && self.change == ChangeType::Updated);
+        lines.map(|line| line.path.clone()).collect()
+    }
+
     pub fn key(&self) -> &Key {
         &self.version.record.key
     }

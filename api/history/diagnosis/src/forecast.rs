@@ -17,6 +17,8 @@ use crate::{suppliers, survey, trial};
 pub struct NewFault {
     pub key: Key,
     pub text: String,
+    /// The other end of the edge that fails.
+    pub target: Option<Key>,
     /// For a new object: the program that was not run, and may supply what it lacks.
     pub supplier: Option<String>,
 }
@@ -71,6 +73,7 @@ pub fn new_faults(
             NewFault {
                 key: object.key().clone(),
                 text: it.text,
+                target: it.target,
                 supplier,
             }
         }));
@@ -94,6 +97,7 @@ pub fn new_faults(
             found.push(NewFault {
                 key,
                 text: format!("its next pod would {fate}: {}", defect.text),
+                target: defect.target,
                 supplier: None,
             });
         }

@@ -1,4 +1,4 @@
-//! Narrows a survey to one event: its objects, and what depends on them.
+//! Narrows a survey to some events: their objects, and what depends on them.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -31,17 +31,19 @@ pub enum Effect {
 }
 
 impl<'a> Impact<'a> {
-    pub fn of(scene: Scene<'a>, event: &Envelope) -> Self {
-        let changes = event.happened.changes().iter();
+    /// It compares with the revision `baseline`, or else with the one before the first event. None without events.
+    pub fn of(scene: Scene<'a>, events: &[Envelope], baseline: Option<u64>) -> Option<Self> {
+        let event = events.first()?;
+        let changes = events.iter().flat_map(|it| it.happened.changes());
         let seen = changes.filter(|it| scene.reader.records.sees(&it.key, it.revision));
-        Self {
+        Some(Self {
             scene,
             before: Scene {
                 time: event.time,
-                ..scene.earlier(event.first - 1)
+                ..scene.earlier(baseline.unwrap_or(event.first - 1))
             },
             changed: seen.map(|it| it.key.clone()).collect(),
-        }
+        })
     }
 
     pub fn has_changed(&self, key: &Key) -> bool {

@@ -21,7 +21,7 @@ pub struct Inverse {
 }
 
 /// None if the caller does not see all of the event, or if one of its changes cannot be taken out.
-pub fn of_event(scene: Scene, event: &Envelope) -> Option<Inverse> {
+pub fn of_event(scene: Scene, event: &Envelope, only_fields: &[String]) -> Option<Inverse> {
     let records = event.happened.changes();
     (records.len() <= MAX_CHANGES).then_some(())?;
     let mut inverse = Inverse::default();
@@ -39,12 +39,15 @@ pub fn of_event(scene: Scene, event: &Envelope) -> Option<Inverse> {
             .reader
             .retained(&record.key, scene.reader.records.change(record))?;
         inverse.has_conflict |= has_conflict(scene, &change);
-        inverse.objects.push(of_change(scene, &change)?);
+        inverse
+            .objects
+            .push(of_change(scene, &change, only_fields)?);
     }
     Some(inverse)
 }
 
-pub fn of_change(scene: Scene, change: &Folded) -> Option<Replacement> {
+/// `only_fields` is empty for the whole change.
+pub fn of_change(scene: Scene, change: &Folded, only_fields: &[String]) -> Option<Replacement> {
     let key = &change.key;
     let after = change.after.as_ref().filter(|it| !it.is_terminating());
     let (Some(before), Some(after)) = (&change.before, after) else {
@@ -57,7 +60,12 @@ pub fn of_change(scene: Scene, change: &Folded) -> Option<Replacement> {
     }
     let kind = scene.reader.records.catalog().by_resource(&key.resource)?;
     let mut value = now.to_value();
-    revert::replay(kind, &after.to_value(), &before.to_value(), &mut value);
+    let mut before = before.to_value();
+    let after = after.to_value();
+    if !only_fields.is_empty() {
+        before = revert::only_fields(&before, &after, only_fields);
+    }
+    revert::revert(Some(kind), [&before, &after], &mut value, &|_| true);
     if let Some(generation) = value["metadata"]["generation"].as_i64() {
         value["metadata"]["generation"] = generation.saturating_add(1).into();
     }
@@ -87,7 +95,13 @@ pub fn has_conflict(scene: Scene, change: &Folded) -> bool {
                 .catalog()
                 .by_resource(&change.key.resource);
             let mut value = now.stored.to_value();
-            !revert::revert(kind, &before.to_value(), &after.to_value(), &mut value).is_empty()
+            !revert::revert(
+                kind,
+                [&before.to_value(), &after.to_value()],
+                &mut value,
+                &|_| false,
+            )
+            .is_empty()
         }
     }
 }

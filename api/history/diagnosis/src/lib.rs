@@ -3,7 +3,8 @@
 //! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
 //! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], `advice` chooses a repair, and
 //! `case` words the answer.
-//! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan. See docs/reference/diagnosis.md.
+//! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan, and `harm` for an undo.
+//! See docs/reference/diagnosis.md.
 
 mod advice;
 mod before_recording;
@@ -13,6 +14,7 @@ mod caveats;
 mod fields;
 pub mod forecast;
 mod graph;
+pub mod harm;
 mod health;
 mod impact;
 mod inverse;

@@ -42,7 +42,9 @@ const MAX_HEALTHY: usize = 20;
 pub struct Question<'a> {
     /// Empty for the cluster.
     pub namespace: &'a str,
-    pub affected_by: Option<&'a Envelope>,
+    /// Empty for all faults.
+    pub affected_by: &'a [Envelope],
+    pub baseline: Option<u64>,
     pub wants_probes: bool,
 }
 
@@ -75,7 +77,7 @@ pub(crate) fn subjects<'a>(
 /// The answer still lacks the groups. The worst come first.
 pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Faults, Vec<Group>)> {
     let namespace = question.namespace;
-    let impact = question.affected_by.map(|it| Impact::of(scene, it));
+    let impact = Impact::of(scene, question.affected_by, question.baseline);
     let mut walker = Walker::new(scene);
     let mut faults = Faults {
         revision: scene.at,

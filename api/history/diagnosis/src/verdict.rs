@@ -150,7 +150,7 @@ impl Trials<'_> {
         }
         let inverse: BTreeMap<_, _> = together
             .iter()
-            .map(|it| inverse::of_change(scene, &it.objects))
+            .map(|it| inverse::of_change(scene, &it.objects, &it.only_fields()))
             .collect::<Option<_>>()?;
         let inverse = Vec::from_iter(inverse);
         let after = self.run(&inverse, subject.key())?;

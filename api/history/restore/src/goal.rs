@@ -16,6 +16,7 @@ use restore_rules::definitions::RestoreCatalog;
 use restore_rules::scope::Scope;
 use restore_rules::undo::Undo;
 use seams::blocking;
+use std::collections::BTreeSet;
 use types::error::StatusError;
 
 /// `is_upload`: the past objects come with the request, not from this cluster's history.
@@ -133,6 +134,13 @@ async fn authorize(
     request: &RestoreRequest,
     catalog: &Catalog,
 ) -> Result<(), StatusError> {
+    let reverted = BTreeSet::from_iter(request.revert.iter().map(Key::from));
+    for namespace in BTreeSet::from_iter(reverted.iter().map(restore_rules::namespace_of)) {
+        rights.check_namespace(namespace).await?;
+    }
+    for key in &reverted {
+        rights.viewer.require(key).await?;
+    }
     for target in &request.include {
         let is_namespaced = catalog
             .by_resource(&target.resource)

@@ -11,6 +11,7 @@ mod quota;
 mod request;
 mod resume;
 mod rights;
+pub mod sandbox;
 mod selection;
 mod sink;
 pub mod stored_history;

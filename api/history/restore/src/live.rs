@@ -1,6 +1,6 @@
 //! `POST /reckon/v1/restore` and `/restore/upload`: plans and applies until nothing is left to do.
 //!
-//! A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
+//! A rehearsal on a copy of the state makes every pass first, and a sandbox tries its result. A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
 use super::{goal, stored_history};
@@ -10,10 +10,12 @@ use restore_rules::step::MAX_WAIT_S;
 use restore_rules::{Run, copy_state};
 
 use super::rights::Rights;
+use super::sandbox::Sandbox;
 use super::sink::Sink;
 use super::terminating::Wait;
 use restore_rules::report::Report;
 use restore_rules::step::{Action, Note, Plan, Step};
+use restore_rules::trial::Untried;
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 
 use super::manifests::Mirrored;
@@ -25,7 +27,7 @@ use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
 use audit::viewer::Viewer;
 use bytes::Bytes;
-use eventstore::{Rejection, View};
+use eventstore::{Key, Rejection, View};
 use eventstore_disk::ReadBudget;
 use http_body::Frame;
 use http_body_util::{BodyExt, StreamBody};
@@ -34,6 +36,7 @@ use replica::{Draft, ProposeError};
 use seams::blocking;
 use serde_json::Value;
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -54,7 +57,11 @@ const KEEPALIVE: Duration = Duration::from_secs(5);
 const WATCH: Duration = Duration::from_secs(10);
 
 /// `is_upload`: the past objects come with the request, not from this cluster's history.
-pub async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, StatusError> {
+pub async fn serve(
+    call: &RequestContext,
+    is_upload: bool,
+    sandbox: Arc<dyn Sandbox>,
+) -> Result<Reply, StatusError> {
     if call.info.verb != "create" {
         return Err(StatusError::method_not_allowed());
     }
@@ -82,7 +89,7 @@ pub async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, Stat
         let then = Point::parse(&body.at)
             .filter(|_| !is_upload)
             .unwrap_or(Point::Revision(goal.since));
-        let scope = eventstore::Key::new("", body.namespace.as_deref().unwrap_or_default(), "");
+        let scope = Key::new("", body.namespace.as_deref().unwrap_or_default(), "");
         mirror::warn(call, &scope, &[[then; 2], [Point::Now; 2]]);
         if body.undo.is_none() {
             for resource in body
@@ -91,10 +98,7 @@ pub async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, Stat
                 .map(|it| &*it.resource)
                 .chain(body.include.is_empty().then_some(""))
             {
-                mirror::check_scope(
-                    call,
-                    &eventstore::Key::new(resource, scope.namespace.clone(), ""),
-                )?;
+                mirror::check_scope(call, &Key::new(resource, scope.namespace.clone(), ""))?;
             }
         }
         (body.dry_run, mirrored) = (true, Some(Mirrored::new(now(call).await?)));
@@ -119,6 +123,8 @@ pub async fn serve(call: &RequestContext, is_upload: bool) -> Result<Reply, Stat
         mirrored,
         call: own,
         rights,
+        sandbox,
+        written: BTreeSet::new(),
 
         wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
         run: Run::new(
@@ -165,7 +171,9 @@ struct Restore {
     run: Run,
     sink: Sink,
     mirrored: Option<Mirrored>,
-
+    sandbox: Arc<dyn Sandbox>,
+    /// The objects of its events so far.
+    written: BTreeSet<Key>,
     wait: Wait,
 
     revisions: Vec<u64>,
@@ -205,8 +213,12 @@ impl Restore {
     }
 
     async fn run(&mut self) -> Result<RestoreResult, StatusError> {
+        let untried = match self.revisions.is_empty() {
+            true => self.rehearse().await?,
+            false => None,
+        };
         let last = self.plan_and_apply().await;
-        let mut last = last.map_err(|error| with_progress(error, self.id(), &self.revisions))?;
+        let mut last = last.map_err(|error| self.with_progress(error))?;
         last.terminating = last
             .terminating
             .into_iter()
@@ -222,6 +234,7 @@ impl Restore {
             id: self.id(),
             revisions: self.revisions.clone(),
             plans: self.plans,
+            untried: untried.map(|why| why.to_string()),
             only_readable: !self.rights.viewer.sees_everything()
                 && self.run.request.include.is_empty(),
 
@@ -230,7 +243,50 @@ impl Restore {
         })
     }
 
-    /// Returns the first plan that has nothing to do and nothing to wait for.
+    /// Makes every pass on a copy of the state, so that an error comes before the first write, and has the result tried for harm.
+    async fn rehearse(&mut self) -> Result<Option<Untried>, StatusError> {
+        let before = match &self.sink {
+            Sink::Log(_) => now(&self.call).await?,
+            Sink::DryRun(state, _) => state.view().clone(),
+        };
+        let mut rehearsal = Self {
+            call: self.call.with(self.call.request()),
+            rights: self.rights.fork(),
+            run: self.run.rehearsal(),
+            sink: Sink::DryRun(Box::new(copy_state(before)), self.call.request()),
+            mirrored: None,
+            sandbox: self.sandbox.clone(),
+            written: BTreeSet::new(),
+            wait: Wait::new(MAX_WAIT_S),
+            revisions: Vec::new(),
+            is_resumed: false,
+            events: 0,
+            plans: 0,
+            report: Report::default(),
+            lines: None,
+        };
+        let last = rehearsal.plan_and_apply().await?;
+        self.rights = rehearsal.rights;
+        let Sink::DryRun(after, _) = &rehearsal.sink else {
+            unreachable!("a rehearsal is a dry run");
+        };
+        if last.is_stopped() || rehearsal.written.is_empty() {
+            return Ok(None);
+        }
+        let trial = rehearsal.run.trial(&rehearsal.written, after.view());
+        let found = self
+            .sandbox
+            .find_harm(&self.call, &self.rights.viewer, &trial)
+            .await;
+        let untried = found.as_ref().err().copied();
+        found
+            .into_iter()
+            .flatten()
+            .for_each(|harm| self.run.add_harm(harm));
+        Ok(untried)
+    }
+
+    /// Returns the notes of the last plans, which have nothing to do and nothing to wait for.
     async fn plan_and_apply(&mut self) -> Result<Plan, StatusError> {
         self.send_progress(0).await;
         let (mut conflicts, mut has_watched) = (0, false);
@@ -241,7 +297,7 @@ impl Restore {
             };
             self.catch_up()?;
             let mut plan = self.allowed_plan(&view).await?;
-            self.plans += 1;
+            self.plans += usize::from(!self.run.has_reached_pods());
             self.run.accept(&mut plan);
             if self.run.request.wait_seconds.is_none() {
                 self.wait.allow_grace(plan.grace_s);
@@ -264,7 +320,10 @@ impl Restore {
                     }
                     blocking(|| self.run.recheck(&self.rights, &mut plan))?;
                 }
-                return Ok(plan);
+                match self.run.end_stage(plan) {
+                    Some(last) => return Ok(last),
+                    None => continue,
+                }
             }
             let before = self.events;
             self.apply_steps(plan.steps.into(), plan.waiting.len(), &view)
@@ -404,6 +463,8 @@ impl Restore {
                     self.events += 1;
                     self.revisions.extend(revision);
                     self.report.extend(&event);
+                    self.written
+                        .extend(event.iter().map(|step| step.key.clone()));
                     created.extend(event.iter().filter_map(Step::chosen_uid));
                     self.mirrored.iter_mut().for_each(|it| it.record(&event));
                     self.run.record(event);
@@ -459,7 +520,7 @@ impl Restore {
         let keys = items
             .iter()
             .filter(|item| !item.diff.is_empty())
-            .map(|item| eventstore::Key::from(&item.key));
+            .map(|item| Key::from(&item.key));
         let shown = Vec::from_iter(keys.filter(|key| !self.rights.viewer.masks(key)));
         self.call
             .registry()
@@ -509,17 +570,27 @@ impl Restore {
             Sink::Log(request) | Sink::DryRun(_, request) => request.audit_id,
         }
     }
-}
 
-/// What went wrong, and what was done before.
-fn with_progress(mut error: StatusError, id: Uuid, revisions: &[u64]) -> StatusError {
-    if !revisions.is_empty() {
+    /// Adds to an error what was done before it.
+    fn with_progress(&self, mut error: StatusError) -> StatusError {
+        if self.revisions.is_empty() {
+            return error;
+        }
+        // A team is authorized only in its namespace.
+        let namespace = self
+            .run
+            .request
+            .namespace
+            .as_ref()
+            .filter(|_| !self.rights.viewer.is_administrator());
         error.message += &format!(
-            "; the restore was partly applied, in revision {}: run it again to continue, or take it back with 'reckon undo --id {id}'",
-            numbers(revisions)
+            "; the restore was partly applied, in revision {}: run it again to continue, or take it back with 'reckon undo --id {}{}'",
+            numbers(&self.revisions),
+            self.id(),
+            namespace.map_or(String::new(), |name| format!(" -n {name}"))
         );
+        error
     }
-    error
 }
 
 fn numbers(revisions: &[u64]) -> String {

@@ -8,7 +8,7 @@ use apiserver::request::RequestContext;
 use eventstore::{Key, Object, View};
 use protocol::{Manifests, ObjectPatch, SourcePlan, SourceStep};
 use restore_rules::dependents::Dependents;
-use restore_rules::desired::desired_state;
+use restore_rules::desired::written_fields;
 use restore_rules::step::{Action, Note, Plan, Step};
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 use restore_rules::{Moment, manifest};
@@ -120,7 +120,7 @@ impl Mirrored {
             }
             let value = call.registry().secrets().open(object)?.to_value();
             Ok(manifest::named(
-                desired_state(&value),
+                written_fields(&value),
                 &value,
                 &["uid", "managedFields"],
             ))
@@ -128,7 +128,9 @@ impl Mirrored {
         let (mut dependents, now) = (Dependents::default(), Moment::now(self.before.clone()));
         for (key, action, orphans) in &self.order {
             if !viewer.sees(key) || viewer.masks(key) {
-                notes.is_incomplete = true;
+                notes
+                    .lost
+                    .push(Note::new(key, "you may not read its values"));
                 continue;
             }
             let (old, new) = (
@@ -210,7 +212,7 @@ impl Mirrored {
 fn comes_with_its_namespace(key: &Key, object: &Value) -> bool {
     match (&*key.resource, &*key.name) {
         ("configmaps", "kube-root-ca.crt") => true,
-        ("serviceaccounts", "default") => desired_state(object) == desired_state(&Value::Null),
+        ("serviceaccounts", "default") => written_fields(object) == written_fields(&Value::Null),
         _ => false,
     }
 }

@@ -39,6 +39,14 @@ impl Rights {
         }
     }
 
+    /// With the refusals so far.
+    pub fn fork(&self) -> Self {
+        Self {
+            refused: self.refused.clone(),
+            ..Self::new(&self.call, self.viewer.clone())
+        }
+    }
+
     /// The router has seen only the query's namespace, and the scope is in the body.
     pub async fn check_namespace(&self, namespace: &str) -> Result<(), StatusError> {
         let (api, user) = (&self.call.api, &self.call.user);

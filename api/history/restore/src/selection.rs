@@ -14,6 +14,7 @@ use audit::changes::{FieldPath, Filter, parse_verb};
 use audit::viewer::Viewer;
 
 const MAX_REVISIONS: usize = 10_000;
+const MAX_FIELDS: usize = 100;
 
 pub(super) fn selector<'a>(
     call: &'a RequestContext,
@@ -21,14 +22,17 @@ pub(super) fn selector<'a>(
     asked: &UndoSelection,
     namespace: Option<&str>,
 ) -> Result<Selector<'a>, StatusError> {
-    let has_filter = [
-        &asked.user,
-        &asked.until,
-        &asked.label_selector,
-        &asked.field,
-    ]
-    .iter()
-    .any(|it| it.is_some())
+    if !asked.only_fields.is_empty()
+        && (asked.revision.is_none() || asked.only_fields.len() > MAX_FIELDS)
+    {
+        return Err(StatusError::bad_request(format!(
+            "onlyFields needs a revision, and may have at most {MAX_FIELDS} entries"
+        )));
+    }
+    let has_filter = [&asked.user, &asked.label_selector, &asked.field]
+        .iter()
+        .any(|it| it.is_some())
+        || (asked.until.is_some() && asked.release.is_none())
         || asked.target.is_some()
         || !asked.verbs.is_empty();
     let revisions = std::collections::BTreeSet::from_iter(
@@ -48,16 +52,13 @@ pub(super) fn selector<'a>(
         (0, None, None, Some(name), Some(namespace)) if !has_filter => Ok(Selector::Release {
             namespace: namespace.to_owned(),
             name: name.clone(),
+            until: last_revision(call, asked)?,
         }),
         (0, None, Some(since), None, _) => {
             let first = since.parse().or_else(|_| {
                 revision_of(call, "since", since, TimeBound::Before).map(|it| it + 1)
             })?;
-            let last = asked.until.as_ref().map_or(Ok(u64::MAX), |until| {
-                until
-                    .parse()
-                    .or_else(|_| revision_of(call, "until", until, TimeBound::AtOrBefore))
-            })?;
+            let last = last_revision(call, asked)?.unwrap_or(u64::MAX);
             let filter = filter(asked)?;
             let period = [Some(since), asked.until.as_ref()].map(|it| Time::parse(it?));
             // A mirror may have recorded a change of the period after its end.
@@ -106,6 +107,15 @@ fn is_in_period(
         )));
     }
     Ok(is_inside)
+}
+
+fn last_revision(call: &RequestContext, asked: &UndoSelection) -> Result<Option<u64>, StatusError> {
+    let parse = |until: &String| {
+        until
+            .parse()
+            .or_else(|_| revision_of(call, "until", until, TimeBound::AtOrBefore))
+    };
+    asked.until.as_ref().map(parse).transpose()
 }
 
 fn revision_of(

@@ -159,7 +159,10 @@ pub(super) fn check_scope(
             "restore {resource} from a backup one at a time, by name"
         )));
     }
-    match roots.iter().find(|key| uploaded.get(key).is_none()) {
+    let is_outside =
+        |key: &&Key| !scope.is_whole || scope.namespace.as_deref() != Some(&key.namespace);
+    let mut needed = roots.iter().chain(scope.reverted.iter().filter(is_outside));
+    match needed.find(|key| uploaded.get(key).is_none()) {
         Some(key) => Err(invalid(&format!("{key} is not among the objects"))),
         None => Ok(()),
     }

@@ -12,6 +12,7 @@ use audit::viewer::Viewer;
 use audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use futures::future::{BoxFuture, TryFutureExt};
 use restore::live;
+use restore::sandbox::{Harm, Sandbox, Trial, Untried};
 use serde_json::Value;
 use std::sync::{Arc, LazyLock};
 use types::error::StatusError;
@@ -37,17 +38,31 @@ impl Routes for HistoryRoutes {
     }
 }
 
+struct WhySandbox(why::Worlds);
+
+impl Sandbox for WhySandbox {
+    fn find_harm<'a>(
+        &'a self,
+        call: &'a RequestContext,
+        viewer: &'a Viewer,
+        trial: &'a Trial,
+    ) -> BoxFuture<'a, Result<Vec<Harm>, Untried>> {
+        Box::pin(why::harm::find(call, viewer, &self.0, trial))
+    }
+}
+
 async fn serve(call: &RequestContext, routes: &HistoryRoutes) -> Result<Reply, StatusError> {
     let path = call.info.path.trim_start_matches("/reckon/v1/");
     let recovery = routes.recovery.as_deref();
     let keeper = recovery.map(|it| &*it.keeper);
+    let sandbox = || Arc::new(WhySandbox(routes.worlds.clone()));
     match path.split_once('/') {
         None if path == "recovery-key" => return recovery_key::route::serve(call, keeper).await,
         None if path == "clock" => return crate::clock::serve(call).await,
         None if path == "retention" => return retention::route::serve(call).await,
         None if path == "holds" => return holds::serve(call, None).await,
-        None if path == "restore" => return live::serve(call, false).await,
-        Some(("restore", "upload")) => return live::serve(call, true).await,
+        None if path == "restore" => return live::serve(call, false, sandbox()).await,
+        Some(("restore", "upload")) => return live::serve(call, true, sandbox()).await,
         Some(("holds", name)) => return holds::serve(call, Some(name)).await,
         _ => {}
     }

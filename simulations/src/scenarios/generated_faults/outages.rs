@@ -193,17 +193,15 @@ async fn carry_out(stage: &Stage, truth: &Truth, diagnoses: &[&Value]) -> Vec<St
         .filter(|it| it["kind"] == "undo")
     {
         let commands = Vec::from_iter(items(&repair["commands"]).iter().map(text));
-        let revision: u64 = commands[0]
-            .strip_prefix("reckon undo ")
-            .unwrap()
-            .parse()
-            .unwrap();
+        let arguments = commands[0].strip_prefix("reckon undo ").unwrap();
+        let restarts = arguments.ends_with(" --restart");
+        let revision: u64 = arguments.trim_end_matches(" --restart").parse().unwrap();
         if !truth.revisions.contains(&revision) {
             errors.push(format!(
                 "the undo of an innocent change is advised: {commands:?}"
             ));
         } else if undone.insert(revision) {
-            errors.extend(undo(stage, revision).await.err());
+            errors.extend(undo(stage, revision, restarts).await.err());
             let deletions = commands[1..]
                 .iter()
                 .map(|it| it.strip_prefix("kubectl delete pod -n shop ").unwrap());
@@ -217,7 +215,7 @@ async fn carry_out(stage: &Stage, truth: &Truth, diagnoses: &[&Value]) -> Vec<St
         return errors;
     }
     for other in truth.revisions.iter().filter(|it| !undone.contains(it)) {
-        if undo(stage, *other).await.is_err() {
+        if undo(stage, *other, true).await.is_err() {
             return errors;
         }
     }
@@ -245,8 +243,8 @@ async fn carry_out(stage: &Stage, truth: &Truth, diagnoses: &[&Value]) -> Vec<St
     errors
 }
 
-async fn undo(stage: &Stage, revision: u64) -> Result<(), String> {
-    let request = json!({"undo": {"revision": revision}});
+async fn undo(stage: &Stage, revision: u64, restart: bool) -> Result<(), String> {
+    let request = json!({"undo": {"revision": revision}, "restart": restart});
     match stage
         .harness
         .call_as(

@@ -27,6 +27,8 @@ const TIME_LIMIT: Duration = Duration::from_secs(15);
 /// For all trials of one request.
 const TRIAL_TIME: Duration = Duration::from_secs(8);
 
+const MAX_FURTHER_EVENTS: usize = 200;
+
 pub(super) struct Inquiry<'a> {
     pub call: &'a RequestContext,
     pub viewer: &'a Viewer,
@@ -34,7 +36,7 @@ pub(super) struct Inquiry<'a> {
     pub moment: &'a Moment,
 }
 
-/// `?[namespace=][&at=][&affectedBy=][&probes=true]`
+/// `?[namespace=][&at=][&affectedBy=[&alsoBy=][&baseline=]][&probes=true]`
 pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> Read<Reply> {
     let (moment, namespace) = (
         &moment_or_now(call, call.query.text("at")).await?,
@@ -55,7 +57,10 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
             .event(Some(revision))?
             .ok_or_else(|| unseen_revision(call, revision))
     };
-    let event = number(call, "affectedBy")?.map(event).transpose()?;
+    let events = affected_by(call)?
+        .into_iter()
+        .map(event)
+        .collect::<Read<Vec<_>>>()?;
     let (inquiry, turn) = (
         &Inquiry {
             call,
@@ -67,7 +72,8 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
     );
     let question = survey::Question {
         namespace,
-        affected_by: event.as_ref(),
+        affected_by: &events,
+        baseline: number(call, "baseline")?,
         wants_probes: call.query.flag("probes"),
     };
     let (mut faults, groups) = inquiry
@@ -105,6 +111,27 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
         &(faults.revision..=faults.revision),
     ));
     Ok(Reply::json(200, &faults))
+}
+
+fn affected_by(call: &RequestContext) -> Read<Vec<u64>> {
+    let further = call
+        .query
+        .text("alsoBy")
+        .split_terminator(',')
+        .map(str::parse);
+    let further = further.collect::<Result<Vec<u64>, _>>().ok();
+    let further = further
+        .filter(|it| it.len() <= MAX_FURTHER_EVENTS)
+        .ok_or_else(|| {
+            let why = format!(
+                "alsoBy must have at most {MAX_FURTHER_EVENTS} revisions, separated by commas"
+            );
+            types::error::StatusError::bad_request(why)
+        })?;
+    Ok(number(call, "affectedBy")?
+        .into_iter()
+        .chain(further)
+        .collect())
 }
 
 impl Inquiry<'_> {

@@ -9,6 +9,7 @@ mod autoscaling;
 mod deletion;
 pub mod diagnose;
 mod eviction;
+pub mod harm;
 pub mod health;
 mod log;
 mod pod;

@@ -8,14 +8,14 @@ use std::sync::Arc;
 use admission::write::SECRETS;
 use eventstore::{Intent, Key, LEASES, Object, Text, View};
 use kinds::catalog::Catalog;
-use protocol::RestoreRequest;
 
+use crate::answers::Answers;
 use crate::caller::Caller;
 use crate::dependents::RECORDS;
 use crate::desired::with_body;
 use crate::history::Read;
 use crate::related::Related;
-use crate::step::{Ask, Note, Plan};
+use crate::step::{Note, Plan};
 use crate::volumes::{CLAIMS, VOLUMES};
 use crate::writers::{MAX_VERSIONS, RECENT_VERSIONS, Version, Writers};
 use crate::{finalizers, owners, scan};
@@ -54,9 +54,9 @@ impl Cleanup {
         catalog: &Catalog,
         caller: &dyn Caller,
         returning: &[Arc<Object>],
-        request: &RestoreRequest,
+        answers: &Answers,
     ) -> Read<Self> {
-        let mut found = Self::under_finalizers(writers, catalog, caller, returning, request)?;
+        let mut found = Self::under_finalizers(writers, catalog, caller, returning, answers)?;
         let mut later = crate::late_cleanup::find(writers, catalog, caller, returning)?;
         let is_among = |all: &[Deleted], one: &Deleted| {
             all.iter()
@@ -73,7 +73,7 @@ impl Cleanup {
         catalog: &Catalog,
         caller: &dyn Caller,
         returning: &[Arc<Object>],
-        request: &RestoreRequest,
+        answers: &Answers,
     ) -> Read<Self> {
         let mut all = Vec::new();
         for object in returning {
@@ -98,7 +98,7 @@ impl Cleanup {
         returning.iter().for_each(|it| related.insert(it));
         let mut included = related.absorb(&mut others, |it| &it.object);
         included.extend(others.extract_if(.., |it| {
-            request.include_live_state || request.revert_users.iter().any(|user| *user == *it.user)
+            answers.reverts_live_state(&it.object.key) || answers.reverts_user(&it.user)
         }));
         Ok(Self { included, others })
     }
@@ -119,7 +119,7 @@ impl Cleanup {
     pub fn ask(
         &self,
         view: &View,
-        request: &RestoreRequest,
+        answers: &Answers,
         is_open: impl Fn(&Key) -> bool,
         plan: &mut Plan,
     ) {
@@ -131,7 +131,7 @@ impl Cleanup {
                         "{user} deleted it during a clean-up, but no returning object is known to need it"
                     ),
                 );
-                plan.ask(Ask::User(user.clone()), note, request);
+                plan.ask_about_user(user, note, answers);
             }
         }
     }

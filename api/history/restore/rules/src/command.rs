@@ -1,13 +1,13 @@
 //! The commands that a result offers, each as a request and as the text for a shell.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
-use eventstore::{BackupSource, Text};
-use protocol::{RestoreCommand, RestoreRequest, RestoreTarget, UndoSelection, shell_quote};
+use eventstore::{BackupSource, Key};
+use protocol::{RestoreCommand, RestoreRequest, RestoreTarget, shell_quote};
 
 use crate::step::Cure;
 
-/// Of one result. A repeated run offers the next ones.
+/// The objects that one cure names. A repeated run offers the next ones.
 const MAX_CURES: usize = 100;
 
 pub struct Commands<'a> {
@@ -44,52 +44,36 @@ impl<'a> Commands<'a> {
         render(&request, self.source)
     }
 
-    pub fn cures(&self, cures: &[Cure]) -> Vec<RestoreCommand> {
-        let (mut named, mut revisions, mut repeats) = (
-            BTreeMap::<(Text, Option<u64>), Vec<_>>::new(),
-            BTreeSet::new(),
-            false,
-        );
-        for cure in BTreeSet::from_iter(cures).into_iter().take(MAX_CURES) {
-            repeats |= !matches!(cure, Cure::Undo { .. });
-            match cure {
-                Cure::Restore { key, at } => named
-                    .entry((key.namespace.clone(), *at))
-                    .or_default()
-                    .push(RestoreTarget {
-                        resource: key.resource.to_string(),
-                        name: Some(key.name.to_string()),
-                    }),
-                Cure::Undo { revision, .. } => revisions.extend([*revision]),
-                Cure::Again => {}
+    /// None if nothing is known to help.
+    pub fn cure(&self, cures: &[Cure]) -> Option<RestoreCommand> {
+        let cures = BTreeSet::from_iter(cures);
+        let deletions = cures
+            .iter()
+            .filter(|it| matches!(it, Cure::Keep(_)))
+            .count();
+        let reverts_conflicts = cures.contains(&Cure::RevertConflicts) && deletions <= MAX_CURES;
+        let helps = |cure: &&Cure| matches!(cure, Cure::Revert(_) | Cure::Again);
+        if !reverts_conflicts && !cures.iter().any(helps) {
+            return None;
+        }
+        Some(self.again(|request| {
+            let named = request.revert.len();
+            for cure in cures {
+                match (cure, &mut request.undo) {
+                    (Cure::Revert(key), _)
+                        if request.revert.len() < named + MAX_CURES
+                            && !request.revert.contains(&key.into()) =>
+                    {
+                        request.revert.push(key.into());
+                    }
+                    (Cure::RevertConflicts, Some(undo)) => {
+                        undo.revert_conflicts = reverts_conflicts
+                    }
+                    (Cure::Keep(key), _) if reverts_conflicts => request.keep.push(key.into()),
+                    _ => {}
+                }
             }
-        }
-        let mut commands = Vec::from_iter(named.into_iter().map(|((namespace, at), include)| {
-            let request = RestoreRequest {
-                at: at.map_or(self.request.at.clone(), |at| at.to_string()),
-                namespace: (!namespace.is_empty()).then(|| namespace.to_string()),
-                include,
-                ..RestoreRequest::default()
-            };
-            render(&request, self.source.filter(|_| at.is_none()))
-        }));
-        if let revision @ Some(_) = revisions.pop_first() {
-            let undo = Some(UndoSelection {
-                revision,
-                revisions: revisions.into_iter().collect(),
-                ..UndoSelection::default()
-            });
-            commands.push(render(
-                &RestoreRequest {
-                    undo,
-                    namespace: self.request.namespace.clone(),
-                    ..RestoreRequest::default()
-                },
-                None,
-            ));
-        }
-        commands.extend(repeats.then(|| self.again(|_| {})));
-        commands
+        }))
     }
 }
 
@@ -105,6 +89,13 @@ fn word(target: &RestoreTarget) -> String {
         .name
         .as_ref()
         .map_or(kind.clone(), |name| format!("{kind}/{name}"))
+}
+
+fn answers(objects: &[protocol::Key], users: &[String]) -> Vec<String> {
+    let objects = objects.iter().map(|key| Key::from(key).to_string());
+    objects
+        .chain(users.iter().map(|user| format!("user={user}")))
+        .collect()
 }
 
 fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCommand {
@@ -143,13 +134,22 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
         ("--field", undo.field),
         ("-l", undo.label_selector.or(request.label_selector.clone())),
         ("-n", request.namespace.clone()),
+        (
+            "--conflicts",
+            undo.skip_conflicts.then(|| "keep".to_owned()),
+        ),
+        (
+            "--conflicts",
+            undo.revert_conflicts.then(|| "revert".to_owned()),
+        ),
         ("--at", Some(request.at.clone()).filter(|at| !at.is_empty())),
     ];
     let repeated = [
         ("--verb", undo.verbs),
+        ("--field", undo.only_fields),
         ("--exclude", request.exclude.iter().map(word).collect()),
-        ("--keep-user", request.keep_users.clone()),
-        ("--revert-user", request.revert_users.clone()),
+        ("--keep", answers(&request.keep, &request.keep_users)),
+        ("--revert", answers(&request.revert, &request.revert_users)),
         ("--replace-claim", request.replace_claims.clone()),
     ];
     for (flag, values) in single
@@ -157,11 +157,12 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
         .into_iter()
         .chain(repeated)
     {
-        words.extend(
-            values
-                .into_iter()
-                .flat_map(|value| [flag.to_owned(), value]),
-        );
+        for value in values {
+            match value.starts_with('-') {
+                true => words.push(format!("{flag}={value}")),
+                false => words.extend([flag.to_owned(), value]),
+            }
+        }
     }
     let switches = [
         (
@@ -169,7 +170,7 @@ fn render(request: &RestoreRequest, source: Option<&BackupSource>) -> RestoreCom
             request.namespace.is_none()
                 && (undo.target.is_some() || request.undo.is_none() && objects.is_empty()),
         ),
-        ("--skip-conflicts", undo.skip_conflicts),
+        ("--restart", request.restart),
         ("--include-live-state", request.include_live_state),
         ("--without-status", request.without_status),
         ("--from-snapshots", request.from_snapshots),

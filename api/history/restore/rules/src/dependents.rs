@@ -27,6 +27,7 @@ pub enum Link {
     Owner(Uuid),
 }
 
+#[derive(Clone)]
 pub struct Dependent {
     pub object: Arc<Object>,
     /// The object with which it is deleted.

@@ -7,6 +7,7 @@ use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
 use protocol::RestoreRequest;
 
+use crate::answers::Answers;
 use crate::caller::Caller;
 use crate::cleanup::Cleanup;
 use crate::finalizers;
@@ -48,6 +49,7 @@ pub struct Inputs<'a> {
     /// What earlier plans did. Later changes to those objects, by a controller for example, are not rolled back again.
     pub restored: &'a Restored,
     pub request: &'a RestoreRequest,
+    pub answers: &'a Answers,
 }
 
 impl Inputs<'_> {
@@ -56,9 +58,19 @@ impl Inputs<'_> {
         self.is_mirror && !self.caller.is_recorded(key)
     }
 
-    /// Whether the user gave the object's name. An undo names none.
+    /// Whether the user gave the object's name.
     pub fn is_named(&self, key: &Key) -> bool {
-        self.request.undo.is_none() && self.scope.names_object(key)
+        self.scope.names_object(key)
+    }
+
+    /// Whether the user gave the object's name, or picked its change by revision, id or release. A search picks none.
+    pub fn is_chosen(&self, key: &Key) -> bool {
+        let is_picked = self
+            .request
+            .undo
+            .as_ref()
+            .is_some_and(|it| it.since.is_none());
+        self.is_named(key) || (is_picked && self.scope.selected.contains(key))
     }
 
     /// What the deletion of `object` would do beyond repair, unless the user has allowed it. `is_chosen`: the user has named the object
@@ -69,12 +81,12 @@ impl Inputs<'_> {
                 .then(|| "could erase a snapshot's data (see --delete-volume-data)".to_owned());
         }
         // Volumes have their own rule.
-        if is_chosen || self.request.run_finalizers || object.key.resource == VOLUMES {
+        if is_chosen || self.answers.runs_all_finalizers || object.key.resource == VOLUMES {
             return None;
         }
         let name = finalizers::foreign(object).into_iter().next()?;
         Some(format!(
-            "would run the finalizer {name} (see --run-finalizers)"
+            "would run the finalizer {name} (to allow it, name the object with --revert)"
         ))
     }
 }

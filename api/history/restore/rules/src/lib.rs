@@ -1,8 +1,10 @@
 //! The rules of undo, restore and recovery. They do no I/O, and read the past through [`History`].
 //!
 //! A [`Run`] starts from a moment, or from the state that `undo` computes. `target` takes out what must stay as it is, `plan` turns the
-//! rest into writes, and `outcome` says whether all is back. `recovery` chooses the objects of a new cluster.
+//! rest into writes, `trial` is what a sandbox tries first, `stale` finds the pods that carry the change, and `outcome` says whether all is
+//! back. `recovery` chooses the objects of a new cluster.
 
+mod answers;
 pub mod batch;
 mod caller;
 mod cleanup;
@@ -35,13 +37,15 @@ mod run;
 mod scan;
 pub mod scope;
 mod set_claims;
+mod stale;
 pub mod step;
 mod target;
+pub mod trial;
 pub mod undo;
 pub mod volumes;
 mod writers;
 
-pub use caller::Caller;
+pub use caller::{Caller, namespace_of};
 pub use history::{History, Read};
 pub use moment::{Moment, copy_state};
 pub use run::{Goal, Run};

@@ -1,6 +1,7 @@
 //! The table of declared live state: `live_state.yaml`, and the entries that administrators add in a ConfigMap.
 
 use eventstore::{Key, Object, View};
+use kinds::catalog::Catalog;
 use serde::Deserialize;
 use serde_json::Value;
 use types::error::StatusError;
@@ -8,19 +9,23 @@ use types::json::{ensure_map, entries, items, take_from, text};
 
 use crate::desired::contains;
 use crate::history::Read;
+use crate::step::Note;
 use crate::writers::Version;
 
 const MAX_POINTER_BYTES: usize = 512;
 
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct LiveState {
     objects: Vec<Entry>,
     pub autoscalers: Vec<Autoscaler>,
     deployment_tools: Vec<String>,
+    /// The kinds that an administrator has named, and that the cluster does not have.
+    #[serde(skip)]
+    pub unknown: Vec<Note>,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Autoscaler {
     pub resource: String,
@@ -29,7 +34,7 @@ pub struct Autoscaler {
 }
 
 /// An object must meet all given conditions. Without `fields` and `without_status`, the whole object is live state.
-#[derive(Default, Deserialize)]
+#[derive(Clone, Default, Deserialize)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 struct Entry {
     why: String,
@@ -79,7 +84,7 @@ impl LiveState {
     }
 
     /// Fails if an administrator's entries are invalid, because ignoring them could revert a lock.
-    pub fn of(view: &View) -> Read<Self> {
+    pub fn of(view: &View, catalog: &Catalog) -> Read<Self> {
         let (mut table, key) = (
             Self::builtin(),
             Key::new("configmaps", "kube-system", "reckon-live-state"),
@@ -87,11 +92,26 @@ impl LiveState {
         for (name, yaml) in
             entries(&view.get(&key).map(|it| it.to_value()).unwrap_or_default()["data"])
         {
-            let more = Self::parse(text(yaml)).map_err(|why| {
+            if text(yaml).trim().is_empty() {
+                continue;
+            }
+            let mut more = Self::parse(text(yaml)).map_err(|why| {
                 StatusError::bad_request(format!(
                     "{name} in {key} is invalid: {why}; correct or remove it"
                 ))
             })?;
+            let of_objects = more.objects.iter_mut().flat_map(|it| &mut it.resources);
+            for word in of_objects.chain(more.autoscalers.iter_mut().map(|it| &mut it.resource)) {
+                match catalog.by_resource(word).or_else(|| catalog.by_word(word)) {
+                    Some(kind) => *word = kind.resource(),
+                    None => {
+                        let why = format!(
+                            "{name} names {word:?}, which is no kind of this cluster, so that protects nothing"
+                        );
+                        table.unknown.push(Note::new(&key, why));
+                    }
+                }
+            }
             table.objects.extend(more.objects);
             table.autoscalers.extend(more.autoscalers);
             table.deployment_tools.extend(more.deployment_tools);

@@ -10,9 +10,8 @@ use serde_json::{Value, json};
 use types::json::{ensure_map, entries, items, take_from, text};
 
 use crate::described::Described;
-use crate::desired::desired_state;
+use crate::desired::{LAST_APPLIED, written_fields};
 
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// These have the patch strategy `retainKeys`, so kubectl clears what a manifest leaves out of them.
 const UNIONS: [&str; 3] = ["strategy", "volumes", "resourceClaims"];
 
@@ -34,7 +33,7 @@ pub fn of(kind: Option<&Kind>, current: &Value, target: &Value) -> (Vec<Value>, 
     let has_appliers = items(&target["metadata"]["managedFields"])
         .iter()
         .any(|it| it["operation"] == "Apply");
-    let patch = documents.last().filter(|last| has_appliers || desired_state(last) != desired_state(&wanted)).map(|_| {
+    let patch = documents.last().filter(|last| has_appliers || written_fields(last) != written_fields(&wanted)).map(|_| {
 let mut metadata = json!({"annotations": {LAST_APPLIED: target["metadata"]["annotations"][LAST_APPLIED]}});
 if has_appliers { take_from(&target["metadata"], &mut metadata, "managedFields"); }
 json!({"metadata": metadata})
@@ -65,7 +64,7 @@ fn last_applied(object: &Value) -> Value {
 }
 
 fn content(object: &Value) -> Value {
-    let mut content = desired_state(object);
+    let mut content = written_fields(object);
     if let Some(Value::Object(annotations)) = content.pointer_mut("/metadata/annotations") {
         annotations.shift_remove(LAST_APPLIED);
     }

@@ -9,6 +9,7 @@ use types::json::{entries, items, text};
 use uuid::Uuid;
 
 use crate::dependents::owner_uids;
+use crate::desired::LAST_APPLIED;
 use crate::set_claims;
 use crate::volumes::CLAIMS;
 
@@ -73,7 +74,7 @@ impl Related {
         }
         let (metadata, mut words) = (&object.to_value()["metadata"], BTreeSet::new());
         for (name, value) in entries(&metadata["labels"]).chain(entries(&metadata["annotations"])) {
-            if name != "kubectl.kubernetes.io/last-applied-configuration" {
+            if name != LAST_APPLIED {
                 add_words(value, &mut words);
             }
         }

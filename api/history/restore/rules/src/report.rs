@@ -16,19 +16,28 @@ pub struct Report {
 impl Report {
     pub fn extend(&mut self, steps: &[Step]) {
         for step in steps.iter().filter(|step| !step.is_silent) {
-            self.push(&step.key, step.action, &step.diff, &step.discards);
+            self.push(&step.key, step.action, &step.diff, &step.discards)
+                .purpose
+                .clone_from(&step.purpose);
         }
     }
 
-    pub fn push(&mut self, key: &Key, action: Action, diff: &[FieldChange], discards: &[String]) {
+    pub fn push(
+        &mut self,
+        key: &Key,
+        action: Action,
+        diff: &[FieldChange],
+        discards: &[String],
+    ) -> &mut RestoreItem {
         self.diff_bytes += to_json(&diff).len();
         let fits = self.diff_bytes <= MAX_DIFF_BYTES;
-        self.items.push(RestoreItem {
+        self.items.push_mut(RestoreItem {
             key: key.into(),
             change: action.change(),
             diff: if fits { diff.to_vec() } else { Vec::new() },
             diff_left_out: !fits,
             discards: discards.to_vec(),
-        });
+            purpose: None,
+        })
     }
 }

@@ -1,8 +1,13 @@
 //! Inverts one change of an object on top of its later changes: a three-way merge of its desired state, field by field.
 
+mod fields;
+mod lines;
+
 use crate::described::{Described, item_name};
-use crate::desired::{desired_state, set_desired_state};
+use crate::desired::{LAST_APPLIED, desired_state, set_desired_state};
+pub use fields::only_fields;
 use kinds::kind::Kind;
+use schema::ListType;
 use serde_json::{Map, Value};
 use std::collections::{BTreeMap, BTreeSet};
 use types::json::{below, entries, items};
@@ -13,19 +18,43 @@ pub struct Conflict {
     pub path: String,
     /// Before the change, after it, and now.
     pub values: [Value; 3],
+    segments: Vec<Segment>,
+}
+
+#[derive(Clone, Debug)]
+enum Segment {
+    Field(String),
+    Item {
+        name: String,
+        list: Option<ListType>,
+    },
+}
+
+impl Conflict {
+    /// The field's value in another version's desired state.
+    pub fn value_in<'a>(&self, desired: &'a Value) -> Option<&'a Value> {
+        let mut segments = self.segments.iter();
+        segments.try_fold(desired, |value, segment| match segment {
+            Segment::Field(name) => value.get(name),
+            Segment::Item { name, list } => items(value)
+                .iter()
+                .find(|item| item_name(list.as_ref(), item).as_ref() == Some(name)),
+        })
+    }
 }
 
 /// Before the change, after it, and now.
 type Sides<'a> = [Option<&'a Value>; 3];
 
-/// Takes the change from `before` to `after` out of `current`. A field with a conflict stays as it is.
+/// Takes the change from `before` to `after` out of `current`. A field that has changed again gets its earlier value if its path passes
+/// `earlier_wins`. Otherwise it stays, and is returned.
 pub fn revert(
     kind: Option<&Kind>,
-    before: &Value,
-    after: &Value,
+    [before, after]: [&Value; 2],
     current: &mut Value,
+    earlier_wins: &dyn Fn(&str) -> bool,
 ) -> Vec<Conflict> {
-    let (merged, conflicts) = merge(kind, [before, after, current], Mode::Revert);
+    let (merged, conflicts) = merge(kind, [before, after, current], Mode::Revert(earlier_wins));
     set_desired_state(current, &merged);
     conflicts
 }
@@ -43,32 +72,39 @@ pub fn keep_reverted(kind: &Kind, then: &Value, now: &Value, target: &mut Value)
 }
 
 fn merge(kind: Option<&Kind>, sides: [&Value; 3], mode: Mode) -> (Value, Vec<Conflict>) {
-    let (sides, mut merge) = (
-        sides.map(desired_state),
-        Merge {
-            mode,
-            conflicts: Vec::new(),
-        },
-    );
+    let sides = sides.map(desired_state);
+    let mut merge = Merge::new(kind, mode);
     let merged = merge.fields("", sides.each_ref().map(Some), Described::of_kind(kind));
     (Value::Object(merged), merge.conflicts)
 }
 
-#[derive(Clone, Copy, PartialEq)]
-enum Mode {
-    Revert,
+#[derive(Clone, Copy)]
+enum Mode<'a> {
+    Revert(&'a dyn Fn(&str) -> bool),
     /// The first side wins a conflict.
     Overwrite,
     /// The first side wins unless the other two agree.
     KeepReverted,
 }
 
-struct Merge {
-    mode: Mode,
+struct Merge<'a> {
+    kind: Option<&'a Kind>,
+    mode: Mode<'a>,
+    /// The way to the value that is being merged.
+    segments: Vec<Segment>,
     conflicts: Vec<Conflict>,
 }
 
-impl Merge {
+impl<'a> Merge<'a> {
+    fn new(kind: Option<&'a Kind>, mode: Mode<'a>) -> Self {
+        Self {
+            kind,
+            mode,
+            segments: Vec::new(),
+            conflicts: Vec::new(),
+        }
+    }
+
     /// `is_item`: the value is an item of a list, which cannot exist in part.
     fn value(
         &mut self,
@@ -78,7 +114,7 @@ impl Merge {
         is_item: bool,
     ) -> Option<Value> {
         let [before, after, current] = sides;
-        if self.mode == Mode::KeepReverted && (before == after || after == current) {
+        if matches!(self.mode, Mode::KeepReverted) && (before == after || after == current) {
             return after.cloned();
         }
         if before == after || before == current {
@@ -105,14 +141,53 @@ impl Merge {
         {
             return (!list.is_empty()).then_some(Value::Array(list));
         }
-        if self.mode != Mode::Revert {
+        let Mode::Revert(earlier_wins) = self.mode else {
+            return before.cloned();
+        };
+        if matches!(self.segments.last(), Some(Segment::Field(name)) if name == LAST_APPLIED) {
+            return self.applied_configuration(sides).or(current.cloned());
+        }
+        let has_keys = described.list.is_some_and(|list| *list != ListType::Atomic);
+        let is_config_map = self
+            .kind
+            .is_some_and(|kind| kind.resource() == "configmaps");
+        if all(Value::is_array)
+            && !has_keys
+            && let Some(list) = lines::of_list(sides)
+        {
+            return (!list.is_empty()).then_some(Value::Array(list));
+        }
+        if is_config_map
+            && path.starts_with("data")
+            && let Some(text) = lines::of_text(sides)
+        {
+            return Some(text.into());
+        }
+        if earlier_wins(path) {
             return before.cloned();
         }
         self.conflicts.push(Conflict {
             path: path.to_owned(),
             values: sides.map(|side| side.cloned().unwrap_or_default()),
+            segments: self.segments.clone(),
         });
         current.cloned()
+    }
+
+    /// kubectl's record of the manifest is merged as the object that it is. It has no conflicts of its own.
+    fn applied_configuration(&self, sides: Sides) -> Option<Value> {
+        let parse = |side: Option<&Value>| serde_json::from_str::<Value>(side?.as_str()?).ok();
+        let [before, after, current] = sides.map(parse);
+        let sides = [before?, after?, current?];
+        let mut merge = Merge::new(self.kind, self.mode);
+        let fields = merge.fields(
+            "",
+            sides.each_ref().map(Some),
+            Described::of_kind(self.kind),
+        );
+        let mut merged = Value::Object(fields);
+        merged.sort_all_objects();
+        Some(format!("{merged}\n").into())
     }
 
     fn fields(&mut self, path: &str, sides: Sides, described: Described) -> Map<String, Value> {
@@ -120,7 +195,9 @@ impl Merge {
         for (name, _) in sides.into_iter().rev().flatten().flat_map(entries) {
             if seen.insert(name) {
                 let sides = sides.map(|side| side?.get(name));
+                self.segments.push(Segment::Field(name.clone()));
                 let value = self.value(&below(path, name), sides, described.child(name), false);
+                self.segments.pop();
                 merged.extend(value.map(|value| (name.clone(), value)));
             }
         }
@@ -149,12 +226,17 @@ impl Merge {
                 .chain(returning.remove(&place).unwrap_or_default())
             {
                 let sides = [&before, &after, &current].map(|side| side.items.get(name).copied());
+                self.segments.push(Segment::Item {
+                    name: name.clone(),
+                    list: described.list.cloned(),
+                });
                 merged.extend(self.value(
                     &format!("{path}[{name}]"),
                     sides,
                     described.item(),
                     true,
                 ));
+                self.segments.pop();
             }
         }
         Some(merged)
@@ -244,10 +326,24 @@ mod tests {
                 ]),
                 Some("args"),
             ),
+            (
+                plain([
+                    "'args': ['a', 'b']",
+                    "'args': ['b']",
+                    "'args': ['b', 'c']",
+                    "'args': ['a', 'b', 'c']",
+                ]),
+                None,
+            ),
             (plain(["", &slow, &slower, &slower]), Some("livenessProbe")),
         ] {
             let [before, after, mut current, expected] = sides.each_ref().map(|side| pod(side));
-            let conflicts = revert(catalog.by_resource("pods"), &before, &after, &mut current);
+            let conflicts = revert(
+                catalog.by_resource("pods"),
+                [&before, &after],
+                &mut current,
+                &|_| false,
+            );
             assert_eq!(current, expected, "{sides:?}");
             let paths = Vec::from_iter(conflicts.into_iter().map(|conflict| conflict.path));
             assert_eq!(

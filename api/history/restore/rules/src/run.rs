@@ -1,4 +1,5 @@
-//! One restore or undo from its first plan to its result. The caller plans, applies the events, and repeats until a plan has no steps.
+//! One restore or undo from its first plan to its result. The caller plans, applies the events, and repeats until a plan has no steps: first
+//! for the objects, and then for the pods. It does all that with a rehearsal first, whose result a sandbox tries.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -13,6 +14,7 @@ use protocol::{RestoreRequest, RestoreResult};
 use serde_json::json;
 use types::error::StatusError;
 
+use crate::answers::Answers;
 use crate::caller::{Caller, namespace_of};
 use crate::cleanup::{self, Cleanup};
 use crate::command::Commands;
@@ -24,12 +26,14 @@ use crate::moment::{Moment, Replacements};
 use crate::programs::Programs;
 use crate::related::Related;
 use crate::scope::Scope;
-use crate::step::{Action, Cure, Note, Plan, Restored, Step};
+use crate::step::{Action, Cure, Note, Obstacle, Plan, Restored, Step};
 use crate::target::{self, Target};
+use crate::trial::{self, Harm, Trial};
 use crate::undo::Undo;
 use crate::writers::{MAX_VERSIONS, Version, Writers};
-use crate::{outcome, plan, reallocate};
+use crate::{outcome, plan, reallocate, stale};
 
+#[derive(Clone)]
 pub struct Goal {
     /// The response's `at`.
     pub at: u64,
@@ -68,6 +72,7 @@ impl Goal {
     }
 }
 
+#[derive(Clone)]
 pub struct Run {
     pub request: RestoreRequest,
     pub goal: Goal,
@@ -76,6 +81,11 @@ pub struct Run {
     pub notes: Plan,
     history: Arc<dyn History>,
     table: LiveState,
+    answers: Answers,
+    /// What the sandbox has found.
+    harm: Plan,
+    /// The last plan for the objects, once it is the turn of the pods.
+    objects: Option<Plan>,
     sets_stamps: bool,
     /// The newest revision when it began.
     began: u64,
@@ -92,7 +102,7 @@ impl Run {
         history: Arc<dyn History>,
         view: &View,
         request: RestoreRequest,
-        goal: Goal,
+        mut goal: Goal,
     ) -> Read<Self> {
         let sets_stamps = view.level >= VERSION_FACTS && !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
@@ -101,33 +111,96 @@ impl Run {
                 plan::NEEDS_LEVEL
             )));
         }
-        if let Some(user) = request
-            .keep_users
-            .iter()
-            .find(|it| request.revert_users.contains(it))
-        {
-            return Err(StatusError::bad_request(format!(
-                "{user} cannot be both kept and reverted"
-            )));
-        }
+        let table = LiveState::of(view, &goal.catalog.build(&goal.past, view, None)?)?;
         let own_past = match &goal.source {
             Some(_) if goal.since == 0 || goal.since > view.revision => Moment::now(view.clone()),
             Some(_) => Moment::at(&history, goal.since),
             None => goal.past.clone(),
         };
         Ok(Self {
-            table: LiveState::of(view)?,
+            notes: Plan {
+                warnings: table.unknown.clone(),
+                ..Plan::default()
+            },
+            table,
+            answers: Answers::of(&request)?,
+            harm: Plan::default(),
+            objects: None,
             cleanup: goal.undo.as_ref().map(|it| it.cleanup.clone()),
             request,
             goal,
             restored: Restored::new(),
-            notes: Plan::default(),
             history,
             sets_stamps,
             began: view.revision,
             own_past,
             replacements: Replacements::new(),
         })
+    }
+
+    /// A dry run of the same request.
+    #[must_use]
+    pub fn rehearsal(&self) -> Self {
+        let mut rehearsal = self.clone();
+        rehearsal.request.dry_run = true;
+        rehearsal
+    }
+
+    /// For a rehearsal that has written these objects, and ended with this view.
+    pub fn trial(&self, written: &BTreeSet<Key>, after: &View) -> Trial {
+        let object = |key: &Key| after.get(key).filter(|it| !it.is_terminating()).cloned();
+        Trial {
+            objects: written
+                .iter()
+                .map(|key| (key.clone(), object(key)))
+                .collect(),
+            since: self.goal.since,
+            change: match &self.goal.undo {
+                Some(undo) => trial::Change::Events(undo.events.clone()),
+                None => trial::Change::Everything(Box::new(self.goal.scope.clone())),
+            },
+        }
+    }
+
+    /// Harm stops the run, unless the request reverts the object behind it by name.
+    pub fn add_harm(&mut self, harm: Harm) {
+        let Harm {
+            victim,
+            fault,
+            culprit,
+            missing,
+        } = harm;
+        let note = match victim == culprit {
+            true => Note::new(&culprit, format!("its earlier version would fail: {fault}")),
+            false => Note::new(
+                &culprit,
+                format!("its earlier version would break {victim}: {fault}"),
+            ),
+        };
+        if self.answers.reverts(&culprit) {
+            return self.notes.warnings.push(note);
+        }
+        self.harm.ask(Obstacle::Harm, note);
+        self.harm.cures.extend(missing.map(Cure::Revert));
+    }
+
+    pub fn has_reached_pods(&self) -> bool {
+        self.objects.is_some()
+    }
+
+    /// Takes a plan without steps. Returns the notes of the end, or None if the pods are still to be planned.
+    pub fn end_stage(&mut self, plan: Plan) -> Option<Plan> {
+        match self.objects.take() {
+            Some(mut objects) => {
+                objects.add_notes(plan);
+                Some(objects)
+            }
+            None if plan.is_stopped() || self.goal.since == 0 => Some(plan),
+            None => {
+                self.objects = Some(plan);
+                None
+            }
+        }
     }
 
     pub fn plan(&mut self, env: &Environment, caller: &dyn Caller, view: &View) -> Read<Plan> {
@@ -140,9 +213,10 @@ impl Run {
         let (mut past, mut notes, mut merged) =
             (goal.past.clone(), Plan::default(), BTreeSet::new());
         match &mut goal.undo {
+            _ if self.objects.is_some() => {}
             Some(undo) => {
                 let inverse = undo.invert(
-                    (&catalog, caller, &self.table),
+                    (&catalog, caller, &self.table, &self.answers),
                     writers,
                     view,
                     &self.restored,
@@ -176,16 +250,12 @@ impl Run {
             scope: &goal.scope.clone(),
             restored: &self.restored,
             request: &self.request,
+            answers: &self.answers,
         };
-        if !notes.conflicts.is_empty()
-            && self
-                .request
-                .undo
-                .as_ref()
-                .is_some_and(|it| !it.skip_conflicts)
-        {
-            return plan::only_retain(&inputs, notes);
+        if self.objects.is_some() {
+            return plan::pods(&inputs, &changed_objects(&inputs, goal.undo.as_ref())?);
         }
+        notes.add_notes(self.harm.clone());
         inputs.cleanup = match &mut self.cleanup {
             Some(known) => known,
             unknown => unknown.insert(follow_cleanup(&inputs, &mut goal.scope)?),
@@ -198,7 +268,7 @@ impl Run {
         let scope = &goal.scope;
         inputs.cleanup.ask(
             view,
-            &self.request,
+            &self.answers,
             |key| !scope.is_whole && !scope.covers(key) && !scope.excludes(key),
             &mut notes,
         );
@@ -211,17 +281,20 @@ impl Run {
         notes
             .live_state
             .extend(self.notes.live_state.iter().cloned());
+        notes.kept.extend(self.notes.kept.iter().cloned());
         let past = &past.clone().with(self.replacements.clone());
-        plan::plan(
-            &Inputs {
-                past,
-                scope,
-                merged: &merged,
-                settled: &notes.settled,
-                ..inputs
-            },
-            &notes,
-        )
+        let inputs = &Inputs {
+            past,
+            scope,
+            merged: &merged,
+            settled: &notes.settled,
+            ..inputs
+        };
+        // Even a run that a conflict stops is planned, so that it asks all its questions at once.
+        match plan::plan(inputs, &notes)? {
+            plan if plan.is_stopped() => plan::only_retain(inputs, plan),
+            plan => Ok(plan),
+        }
     }
 
     /// Remembers the notes of a plan that is about to be applied.
@@ -231,11 +304,14 @@ impl Run {
         add_new(&mut notes.without_data, &mut plan.without_data);
         add_new(&mut notes.conflicts, &mut plan.conflicts);
         add_new(&mut notes.live_state, &mut plan.live_state);
+        let written = BTreeSet::from_iter(plan.steps.iter().map(|step| &step.key));
+        let kept = plan.kept.iter().filter(|note| written.contains(&note.key));
+        add_new(&mut notes.kept, &mut kept.cloned().collect());
         notes.questions.append(
             &mut plan
                 .questions
                 .iter()
-                .filter(|(_, note)| plan.steps.iter().any(|step| step.key == note.key))
+                .filter(|(_, note)| written.contains(&note.key))
                 .cloned()
                 .collect(),
         );
@@ -276,6 +352,7 @@ impl Run {
     /// Whether it has cancelled a deletion that another program may be carrying out. The caller then waits before it calls `recheck`.
     pub fn must_watch(&self) -> bool {
         !self.request.dry_run
+            && self.objects.is_none()
             && self
                 .notes
                 .watched
@@ -333,10 +410,7 @@ impl Run {
                         it.user, it.version.event.last
                     ),
                 ));
-                last.cures.push(Cure::Undo {
-                    key: key.clone(),
-                    revision: it.version.event.last,
-                });
+                last.cures.push(Cure::Revert(key.clone()));
             }
         }
         Ok(())
@@ -347,7 +421,20 @@ impl Run {
         let (mut all, goal) = (std::mem::take(&mut self.notes), &mut self.goal);
         all.add_notes(last);
         all.skipped.append(&mut goal.unserved);
+        let commands = Commands::new(&self.request, goal.at, goal.source.as_ref());
+        let outcome = outcome::of(all, &commands, caller);
+        let was_undone = self.restored.is_empty() && outcome.is_complete();
+        let repeated = goal
+            .undo
+            .as_ref()
+            .filter(|undo| was_undone && undo.has_earlier_operation);
+        let earlier_operation = repeated.map(|undo| {
+            commands.again(|request| {
+                request.undo.get_or_insert_default().until = Some(undo.since.to_string())
+            })
+        });
         RestoreResult {
+            earlier_operation,
             at: goal.at,
             dry_run: self.request.dry_run,
             undone: goal
@@ -356,13 +443,33 @@ impl Run {
                 .flat_map(|undo| undo.events.clone())
                 .collect(),
             source: goal.source.as_ref().map(Into::into),
-            ..outcome::of(
-                all,
-                &Commands::new(&self.request, goal.at, goal.source.as_ref()),
-                caller,
-            )
+            ..outcome
         }
     }
+}
+
+/// The objects whose changes are taken back, and that a pod can carry.
+fn changed_objects(inputs: &Inputs, undo: Option<&Undo>) -> Read<BTreeSet<Key>> {
+    let mut keys = BTreeSet::from_iter(undo.into_iter().flat_map(Undo::keys).cloned());
+    keys.extend(inputs.restored.keys().cloned());
+    let now = Moment::now(inputs.view.clone());
+    let kinds = stale::RESOURCES
+        .iter()
+        .filter_map(|it| inputs.catalog.by_resource(it));
+    for kind in kinds.filter(|_| undo.is_none()) {
+        let objects = inputs.scope.objects(&now, kind)?.into_values();
+        keys.extend(
+            objects
+                .filter(|it| it.revision() > inputs.since)
+                .map(|it| it.key.clone()),
+        );
+    }
+    keys.retain(|key| {
+        stale::RESOURCES.contains(&&*key.resource)
+            && !inputs.scope.excludes(key)
+            && inputs.caller.sees(key)
+    });
+    Ok(keys)
 }
 
 /// Finds the clean-ups of a restore's deleted objects, and adds their cascades to a scope of chosen objects.
@@ -384,7 +491,7 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
             let stays = inputs
                 .programs
                 .author(&deletion)?
-                .is_some_and(|user| !inputs.request.revert_users.iter().any(|it| *it == *user));
+                .is_some_and(|user| !inputs.answers.reverts_user(&user));
             if stays
                 && !inputs.is_named(&was.key)
                 && found.included.iter().all(|it| it.object.key != was.key)
@@ -405,7 +512,7 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
             inputs.catalog,
             inputs.caller,
             &returning,
-            inputs.request,
+            inputs.answers,
         )?;
         found.retain(&mut |key| {
             inputs.caller.sees_at(key, inputs.since)

@@ -1,5 +1,6 @@
 //! A bounded search of the log .
 
+use crate::desired::{RESTARTED_AT, contains, desired_state};
 use crate::history::History;
 use crate::writers::Version;
 use crate::writers::{MAX_VERSIONS, Writers};
@@ -87,9 +88,31 @@ pub fn earlier_runs(
         if version.event.intent != *intent {
             break;
         }
+        if is_restart(&change) {
+            continue;
+        }
         changes.push(change);
     }
     Ok(changes)
+}
+
+/// Whether a change only rolls a workload.
+fn is_restart(change: &Folded) -> bool {
+    let after = change
+        .after
+        .as_ref()
+        .filter(|it| contains(it, RESTARTED_AT));
+    let Some((before, after)) = change.before.as_ref().zip(after) else {
+        return false;
+    };
+    let mut before = before.to_value();
+    let after = after.to_value();
+    let time = &after["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT];
+    if time.is_null() {
+        return false;
+    }
+    before["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] = time.clone();
+    desired_state(&before) == desired_state(&after)
 }
 
 pub fn versions_of(event: &Arc<Envelope>) -> impl Iterator<Item = Version> {

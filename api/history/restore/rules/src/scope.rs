@@ -14,7 +14,7 @@ use std::sync::Arc;
 use types::error::StatusError;
 use types::selector::LabelSelector;
 
-/// Entries of `include`, and of `exclude`.
+/// Entries of each list of objects in a request.
 const MAX_TARGETS: usize = 1_000;
 
 pub type Objects = BTreeMap<Key, Arc<Object>>;
@@ -28,12 +28,15 @@ pub struct Scope {
     pub resources: BTreeSet<String>,
     /// It is a failure if one of these is not restored.
     pub named: BTreeSet<Key>,
-    /// The objects that an undo was asked about. It warns if it leaves one to its controller.
+    /// The same for the objects that the request reverts by name, which may lie outside the rest of the scope.
+    pub reverted: BTreeSet<Key>,
+    /// The objects that an undo was asked about, without those that only follow them.
     pub selected: BTreeSet<Key>,
     /// All covered objects, unless the scope is whole.
     pub keys: BTreeSet<Key>,
     selector: Option<LabelSelector>,
     exclude: Vec<RestoreTarget>,
+    kept: BTreeSet<Key>,
     /// The deleted objects whose dependents have been added.
     expanded: BTreeSet<Key>,
 }
@@ -41,9 +44,15 @@ pub struct Scope {
 impl Scope {
     pub fn new(catalog: &Catalog, request: &RestoreRequest) -> Result<Self, StatusError> {
         let invalid = |why: String| Err(StatusError::bad_request(why));
-        if request.include.len().max(request.exclude.len()) > MAX_TARGETS {
+        let lists = [
+            request.include.len(),
+            request.exclude.len(),
+            request.keep.len(),
+            request.revert.len(),
+        ];
+        if lists.into_iter().any(|length| length > MAX_TARGETS) {
             return invalid(format!(
-                "include and exclude may each have at most {MAX_TARGETS} entries"
+                "include, exclude, keep and revert may each have at most {MAX_TARGETS} entries"
             ));
         }
         let selector = request
@@ -102,7 +111,15 @@ impl Scope {
                 }
             };
         }
-        scope.keys = scope.named.clone();
+        for key in request.keep.iter().chain(&request.revert).map(Key::from) {
+            let kind = kind_of(&key.resource)?;
+            if kind.namespaced == key.namespace.is_empty() || !key.well_formed() {
+                return invalid(format!("{key} is not the key of an object"));
+            }
+        }
+        scope.kept = request.keep.iter().map(Key::from).collect();
+        scope.reverted = request.revert.iter().map(Key::from).collect();
+        scope.keys = &scope.named | &scope.reverted;
         Ok(scope)
     }
 
@@ -177,18 +194,24 @@ impl Scope {
 
     /// Excluding a Namespace excludes its contents too.
     pub fn excludes(&self, key: &Key) -> bool {
-        self.exclude.iter().any(|RestoreTarget { resource, name }| {
-            (*key.resource == **resource && name.as_ref().is_none_or(|name| *key.name == **name))
-                || (resource == "namespaces" && name.as_deref() == Some(&key.namespace))
-        })
+        self.kept.contains(key)
+            || (!self.kept.is_empty()
+                && self
+                    .kept
+                    .contains(&Key::namespace_object(key.namespace.clone())))
+            || self.exclude.iter().any(|RestoreTarget { resource, name }| {
+                (*key.resource == **resource
+                    && name.as_ref().is_none_or(|name| *key.name == **name))
+                    || (resource == "namespaces" && name.as_deref() == Some(&key.namespace))
+            })
     }
 
     pub fn has_exclusions(&self) -> bool {
-        !self.exclude.is_empty()
+        !self.exclude.is_empty() || !self.kept.is_empty()
     }
 
     pub fn names_object(&self, key: &Key) -> bool {
-        self.named.contains(key)
+        self.named.contains(key) || self.reverted.contains(key)
     }
 
     /// The objects that the request names, or else its namespace.

@@ -1,13 +1,13 @@
 //! The result of planning a restore: one step for each object that changes, and a reason for each that cannot be restored.
 
+use crate::answers::Answers;
 use crate::diff::{full_diff, without_noise};
 use admission::write::Write;
 use eventstore::{Change, Expectation, Key, Mutation, encode};
 use eventstore::{Expected, Object, Text, Time, View};
 use kinds::kind::Kind;
 use kinds::restore::RestoreOrder;
-use protocol::RestoreRequest;
-use protocol::{ChangeType, FieldChange, RestoreNote};
+use protocol::{ChangeType, FieldChange, RestoreNote, RestorePurpose};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,7 +27,11 @@ pub struct Plan {
     pub waiting: Vec<Note>,
     /// Live objects that are being deleted, and must be gone before their past versions are created.
     pub terminating: Vec<Note>,
-    /// Differences from the past that a restore makes by design. Those of the last plan are reported.
+    /// Objects that are written, and yet not back, such as a Service without its address.
+    pub lost: Vec<Note>,
+    /// Objects that stay as they are in whole or in part, by a rule.
+    pub kept: Vec<Note>,
+    /// What needs the user's attention. Those of the last plan are reported.
     pub warnings: Vec<Note>,
     /// Warnings that a later plan may not repeat. Those of every plan are reported.
     pub notices: Vec<Note>,
@@ -36,8 +40,16 @@ pub struct Plan {
     pub live_state: Vec<Note>,
     /// What differs from the past and is in no other list. Only a plan without steps has these.
     pub differences: Vec<Note>,
-    /// What an undo cannot invert.
+    /// The same, where the cluster or an operator has set the values.
+    pub assigned: Vec<Note>,
+    /// What an undo does not invert, whether that is an open question or the answer.
     pub conflicts: Vec<Note>,
+    /// The fields of those, from their present values to the earlier ones.
+    pub conflict_fields: BTreeMap<Key, Vec<FieldChange>>,
+    /// The pods that go on carrying the change.
+    pub stale_pods: Vec<Note>,
+    /// Whether `restart` would replace one of them.
+    pub can_restart: bool,
     /// The writes that must pass a team's checks before any step is applied. They include those that a later plan will make.
     pub checks: Vec<Write>,
     /// A creation for each cancelled deletion. It must pass the same checks, as if the object were gone.
@@ -50,8 +62,7 @@ pub struct Plan {
     /// The objects that stay as a program left them, without an open question.
     pub settled: BTreeSet<Key>,
     pub cures: Vec<Cure>,
-    /// A warning or a difference is not by design.
-    pub is_incomplete: bool,
+
     /// The objects whose deletion is cancelled under another program's finalizer, and those that belong with them.
     pub watched: Vec<Arc<Object>>,
     /// The longest grace period of a pod that must stop, by which the wait is longer.
@@ -62,42 +73,58 @@ pub struct Plan {
 pub enum Ask {
     /// Whether to revert this program's change.
     User(Text),
-    /// Whether to replace this claim.
-    Claim(Key),
+    /// Whether the object gets its earlier version.
+    Object(Key, Obstacle),
 }
 
+/// Why an object does not get its earlier version without a question.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Obstacle {
+    Conflict,
+    Harm,
+    /// It is a claim that has gone, and that a written object needs. This is harm too.
+    MissingClaim,
+    /// It is a claim that was made again on another volume.
+    OtherVolume,
+    LiveState,
+}
+
+/// What the one command that brings back the rest adds to the request.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Cure {
-    /// Restore the object by name, and repeat the request. None: to the request's moment.
-    Restore {
-        key: Key,
-        at: Option<u64>,
-    },
-    Undo {
-        key: Key,
-        revision: u64,
-    },
+    Revert(Key),
+    RevertConflicts,
+    /// An object that `RevertConflicts` would delete.
+    Keep(Key),
     Again,
 }
 
-impl Cure {
-    pub fn key(&self) -> Option<&Key> {
-        match self {
-            Self::Restore { key, .. } | Self::Undo { key, .. } => Some(key),
-            Self::Again => None,
+impl Plan {
+    /// Asks whether to revert a program's change, unless the request keeps it.
+    pub fn ask_about_user(&mut self, user: &Text, note: Note, answers: &Answers) {
+        match answers.keeps_user(user) {
+            true => self.leave(note),
+            false => self.questions.push((Ask::User(user.clone()), note)),
         }
     }
-}
 
-impl Plan {
-    /// Unless the request has answered it.
-    pub fn ask(&mut self, ask: Ask, note: Note, request: &RestoreRequest) {
-        match &ask {
-            Ask::User(user) if request.keep_users.iter().any(|it| **it == **user) => {
-                self.leave(note)
-            }
-            _ => self.questions.push((ask, note)),
-        }
+    pub fn ask(&mut self, obstacle: Obstacle, note: Note) {
+        self.questions
+            .push((Ask::Object(note.key.clone(), obstacle), note));
+    }
+
+    /// Whether an open question keeps the restore from writing anything but the protection of volumes.
+    pub fn is_stopped(&self) -> bool {
+        let stops = |ask: &Ask| {
+            matches!(
+                ask,
+                Ask::Object(
+                    _,
+                    Obstacle::Conflict | Obstacle::Harm | Obstacle::MissingClaim
+                )
+            )
+        };
+        self.questions.iter().any(|(ask, _)| stops(ask))
     }
 
     /// Lists a program's change that stays.
@@ -119,7 +146,12 @@ impl Plan {
         self.questions.extend(other.questions);
         self.settled.extend(other.settled);
         self.cures.extend(other.cures);
-        self.is_incomplete |= other.is_incomplete;
+        self.lost.extend(other.lost);
+        self.kept.extend(other.kept);
+        self.assigned.extend(other.assigned);
+        self.conflict_fields.extend(other.conflict_fields);
+        self.stale_pods.extend(other.stale_pods);
+        self.can_restart |= other.can_restart;
     }
 }
 
@@ -148,6 +180,8 @@ pub struct Step {
     pub is_silent: bool,
     /// The users whose later changes it discards.
     pub discards: Vec<String>,
+    /// None if it leads back to an earlier version.
+    pub purpose: Option<RestorePurpose>,
 }
 
 impl Step {
@@ -167,6 +201,7 @@ impl Step {
             orphans: false,
             is_silent: false,
             discards: Vec::new(),
+            purpose: None,
         }
     }
 

@@ -87,7 +87,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         if args.dry_run { "&dryRun=All" } else { "" },
     );
     let scope = match args.wait {
-        Some(_) => wait::scope(&client, namespace.map_or("default", String::as_str)).await?,
+        Some(_) => {
+            super::health_watch::scope(&client, namespace.map_or("default", String::as_str)).await?
+        }
         None => None,
     };
     let report: Received<ApplyResult> = match client.post(&path, &ApplyRequest { files }).await {

@@ -12,6 +12,23 @@ const SHOWN_CHANGES: usize = 3;
 /// Characters shown of one value.
 const SHOWN_VALUE: usize = 40;
 
+/// Fields that change along with others.
+const INCIDENTAL: [&str; 3] = [
+    "metadata.generation",
+    "metadata.annotations[\"deprecated.daemonset.template.generation\"]",
+    "metadata.annotations[\"kubectl.kubernetes.io/last-applied-configuration\"]",
+];
+
+/// The incidental fields stay only if no other has changed.
+pub fn without_incidental(diff: &[FieldChange]) -> Vec<FieldChange> {
+    let is_incidental = |line: &FieldChange| INCIDENTAL.contains(&line.path.as_str());
+    let keeps_all = diff.iter().all(is_incidental);
+    diff.iter()
+        .filter(|line| keeps_all || !is_incidental(line))
+        .cloned()
+        .collect()
+}
+
 /// `admin by kubectl`, `admin as bob by kubectl` (admin impersonated bob), `reconciler deployment`, `agent agent-1`.
 pub fn actor(actor: &Actor) -> String {
     let name = match actor.impersonator() {

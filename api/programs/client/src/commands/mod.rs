@@ -14,6 +14,7 @@ pub mod encryption;
 pub mod event_text;
 pub mod export;
 pub mod get;
+mod health_watch;
 pub mod history;
 pub mod hold;
 pub mod images;

@@ -14,11 +14,11 @@ use crate::rest::Client;
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("destination").args(["data_dir", "dry_run", "object", "namespace"]).multiple(true)))]
-#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["apply_to", "delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "from_snapshots", "keep_user", "revert_user", "replace_claim", "run_finalizers"])))]
+#[command(mut_arg("data_dir", |directory| directory.conflicts_with_all(["apply_to", "delete_volume_data", "exclude", "include_live_state", "selector", "without_status", "from_snapshots", "keep_user", "revert_user", "replace_claim", "run_finalizers", "keep", "revert", "restart", "wait"])))]
 #[command(after_help = "\
 Examples:
   reckon restore configmap/a --at 120 --dry-run
-  reckon restore --namespace shop --at 2026-11-21T08:00:00Z --exclude secrets
+  reckon restore --namespace shop --at 2026-11-21T08:00:00Z --keep secrets
   reckon restore deployments,configmaps -l app=web --before 1042
   reckon restore -A --at 1042
   reckon restore --backup s3://backups/reckon -n shop --at 2026-11-21T08:00:00Z
@@ -28,10 +28,10 @@ A restore discards everybody's later changes; 'reckon undo' inverts only some.
 
 Objects that changed since that moment are reverted, deleted objects return with what they owned, and newer objects are deleted. \
 An object whose immutable fields differ is replaced. On a terminal, deletions are listed and need your confirmation. \
-What the cluster itself wrote is left to it, and so is declared live state, such as locks. It asks before it reverts a program. \
+What the cluster itself wrote is left to it, and so is declared live state, such as locks. It asks before it reverts a program, and writes nothing if a sandbox shows harm; --revert and --keep give the answer. \
 A pending deletion is cancelled. \
-Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. Unless everything is back or listed \
-as exempt, the exit code is 1.
+Claims return to their volumes, and no volume's data is deleted without --delete-volume-data. If an object is not back, the exit \
+code is 1.
 
 A restore is one atomic event if it fits in 4 MiB and 900 changes. Otherwise it continues in further events with the same id. \
 Ctrl-C stops between two events and reports the progress; run the same command to resume.
@@ -116,7 +116,7 @@ impl Args {
 
     /// Asks for confirmation where that is needed, restores, and prints the result.
     pub async fn send(&self, client: &Client, request: RestoreRequest) -> Result<ExitCode> {
-        live_restore::run(client, request, &self.live, self.connection.output).await
+        live_restore::run(client, request, &self.live, None, self.connection.output).await
     }
 
     /// `--at` as a revision or an RFC 3339 time.

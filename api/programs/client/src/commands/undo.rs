@@ -11,17 +11,21 @@ use crate::input;
 
 #[derive(clap::Args)]
 #[command(group(clap::ArgGroup::new("changes").args(["revision", "id", "since", "release"]).required(true).multiple(true)))]
+#[command(group(clap::ArgGroup::new("period").args(["since", "release"])))]
 #[command(after_help = "\
 Examples:
   reckon undo 1042 --dry-run            one change, by the revision that 'reckon history' shows
+  reckon undo 1042 --restart --wait     also roll the pods that carry it, and wait for the service
   reckon undo --user ann --since 2h     all that one user changed
   reckon undo deployments --since 10:00Z --until 10:05Z --field spec.replicas
   reckon undo --release shop -n shop    Helm's last install, upgrade, rollback or uninstall
 
-Like 'git revert', it inverts only the selected changes. A deleted object returns with everything that was deleted because of it. \
-If a field has changed again, the conflict is shown, nothing is written, and the exit code is 1.
+Like 'git revert', it inverts only the selected changes, with their effects. It tries the result in a sandbox first. \
+After a conflict, or if that would do harm, it writes nothing, and asks: the earlier version, or the present one? \
+--revert and --keep give the answer.
 
-The rules of 'reckon restore' apply: objects are checked first, live state is left alone, and no volume's data is deleted.")]
+The rules of 'reckon restore' apply: live state is left alone, and no volume's data is deleted. If an object is not back, the exit \
+code is 1.")]
 pub struct Args {
     /// The revisions of the changes; with --since, only the changes of this KIND or KIND/NAME
     #[arg(conflicts_with_all = ["id", "release"])]
@@ -35,10 +39,10 @@ pub struct Args {
     /// Undo users' changes from this revision or time on, such as 1042, 2h or 2026-11-21T08:00+01:00
     #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["id", "release"])]
     since: Option<String>,
-    /// With --since: the last revision or time
+    /// With --since or --release: the last revision or time
     #[arg(
         long,
-        requires = "since",
+        requires = "period",
         value_name = "REVISION|TIME",
         allow_hyphen_values = true
     )]
@@ -49,9 +53,10 @@ pub struct Args {
     /// With --since: only objects with these labels before or after the change, such as app=web
     #[arg(long, requires = "since", short = 'l')]
     selector: Option<String>,
-    /// With --since: only the changes that touch this field, such as spec.replicas. Each is undone whole
-    #[arg(long, requires = "since", value_name = "PATH")]
-    field: Option<String>,
+    /// With --since: only the changes that touch this field, such as spec.replicas, each undone whole. With revisions: revert only this
+    /// field of them; may be repeated
+    #[arg(long, value_name = "PATH", conflicts_with_all = ["id", "release"])]
+    field: Vec<String>,
     /// With a kind: in all namespaces, and not only in that of the context
     #[arg(short = 'A', long, conflicts_with_all = ["namespace", "release"])]
     all_namespaces: bool,
@@ -61,8 +66,11 @@ pub struct Args {
     /// Undo only the changes in this namespace; with --release, the release's namespace [default: all; with --release, the context's]
     #[arg(short, long)]
     namespace: Option<String>,
-    /// Undo what has no conflict, and leave the rest as it is
-    #[arg(long)]
+    /// The answer to all conflicts: keep the later changes, or revert them too
+    #[arg(long, value_name = "ANSWER")]
+    conflicts: Option<Answer>,
+    /// The same as --conflicts keep
+    #[arg(long, hide = true, conflicts_with = "conflicts")]
     skip_conflicts: bool,
     /// Show what would change, without changing anything
     #[arg(long)]
@@ -71,6 +79,12 @@ pub struct Args {
     live: live_restore::Flags,
     #[command(flatten)]
     connection: Connection,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+enum Answer {
+    Keep,
+    Revert,
 }
 
 pub async fn run(args: Args) -> Result<ExitCode> {
@@ -99,6 +113,16 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .with_context(|| format!("{it:?} is not a revision; a kind or an object needs --since"))
     });
     let of_context = client.namespace.as_deref().unwrap_or("default");
+    let mut only_fields = args.field;
+    let field = since.as_ref().and_then(|_| only_fields.pop());
+    anyhow::ensure!(
+        since.is_none() || only_fields.is_empty(),
+        "--since takes one --field"
+    );
+    // The user has named the objects of a revision, an id or a release.
+    let is_search =
+        since.is_some() && !args.all_namespaces && args.namespace.is_none() && target.is_none();
+    let home = client.namespace.as_deref().filter(|_| is_search);
     let request = RestoreRequest {
         namespace: args
             .namespace
@@ -111,15 +135,17 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             target,
             verbs: args.verb,
             label_selector: args.selector,
-            field: args.field,
+            field,
+            only_fields,
             id,
             user: args.user,
             since,
             release: args.release,
-            skip_conflicts: args.skip_conflicts,
+            skip_conflicts: args.skip_conflicts || args.conflicts == Some(Answer::Keep),
+            revert_conflicts: args.conflicts == Some(Answer::Revert),
         }),
         dry_run: args.dry_run,
         ..RestoreRequest::default()
     };
-    live_restore::run(&client, request, &args.live, args.connection.output).await
+    live_restore::run(&client, request, &args.live, home, args.connection.output).await
 }

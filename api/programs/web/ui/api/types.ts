@@ -1779,15 +1779,15 @@ export interface Key {
   /**
    * The plural, after its group if it has one: `pods`, `apps/deployments`.
    */
-  resource: string;
+  resource?: string;
   /**
    * Empty for a cluster-scoped object.
    */
-  namespace: string;
+  namespace?: string;
   /**
    * The object's name.
    */
-  name: string;
+  name?: string;
 }
 
 /**
@@ -3135,6 +3135,10 @@ export interface RestoreItem {
    * The users whose later changes of the object are discarded.
    */
   discards?: string[];
+  /**
+   * Present if the change does not lead back to an earlier version.
+   */
+  purpose?: RestorePurpose | null;
 }
 
 /**
@@ -3221,7 +3225,12 @@ export interface RestoreProgress {
 }
 
 /**
- * Whether to revert a program's changes, or to replace a claim.
+ * `retain`: a volume gets the policy Retain. `replace`: a pod that blocks its controller is deleted. `restart`: a workload is rolled.
+ */
+export type RestorePurpose = "retain" | "replace" | "restart";
+
+/**
+ * Whether an object, or what a program changed, gets its earlier version. No keeps the present one.
  */
 export interface RestoreQuestion {
   /**
@@ -3236,6 +3245,14 @@ export interface RestoreQuestion {
    * The claim, to be added to `replaceClaims`.
    */
   claim?: string | null;
+  /**
+   * The object, to be added to `revert` or `keep`.
+   */
+  object?: Key | null;
+  /**
+   * For a conflict: its fields, from their present values to the earlier ones. A Secret has none.
+   */
+  diff?: FieldChange[];
   /**
    * The objects concerned.
    */
@@ -3291,15 +3308,28 @@ export interface RestoreRequest {
    */
   labelSelector?: string | null;
   /**
+   * These objects stay in their present versions.
+   */
+  keep?: Key[];
+  /**
+   * These objects get their earlier versions, despite a conflict, harm, a program's change, live state or a finalizer. One that is gone
+   * returns, even if it was not selected.
+   */
+  revert?: Key[];
+  /**
+   * Rolls the workloads whose pods still carry the change.
+   */
+  restart?: boolean;
+  /**
    * Also reverts declared live state, and what programs wrote.
    */
   includeLiveState?: boolean;
   /**
-   * The programs whose changes stay.
+   * The users whose changes stay.
    */
   keepUsers?: string[];
   /**
-   * The programs whose changes are reverted.
+   * The users whose changes are reverted.
    */
   revertUsers?: string[];
   /**
@@ -3389,7 +3419,7 @@ export interface RestoreResult {
    */
   undone?: number[];
   /**
-   * For an undo: what has changed again. Without `skipConflicts`, the undo stopped because of it.
+   * For an undo: what has changed again, and stays so.
    */
   conflicts?: RestoreNote[];
   /**
@@ -3397,11 +3427,39 @@ export interface RestoreResult {
    */
   exitCode?: number | null;
   /**
-   * What only the caller can decide. Their objects are also in `left`.
+   * The selected objects that are not back. Only these give the exit code 1. Servers before 0.5 omit it.
+   */
+  notBack?: RestoreNote[];
+  /**
+   * The selected objects that stay as they are in whole or in part, with the reason. Servers before 0.5 omit it.
+   */
+  kept?: RestoreNote[];
+  /**
+   * Whether a conflict or harm without an answer stopped it. Servers before 0.5 omit it.
+   */
+  stopped?: boolean | null;
+  /**
+   * Why the result was not tried in a sandbox.
+   */
+  untried?: string | null;
+  /**
+   * The pods that will go on carrying the change.
+   */
+  stalePods?: RestoreNote[];
+  /**
+   * The same request with `restart`, if that replaces one of those pods.
+   */
+  restart?: RestoreCommand | null;
+  /**
+   * If Helm's last operation was undone already: the undo of the one before.
+   */
+  earlierOperation?: RestoreCommand | null;
+  /**
+   * What only the caller can decide. Their objects are also in `left` or `conflicts`.
    */
   questions?: RestoreQuestion[];
   /**
-   * Commands that bring back more of the rest, to be run in order. None destroys data.
+   * The command that brings back more of the rest. It destroys no data, and reverts no lock. Servers before 0.5 may give several, to be run in order.
    */
   cures?: RestoreCommand[];
   /**
@@ -4203,7 +4261,7 @@ export interface UndoSelection {
    */
   since?: string | null;
   /**
-   * With `since`: the last revision or time.
+   * With `since`: the last revision or time. With `release`: the last revision.
    */
   until?: string | null;
   /**
@@ -4230,6 +4288,14 @@ export interface UndoSelection {
    * Undoes what has no conflict. Otherwise a conflict stops the whole undo.
    */
   skipConflicts?: boolean;
+  /**
+   * Gives all that has a conflict its earlier value.
+   */
+  revertConflicts?: boolean;
+  /**
+   * With `revision`: reverts only these fields, named as in a diff's `path`.
+   */
+  onlyFields?: string[];
 }
 
 /**

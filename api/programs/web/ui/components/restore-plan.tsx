@@ -31,7 +31,8 @@ function Steps({ request, subject }: Props) {
   const [answers, setAnswers] = useState<Partial<RestoreRequest>>({});
   const body = { ...request, ...answers, undo: request.undo && { ...request.undo, skipConflicts } };
   const conflicts = (report: Report) => report.conflicts?.length ?? 0;
-  const isBlocked = (report: Report) => conflicts(report) > 0 && !skipConflicts;
+  const isBlocked = (report: Report) => report.stopped ?? (conflicts(report) > 0 && !skipConflicts);
+  const obstacle = (report: Report) => (conflicts(report) > 0 ? "conflicts with later changes" : "would do harm");
   const plan = useQuery({
     queryKey: ["dry run", body],
     queryFn: ({ signal }) => restore({ ...body, dryRun: true }, signal),
@@ -41,13 +42,13 @@ function Steps({ request, subject }: Props) {
   const run = useMutation({
     mutationFn: async (preview: Report) => {
       const report = await restore({ ...body, before: undefined, at: String(preview.at) });
-      if (isBlocked(report) && report.revisions.length === 0) throw new Error("There is a new conflict, so nothing was changed.");
+      if (isBlocked(report) && report.revisions.length === 0) throw new Error("There is a new conflict or new harm, so nothing was changed.");
       return report;
     },
     onError: () => plan.refetch(),
   });
-  const answer = ({ keepUsers, revertUsers, replaceClaims, exclude }: RestoreRequest) => {
-    setAnswers({ keepUsers, revertUsers, replaceClaims, exclude });
+  const answer = ({ keepUsers, revertUsers, replaceClaims, exclude, keep, revert, restart }: RestoreRequest) => {
+    setAnswers({ keepUsers, revertUsers, replaceClaims, exclude, keep, revert, restart });
     run.reset();
   };
   if (run.data)
@@ -72,7 +73,7 @@ function Steps({ request, subject }: Props) {
           <div className="card row">
             <p>
               <strong>Dry run:</strong> {doing.toLowerCase()} {subject}{" "}
-              {isBlocked(report) ? "conflicts with later changes" : `would ${effect(report)}`}.
+              {isBlocked(report) ? obstacle(report) : `would ${effect(report)}`}.
             </p>
             {(conflicts(report) > 0 || skipConflicts) && (
               <label className="check">
@@ -114,7 +115,7 @@ function Steps({ request, subject }: Props) {
 
 function Result({ request, subject, report, children }: Props & { report: Report; children: ReactNode }) {
   const { done } = request.undo ? UNDO : RESTORE;
-  const isPartial = report.exitCode === 1 || [report.left, report.conflicts].some((notes) => notes?.length);
+  const isPartial = report.exitCode === 1 || [report.left, report.conflicts, report.stalePods].some((notes) => notes?.length);
   return (
     <div className="stack">
       <div className="card row" role="status">

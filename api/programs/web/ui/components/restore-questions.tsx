@@ -29,6 +29,13 @@ export function Questions({ report, onAnswer }: { report: Report; onAnswer: (req
           </div>
         </section>
       ))}
+      {report.restart && (
+        <div className="actions">
+          <button type="button" onClick={() => onAnswer(report.restart?.request as RestoreRequest)}>
+            Also restart the pods that carry the change
+          </button>
+        </div>
+      )}
       {report.cures && (
         <p>
           To bring back the rest: <code>{visible(report.cures.map(({ command }) => command).join("; "))}</code>

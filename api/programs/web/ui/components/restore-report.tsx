@@ -13,6 +13,7 @@ const ITEMS_MAX = 200;
 const NOTES = [
   { field: "conflicts", title: "Conflicts", tone: "bad" },
   { field: "left", title: "Not restored", tone: "bad" },
+  { field: "stalePods", title: "Pods that still carry the change", tone: "warn" },
   { field: "differences", title: "Remaining differences", tone: "warn" },
   { field: "warnings", title: "Warnings", tone: "warn" },
   { field: "liveState", title: "Live state that is left alone", tone: "plain" },
@@ -39,6 +40,7 @@ export function RestoreReport({ report }: { report: Report }) {
   return (
     <>
       {report.onlyReadable && <p className="muted">Only the kinds that you may list were compared.</p>}
+      {report.untried && <p className="muted">The result was not tried in a sandbox, because {report.untried}.</p>}
       {lists.map(({ title, tone, notes }) => (
         <section className="card" key={title} aria-label={title}>
           <h2>

@@ -16,17 +16,11 @@ use crate::desired::{contains, with_body};
 use crate::finalizers::{self, REPLACING};
 use crate::history::Read;
 use crate::owners;
-use crate::step::{Action, Ask, Cure, Note, Step};
+use crate::step::{Action, Cure, Note, Obstacle, Step};
 use crate::volumes::{CLAIMS, refill_source, volume_of};
 
 fn is_allowed(inputs: &Inputs, key: &Key) -> bool {
-    let full = format!("{}/{}", key.namespace, key.name);
-    inputs.is_named(key)
-        || inputs
-            .request
-            .replace_claims
-            .iter()
-            .any(|it| *it == full || *it == *key.name)
+    inputs.is_named(key) || inputs.answers.replaces_claim(key)
 }
 
 /// Whether a pod has a node, has not ended, and names the claim.
@@ -142,11 +136,8 @@ impl Planner<'_> {
         if !inputs.sets_stamps {
             self.skip(key, &format!("{state}; replacing it {NEEDS_LEVEL}"));
         } else if !is_allowed(inputs, key) {
-            self.plan.ask(
-                Ask::Claim(key.clone()),
-                Note::new(key, state),
-                inputs.request,
-            );
+            self.plan.ask(Obstacle::OtherVolume, Note::new(key, state));
+            self.plan.cures.push(Cure::Revert(key.clone()));
         } else if let Some(pod) = unconfirmed(inputs, current)? {
             self.skip(key, &format!("{pod} was removed before its node confirmed that it had stopped; make sure that it has"));
             self.plan.cures.push(Cure::Again);

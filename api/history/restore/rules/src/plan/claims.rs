@@ -138,8 +138,7 @@ impl Planner<'_> {
         let (lost, gained) = (missing(&had, &has), missing(&has, &had));
         if !lost.is_empty() {
             let why = format!("it has {gained} instead of {lost} (taken, or out of range)");
-            self.plan.warnings.push(Note::new(key, why));
-            self.plan.is_incomplete = true;
+            self.plan.lost.push(Note::new(key, why));
         }
     }
 }

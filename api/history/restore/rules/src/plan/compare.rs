@@ -13,13 +13,7 @@ use kinds::kind::Kind;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::error::StatusError;
-use types::json::{ensure_map, items};
-
-/// A restore is one more rollout, so these never go back.
-const ROLLOUT_COUNTERS: [&str; 2] = [
-    "deployment.kubernetes.io/revision",
-    "deprecated.daemonset.template.generation",
-];
+use types::json::items;
 
 impl Planner<'_> {
     pub(super) fn compare(&mut self) -> Result<(), StatusError> {
@@ -32,12 +26,9 @@ impl Planner<'_> {
             &self.plan.skipped,
             &self.plan.waiting,
             &self.plan.terminating,
+            &self.plan.lost,
         ]);
-        let explained = keys(&[
-            &self.plan.warnings,
-            &self.plan.notices,
-            &self.plan.live_state,
-        ]);
+        let explained = keys(&[&self.plan.kept, &self.plan.live_state]);
         let compared = std::mem::take(&mut self.compared);
         for (kind, past, live) in &compared {
             for key in BTreeSet::from_iter(
@@ -54,8 +45,11 @@ impl Planner<'_> {
                 } else if !explained.contains(key)
                     && let Some(why) = self.difference(kind, key, was, current)?
                 {
-                    self.plan.differences.push(Note::new(key, why));
-                    self.plan.is_incomplete |= !self.is_by_design(kind, key, was, current)?;
+                    let list = match self.is_assigned(kind, key, was, current)? {
+                        true => &mut self.plan.assigned,
+                        false => &mut self.plan.differences,
+                    };
+                    list.push(Note::new(key, why));
                 }
             }
         }
@@ -64,7 +58,7 @@ impl Planner<'_> {
     }
 
     /// Whether a difference follows from a rule: it is assigned or live state, a deletion under way, or a controller's or operator's work.
-    fn is_by_design(
+    fn is_assigned(
         &self,
         kind: &Kind,
         key: &Key,
@@ -191,8 +185,5 @@ fn comparable(kind: &Kind, object: Value) -> Value {
     let mut owners =
         Vec::from_iter(owners.map(|owner| json!({"kind": owner["kind"], "name": owner["name"]})));
     owners.sort_by_cached_key(Value::to_string);
-    let mut object = recreated(kind, object, owners);
-    ensure_map(&mut object["metadata"]["annotations"])
-        .retain(|name, _| !ROLLOUT_COUNTERS.contains(&name.as_str()));
-    desired_state(&object)
+    desired_state(&recreated(kind, object, owners))
 }

@@ -151,7 +151,7 @@ impl Planner<'_> {
         let was = &self.without_absent_set(key, was);
         let owners = self.owners(key, was)?;
         // Without an owner, nothing would ever delete it.
-        if is_owned(was) && owners.is_empty() {
+        if is_owned(was) && owners.is_empty() && !self.inputs.is_chosen(key) {
             self.leave_out(
                 key,
                 "all of its owners are gone, and none of them is restored",

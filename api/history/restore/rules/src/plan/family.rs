@@ -33,6 +33,8 @@ pub(super) struct Findings {
     pub new_uids: BTreeSet<Key>,
     /// The claims that held objects wait for.
     pub missing_claims: BTreeSet<Key>,
+    /// The missing claims that are outside the scope, each with a note on the object that needs it.
+    pub harm: Vec<(Key, Note)>,
     pub cures: Vec<Cure>,
 }
 
@@ -48,7 +50,9 @@ impl Planner<'_> {
             };
             match self.uid_of(&owner) {
                 Some(uid) => references.push(with_uid(reference, uid)),
-                None if self.is_restorable(&owner) => {
+                None if self.is_restorable(&owner)
+                    && (!self.inputs.is_named(key) || self.inputs.scope.covers(&owner.key)) =>
+                {
                     let why = format!(
                         "its owner {} does not exist; restore the owner, then restore again",
                         owner.key
@@ -58,14 +62,15 @@ impl Planner<'_> {
                         && !self.inputs.scope.covers(&owner.key)
                         && !self.inputs.scope.excludes(&owner.key)
                     {
-                        self.plan.cures.push(Cure::Restore {
-                            key: owner.key,
-                            at: None,
-                        });
+                        self.plan.cures.push(Cure::Revert(owner.key));
                     }
                     return None;
                 }
                 // A dangling reference would make the garbage collector delete the restored object.
+                None if self.inputs.is_chosen(key) => self.keep(
+                    key,
+                    format!("it is without its owner {}, which is gone", owner.key),
+                ),
                 None => {}
             }
         }
@@ -250,7 +255,7 @@ impl Planner<'_> {
             }
             owners.retain(|owner| created.contains(owner));
             let why = format!(
-                "it would return without {key}; remove the cause, or leave that object out with --exclude"
+                "it would return without {key}; remove the cause, or leave that object out with --keep"
             );
             held.extend(owners.iter().map(|owner| Note::new(owner, &why)));
             // Otherwise the next pass would only say that its owner is missing.

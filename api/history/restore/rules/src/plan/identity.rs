@@ -81,7 +81,8 @@ impl Planner<'_> {
     pub(super) fn warn_of_tokens(&mut self, past: &Object, uid: Option<Uuid>) {
         let (key, view) = (&past.key, self.inputs.view);
         if uid == Some(past.uid()) {
-            if binds_tokens(key) {
+            // Hardly any Secret has tokens. `warn_of_credential` covers those that are made for that.
+            if binds_tokens(key) && key.resource != SECRETS {
                 self.notify(key, "it has its uid again, so unexpired tokens that are bound to it are valid again; delete it if they were revoked on purpose");
             }
             return;

@@ -4,10 +4,10 @@ use super::{Inputs, Planner};
 use crate::definitions::definition_key;
 use crate::moment::Moment;
 use crate::scope::list;
-use crate::step::Note;
+use crate::step::{Note, Obstacle};
 use crate::writers::{MAX_VERSIONS, Version, editors};
 use eventstore::LEASES;
-use eventstore::{Key, Object, Text};
+use eventstore::{Intent, Key, Object, Text};
 use kinds::kind::{Kind, Subresource};
 use serde_json::Value;
 use std::sync::Arc;
@@ -29,15 +29,15 @@ impl Planner<'_> {
 
     /// The program that made this edit, unless the request reverts it.
     pub(super) fn kept_author(&self, version: &Version) -> Result<Option<Text>, StatusError> {
-        let request = self.inputs.request;
-        if request.include_live_state || self.inputs.is_named(&version.record.key) {
+        let answers = self.inputs.answers;
+        if answers.reverts_all_live_state || self.inputs.is_named(&version.record.key) {
             return Ok(None);
         }
         Ok(self
             .inputs
             .programs
             .author(version)?
-            .filter(|user| !request.revert_users.iter().any(|it| **it == **user)))
+            .filter(|user| !answers.reverts_user(user)))
     }
 
     /// Whether an existing object that differs from the past stays as it is. If so, it is listed.
@@ -46,7 +46,7 @@ impl Planner<'_> {
         let mut versions = past
             .into_iter()
             .chain([current])
-            .filter(|_| !inputs.request.include_live_state);
+            .filter(|_| !inputs.answers.reverts_live_state(&current.key));
         versions
             .find_map(|it| inputs.table.reason(&it.key, &it.to_value()))
             .inspect(|why| self.leave_live_state(&current.key, why))
@@ -54,7 +54,7 @@ impl Planner<'_> {
     }
 
     pub(super) fn keep_live_fields(&mut self, key: &Key, last: &Value, new: &mut Value) {
-        if !self.inputs.request.include_live_state {
+        if !self.inputs.answers.reverts_live_state(key) {
             self.plan.live_state.extend(
                 self.inputs
                     .table
@@ -75,14 +75,14 @@ impl Planner<'_> {
             Inputs {
                 writers,
                 table,
-                request,
+                answers,
                 ..
             },
             key,
         ) = (self.inputs, &past.key);
         let Some(why) = table
             .reason(key, was)
-            .filter(|_| !request.include_live_state)
+            .filter(|_| !answers.reverts_live_state(key))
         else {
             return Ok(Some(past.clone()));
         };
@@ -123,7 +123,7 @@ impl Planner<'_> {
         let path = self.count_path(kind, new);
         let Some(count) = new
             .pointer_mut(&path)
-            .filter(|_| !self.inputs.request.include_live_state)
+            .filter(|_| !self.inputs.answers.reverts_live_state(&past.key))
         else {
             return Ok(());
         };
@@ -137,9 +137,10 @@ impl Planner<'_> {
                 .pointer(&path)
                 .cloned(),
         };
-        // An autoscaler does not scale up from 0, so that count is somebody else's.
+
         if let Some(last) = last.filter(|last| last != &*count && last != 0)
             && let Some(autoscaler) = self.autoscaler_of(kind, &past.key)?
+            && self.is_autoscaled(&past.key, &path)?
         {
             let why = format!(
                 "it keeps {last} replicas instead of {count}, because the autoscaler {autoscaler} sets them"
@@ -148,6 +149,32 @@ impl Planner<'_> {
             *count = last;
         }
         Ok(())
+    }
+
+    /// Whether an autoscaler made the last change of the count at `path`. A person or a deployment tool is none.
+    fn is_autoscaled(&self, key: &Key, path: &str) -> Result<bool, StatusError> {
+        let Inputs { writers, table, .. } = *self.inputs;
+        let count = |object: Option<Arc<Object>>| object?.to_value().pointer(path).cloned();
+        for version in self.later_versions(key)? {
+            if version.event.intent == Intent::Status || !version.is_alive() {
+                continue;
+            }
+            let change = writers.store.change(&version.record)?;
+            if count(change.before) == count(change.after) {
+                continue;
+            }
+            let manager = version.manager().unwrap_or_default();
+            let is_account =
+                |user: Text| user.starts_with("system:") || manager == "kube-controller-manager";
+            let is_tool = table.is_deployment_tool(&version) || manager.starts_with("kubectl");
+            // A restore that brought the object back has carried the autoscaler's count over.
+            let is_carried = version.is_restore() && version.record.before == 0;
+            if !is_carried {
+                return Ok(version.user().is_none_or(is_account) && !is_tool);
+            }
+        }
+        // Another cluster's count says nothing about this one's load.
+        Ok(true)
     }
 
     /// The JSON pointer of the field behind the `scale` subresource.
@@ -190,11 +217,8 @@ impl Planner<'_> {
     }
 
     fn leave_live_state(&mut self, key: &Key, why: &str) {
-        match self.inputs.scope.names_object(key) {
-            true => self.skip(
-                key,
-                &format!("{why}; use --include-live-state to restore it anyway"),
-            ),
+        match self.inputs.is_chosen(key) {
+            true => self.plan.ask(Obstacle::LiveState, Note::new(key, why)),
             false => self.plan.live_state.push(Note::new(key, why)),
         }
     }

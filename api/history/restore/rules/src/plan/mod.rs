@@ -2,7 +2,7 @@
 //!
 //! A live object keeps its uid and status (`update`). A deleted one returns (`create`, `identity`, `cancel`), and a newer one is
 //! deleted. What the cluster itself wrote is left alone (`observed`, `managed`), and so is `live_state`. An owner and its dependents
-//! return together (`family`). A plan without steps ends with a comparison (`compare`).
+//! return together (`family`). A plan without steps ends with a comparison (`compare`). Later plans replace `pods`.
 
 mod admit;
 mod cancel;
@@ -18,6 +18,7 @@ mod live_state;
 mod managed;
 mod needed_claims;
 mod observed;
+mod pods;
 mod replace;
 mod secrets;
 mod update;
@@ -31,7 +32,7 @@ use crate::inputs::Inputs;
 use crate::moment::Moment;
 use crate::scope::Objects;
 use crate::step::Cure;
-use crate::step::{Action, Note, Plan, Step};
+use crate::step::{Action, Ask, Note, Obstacle, Plan, Step};
 use crate::writers::editors;
 use crate::{order, reallocate};
 use admission::write::{Overlay, Write};
@@ -39,6 +40,7 @@ use cancel::Presumed;
 use eventstore::{Key, Object};
 use family::Findings;
 use kinds::kind::{Kind, Nature};
+pub use pods::plan as pods;
 use std::collections::BTreeMap;
 use types::deletion::{DeleteOptions, Propagation};
 use types::error::StatusError;
@@ -85,12 +87,26 @@ pub fn plan(inputs: &Inputs, notes: &Plan) -> Result<Plan, StatusError> {
     )))
 }
 
-/// For an undo that conflicts stop: retains the volumes of the claims that it would have brought back.
-pub fn only_retain(inputs: &Inputs, notes: Plan) -> Result<Plan, StatusError> {
-    let (presumed, mut findings) = (Presumed::unchanged(inputs.view), Findings::default());
-    findings
-        .missing_claims
-        .extend(inputs.scope.keys.iter().cloned());
+/// In place of a plan that a question stops: retains the volumes of the claims that it, or its cure, would have brought back.
+pub fn only_retain(inputs: &Inputs, stopped: Plan) -> Result<Plan, StatusError> {
+    let presumed = Presumed::unchanged(inputs.view);
+    let mut findings = Findings::default();
+    let cured = stopped.cures.iter().filter_map(|cure| match cure {
+        Cure::Revert(key) => Some(key.clone()),
+        Cure::RevertConflicts | Cure::Keep(_) | Cure::Again => None,
+    });
+    if let Some(kind) = inputs.catalog.by_resource(crate::volumes::CLAIMS) {
+        let claims = inputs.scope.objects(inputs.past, kind)?;
+        findings.missing_claims.extend(claims.into_keys());
+    }
+    findings.missing_claims.extend(cured);
+    let notes = Plan {
+        questions: stopped.questions,
+        conflicts: stopped.conflicts,
+        conflict_fields: stopped.conflict_fields,
+        cures: stopped.cures,
+        ..Plan::default()
+    };
     let mut planner = Planner::new(inputs, &presumed, notes, findings);
     planner.plan.steps = planner.retain_volumes(&[])?;
     Ok(planner.plan)
@@ -156,6 +172,11 @@ impl<'a> Planner<'a> {
     fn finish(mut self) -> Result<Plan, StatusError> {
         self.guard_against_operators()?;
         self.plan.cures.append(&mut self.findings.cures);
+        for (claim, note) in std::mem::take(&mut self.findings.harm) {
+            self.plan
+                .questions
+                .push((Ask::Object(claim, Obstacle::MissingClaim), note));
+        }
         self.plan.view = Some(self.inputs.view.clone());
         let mut steps = std::mem::take(&mut self.plan.steps);
         let deleted = self.inputs.restored.iter().filter(|(key, action)| {
@@ -369,9 +390,20 @@ impl<'a> Planner<'a> {
         // An address is written in its Service's event, and returns with that.
         let is_selected = self.inputs.scope.selected.contains(key)
             && key.resource != "networking.k8s.io/ipaddresses";
-        if self.inputs.scope.names_object(key) || is_selected {
-            self.leave_out(key, why);
+        if self.inputs.is_named(key) {
+            self.skip(key, why);
+        } else if is_selected {
+            let why = if why == CONTROLLED {
+                "it is left to its controller"
+            } else {
+                why
+            };
+            self.keep(key, why);
         }
+    }
+
+    fn keep(&mut self, key: &Key, why: impl Into<String>) {
+        self.plan.kept.push(Note::new(key, why));
     }
 
     fn notify(&mut self, key: &Key, why: impl Into<String>) {
@@ -382,10 +414,7 @@ impl<'a> Planner<'a> {
     fn leave_out(&mut self, key: &Key, why: &str) {
         match self.inputs.scope.names_object(key) {
             true => self.skip(key, why),
-            false => {
-                let why = format!("not restored, because {why}");
-                self.plan.warnings.push(Note::new(key, why));
-            }
+            false => self.keep(key, format!("not restored, because {why}")),
         }
     }
 }

@@ -1,14 +1,16 @@
-//! No workload or custom resource returns while a claim that went with it stays away, because it would start on an empty volume.
+//! No workload or custom resource is written if it needs a claim that has gone and stays away, because it would get an empty volume.
 
 use std::sync::Arc;
 
 use eventstore::{Key, Object, PODS};
+use serde_json::Value;
 use types::json::text;
 
 use super::{Inputs, Planner};
+use crate::dependents::owner_uids;
 use crate::history::Read;
 use crate::related::Related;
-use crate::step::{Action, Cure, Note};
+use crate::step::{Action, Cure, Note, Step};
 use crate::volumes::{CLAIMS, volume_of};
 use crate::writers::Version;
 use crate::{needs, owners, set_claims};
@@ -17,44 +19,52 @@ use crate::{needs, owners, set_claims};
 const MAX_ORDINALS: usize = 10_000;
 
 impl Planner<'_> {
-    /// The objects that this pass brings back, and that must wait for a claim.
+    /// The objects that this pass writes, and that must wait for a claim. That is harm, unless the claim has a reason of its own.
     pub(super) fn without_claims(&mut self) -> Read<Vec<Note>> {
-        let (inputs, mut held) = (self.inputs, Vec::new());
-        for key in self
-            .plan
-            .steps
-            .iter()
-            .filter(|step| step.action == Action::Create)
+        let inputs = self.inputs;
+        let changes_spec = |step: &Step| step.diff.iter().any(|it| it.path.starts_with("spec"));
+        let steps = self.plan.steps.iter().filter(|step| match step.action {
+            Action::Create => true,
+            Action::Update => changes_spec(step),
+            Action::Delete => false,
+        });
+        let written = steps
             .map(|step| &step.key)
-            .chain(self.presumed.cancelled.keys())
-        {
+            .chain(self.presumed.cancelled.keys());
+        let mut held = Vec::new();
+        for key in written {
+            let live = inputs
+                .view
+                .get(key)
+                .filter(|_| !self.presumed.cancelled.contains_key(key));
+            let in_use = live.map_or_else(Vec::new, |it| claim_names(key, &it.to_value()));
+            let is_asked = |claim: &Key| {
+                self.plan
+                    .questions
+                    .iter()
+                    .any(|(_, note)| note.key == *claim)
+            };
             for claim in claims_of(inputs, key)? {
-                if !self.stays_away(&claim) {
+                let exists = inputs
+                    .view
+                    .get(&claim.key)
+                    .is_some_and(|it| !it.is_terminating());
+                // An update changes nothing about a claim that is in use, or that was made again.
+                let is_settled =
+                    live.is_some() && (exists || in_use.iter().any(|it| *it == *claim.key.name));
+                if is_settled || !self.stays_away(&claim) {
                     continue;
                 }
-                held.push(Note::new(key, format!("it would return without {}; remove the cause, or leave that object out with --exclude", claim.key)));
                 self.findings.missing_claims.insert(claim.key.clone());
-                if !inputs.scope.covers(&claim.key)
-                    && self
-                        .plan
-                        .questions
-                        .iter()
-                        .all(|(_, note)| note.key != claim.key)
-                {
-                    let at = match inputs.request.undo {
-                        Some(_) => Some(
-                            inputs
-                                .writers
-                                .deletion(&claim)?
-                                .map_or(inputs.since, |it| it.event.first - 1),
-                        ),
-                        None => None,
-                    };
-                    self.findings.cures.push(Cure::Restore {
-                        key: claim.key.clone(),
-                        at,
-                    });
+                let note = Note::new(
+                    key,
+                    format!("it would be without its data in {}", claim.key),
+                );
+                if !inputs.scope.covers(&claim.key) && !is_asked(&claim.key) {
+                    self.findings.cures.push(Cure::Revert(claim.key.clone()));
+                    self.findings.harm.push((claim.key.clone(), note.clone()));
                 }
+                held.push(note);
             }
         }
         Ok(held)
@@ -107,14 +117,7 @@ fn claims_of(inputs: &Inputs, key: &Key) -> Read<Vec<Arc<Object>>> {
     if owners::is_left_to_controller(inputs.catalog, key, &value) {
         return Ok(claims);
     }
-    let ordinals = || set_claims::ordinals(&value["spec"]).take(MAX_ORDINALS);
-    let mut names = Vec::from_iter(
-        set_claims::prefixes(&key.name, &value["spec"])
-            .flat_map(|prefix| ordinals().map(move |it| format!("{prefix}-{it}"))),
-    );
-    needs::each_map(&value["spec"], &mut |map| {
-        names.extend(map.get("claimName").map(|it| text(it).to_owned()))
-    });
+    let names = claim_names(key, &value);
     let deletion = if inputs.request.undo.is_some() && !names.is_empty() {
         inputs.writers.deletion(&was)?
     } else {
@@ -140,6 +143,13 @@ fn claims_of(inputs: &Inputs, key: &Key) -> Read<Vec<Arc<Object>>> {
     if kind.definition.is_some() {
         let mut related = Related::default();
         related.insert(&was);
+        let sets = inputs.moment.list(
+            set_claims::STATEFUL_SETS,
+            Some(&*key.namespace).filter(|it| !it.is_empty()),
+        )?;
+        for set in sets.iter().filter(|it| owner_uids(it).contains(&was.uid())) {
+            related.insert(set);
+        }
         let all = inputs
             .moment
             .list(CLAIMS, Some(&*key.namespace).filter(|it| !it.is_empty()))?;
@@ -156,4 +166,17 @@ fn claims_of(inputs: &Inputs, key: &Key) -> Read<Vec<Arc<Object>>> {
         );
     }
     Ok(claims)
+}
+
+fn claim_names(key: &Key, object: &Value) -> Vec<String> {
+    let spec = &object["spec"];
+    let ordinals = || set_claims::ordinals(spec).take(MAX_ORDINALS);
+    let prefixes = set_claims::prefixes(&key.name, spec);
+    let mut names = Vec::from_iter(
+        prefixes.flat_map(|prefix| ordinals().map(move |it| format!("{prefix}-{it}"))),
+    );
+    needs::each_map(spec, &mut |map| {
+        names.extend(map.get("claimName").map(|it| text(it).to_owned()))
+    });
+    names
 }

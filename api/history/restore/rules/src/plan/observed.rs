@@ -5,7 +5,7 @@ use super::{CONTROLLED, Planner};
 use crate::desired::{contains, desired_state, with_body};
 use crate::revert::revert;
 use crate::scope::Objects;
-use crate::step::{Ask, Cure, Note};
+use crate::step::{Cure, Note};
 use eventstore::Object;
 use kinds::kind::Kind;
 use serde_json::Value;
@@ -53,9 +53,9 @@ impl Planner<'_> {
                         && self.inputs.request.undo.is_none()
                         && view.session(&key.name).is_none_or(|it| it.lost.is_some())
                     {
-                        self.skip(&key, "it was deleted, and its agent is not connected; name it if the machine will return, or use --exclude");
+                        self.skip(&key, "it was deleted, and its agent is not connected; name it if the machine will return, or leave it out with --keep");
                         past.remove(&key);
-                        self.plan.cures.push(Cure::Restore { key, at: None });
+                        self.plan.cures.push(Cure::Revert(key));
                     }
                     continue;
                 }
@@ -100,41 +100,33 @@ impl Planner<'_> {
         }
         let mut edits = self.later_versions(key)?;
         edits.retain(|edit| edit.is_edit() && edit.record.before > 0);
+        let mut has_kept_edit = false;
         for edit in edits {
             let before = writers.object(key, edit.record.revision - 1)?;
             if let Some((before, after)) = before.zip(writers.object(key, edit.record.revision)?) {
+                let change = [&before.to_value(), &after.to_value()];
                 if let Some(user) = self.kept_author(&edit)? {
+                    has_kept_edit = true;
                     let mut without = value.clone();
-                    revert(
-                        Some(kind),
-                        &before.to_value(),
-                        &after.to_value(),
-                        &mut without,
-                    );
+                    revert(Some(kind), change, &mut without, &|_| false);
                     crate::revert::keep_reverted(kind, &past.to_value(), &value, &mut without);
                     let paths = crate::diff::paths(&crate::diff::full_diff(&without, &value));
                     if !paths.is_empty() {
-                        self.plan.ask(
-                            Ask::User(user.clone()),
+                        self.plan.ask_about_user(
+                            &user,
                             Note::new(key, format!("{user} changed {paths}")),
-                            self.inputs.request,
+                            self.inputs.answers,
                         );
                     }
                     continue;
                 }
-                for conflict in revert(
-                    Some(kind),
-                    &before.to_value(),
-                    &after.to_value(),
-                    &mut value,
-                ) {
-                    self.notify(
-                        key,
-                        format!(
-                            "{} stays as it is, because a controller has changed it too",
-                            conflict.path
-                        ),
+                // Any other later change of the field is a built-in controller's, which it makes again.
+                for conflict in revert(Some(kind), change, &mut value, &|_| !has_kept_edit) {
+                    let why = format!(
+                        "{} stays as it is, because a program has changed it too",
+                        conflict.path
                     );
+                    self.plan.lost.push(Note::new(key, why));
                 }
             }
         }

@@ -37,7 +37,7 @@ impl Planner<'_> {
             // Another object keeps the name, which is worse than an absence.
             self.plan
                 .skipped
-                .extend(self.plan.warnings.pop_if(|note| note.key == *key));
+                .extend(self.plan.kept.pop_if(|note| note.key == *key));
             return Ok(());
         };
         self.add_last_state(kind, past, was, &mut new)?;

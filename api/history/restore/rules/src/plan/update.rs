@@ -61,13 +61,14 @@ impl Planner<'_> {
             if self.presumed.cancelled.contains_key(key) {
                 return Ok(None);
             }
-            self.plan.is_incomplete |= self.inputs.scope.selected.contains(key)
+            let is_selected_edit = self.inputs.scope.selected.contains(key)
                 && past.uid() == current.uid()
                 && !current.is_terminating();
             // The garbage collector is about to delete a dependent whose owner is gone.
             let is_going = current.is_terminating() || !now.exists(self.inputs.view);
             match is_going && self.is_history(kind, &then, &was)? {
                 true => self.wait_until_gone(current),
+                false if is_selected_edit => self.skip(key, CONTROLLED),
                 false => self.skip_if_named(key, CONTROLLED),
             }
             return Ok(None);

@@ -13,6 +13,7 @@ use crate::step::{Action, Step};
 use crate::volumes::{self, CLAIMS, POLICY, VOLUMES, claim_of};
 use admission::write::Write;
 use eventstore::{Key, Object};
+use protocol::RestorePurpose;
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::text;
@@ -80,7 +81,11 @@ impl Planner<'_> {
             }
             let mut new = self.planned_volume(current);
             volumes::retain(&mut new);
-            first.extend(self.volume_step(&current.key, new, true)?);
+            let step = self.volume_step(&current.key, new, true)?;
+            first.extend(step.map(|step| Step {
+                purpose: Some(RestorePurpose::Retain),
+                ..step
+            }));
             let data = match state {
                 Some(State::Missing) => "its directory is missing",
                 _ if inputs.restored.get(&current.key) == Some(&Action::Create) => {
@@ -169,7 +174,7 @@ impl Planner<'_> {
             let why = format!("not deleted, because it may hold a claim's data (see {FLAG})");
             match self.inputs.scope.names_object(&current.key) {
                 true => self.skip(&current.key, &why),
-                false => self.notify(&current.key, why),
+                false => self.keep(&current.key, why),
             }
         }
         keeps
@@ -194,7 +199,7 @@ impl Planner<'_> {
         });
         if let Some(set) = set {
             let name = &set.key.name;
-            self.notify(
+            self.keep(
                 claim,
                 format!("not deleted, because the StatefulSet {name} uses it (see {FLAG})"),
             );
@@ -210,7 +215,7 @@ impl Planner<'_> {
             && new["spec"]["deletionPolicy"] == "Delete"
         {
             new["spec"]["deletionPolicy"] = "Retain".into();
-            self.notify(
+            self.keep(
                 key,
                 format!("the deletion policy stays Retain; it was Delete (see {FLAG})"),
             );
@@ -222,7 +227,7 @@ impl Planner<'_> {
         {
             let policy = text(&was["spec"][POLICY]);
             let why = format!("the reclaim policy stays Retain; it was {policy} (see {FLAG})");
-            self.notify(key, why);
+            self.keep(key, why);
             volumes::retain(new);
         }
     }

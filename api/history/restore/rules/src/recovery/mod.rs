@@ -196,10 +196,17 @@ impl<'a> Plan<'a> {
     ) -> Result<(), StatusError> {
         let writers = &Writers::new(store);
         // Nobody can correct an invalid table in a backup.
-        let table = LiveState::of(self.end).unwrap_or_else(|error| {
+        let catalog =
+            crate::definitions::of_objects(self.end.list(types::definition::DEFINITIONS, None));
+        let table = LiveState::of(self.end, &catalog).unwrap_or_else(|error| {
             self.notes.ignored.push(error.message);
             LiveState::builtin()
         });
+        let unknown = table
+            .unknown
+            .iter()
+            .map(|it| format!("{}: {}", it.key, it.why));
+        self.notes.ignored.extend(unknown);
         finished_work::keep(self, writers, at)?;
         running::plan(self, pods)?;
         locks::keep(self, writers, &table, at)?;

@@ -43,7 +43,7 @@ impl Target {
         pairs.retain(|key, _| !inputs.restored.contains_key(key));
         newer::refuse_baseline(inputs, &pairs)?;
         newer::keep_irreversible(inputs, &pairs, &mut target);
-        if inputs.request.undo.is_none() && !inputs.request.include_live_state {
+        if inputs.request.undo.is_none() && !inputs.answers.reverts_all_live_state {
             programs::keep(inputs, &pairs, &mut target)?;
         }
         newer::keep_dependents(inputs, &pairs, &mut target)?;

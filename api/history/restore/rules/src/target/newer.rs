@@ -61,13 +61,7 @@ pub(super) fn refuse_baseline(inputs: &Inputs, pairs: &Pairs) -> Read<()> {
 
 /// Keeps each newer object whose deletion, or whose cascade, would run another program's finalizer or erase a snapshot.
 pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Target) {
-    let Inputs {
-        catalog,
-        view,
-        scope,
-        request,
-        ..
-    } = *inputs;
+    let Inputs { catalog, view, .. } = *inputs;
     let is_deleted = |key: &Key| {
         is_newer(pairs, key)
             && view.get(key).is_some_and(|it| {
@@ -76,11 +70,6 @@ pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Tar
                     .is_some_and(|kind| kind.nature == Nature::Desired)
                     && !owners::is_left_to_controller(catalog, key, &it.to_value())
             })
-    };
-    let is_chosen = |key: &Key| {
-        inputs.is_named(key)
-            || request.undo.as_ref().is_some_and(|it| it.since.is_none())
-                && scope.selected.contains(key)
     };
     let namespaces = BTreeSet::from_iter(newer(pairs).map(|it| it.key.namespace.as_str()));
     let is_near = |it: &&Arc<Object>| {
@@ -95,7 +84,9 @@ pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Tar
     {
         let mut deleted = owners::with_ancestors(catalog, view, &object.key);
         deleted.retain(is_deleted);
-        let Some(effect) = inputs.irreversible(object, deleted.iter().any(is_chosen)) else {
+        let Some(effect) =
+            inputs.irreversible(object, deleted.iter().any(|key| inputs.is_chosen(key)))
+        else {
             continue;
         };
         for key in deleted {
@@ -120,7 +111,7 @@ pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Tar
             let list = if inputs.is_named(&key) {
                 &mut target.notes.skipped
             } else {
-                &mut target.notes.warnings
+                &mut target.notes.kept
             };
             list.push(Note::new(&key, why));
         }

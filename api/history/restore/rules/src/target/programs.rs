@@ -14,7 +14,7 @@ use crate::definitions::definition_key;
 use crate::desired::{desired_state, rolled_back, with_body};
 use crate::history::Read;
 use crate::inputs::Inputs;
-use crate::step::{Ask, Cure, Note};
+use crate::step::{Cure, Note};
 use crate::volumes::{CLAIMS, VOLUMES};
 use crate::writers::{MAX_VERSIONS, Version};
 use crate::{diff, owners, revert};
@@ -57,10 +57,7 @@ pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<
             target
                 .notes
                 .cures
-                .extend(pair.0.is_some().then(|| Cure::Restore {
-                    key: key.clone(),
-                    at: None,
-                }));
+                .extend(pair.0.is_some().then(|| Cure::Revert(key.clone())));
             continue;
         }
         versions.reverse();
@@ -100,11 +97,9 @@ pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<
                 None if kind.nature == Nature::Observed && key.resource != "nodes" => target
                     .notes
                     .leave(Note::new(key, format!("it is reported by {user}"))),
-                None => {
-                    target
-                        .notes
-                        .ask(Ask::User(user.clone()), Note::new(key, why), inputs.request)
-                }
+                None => target
+                    .notes
+                    .ask_about_user(user, Note::new(key, why), inputs.answers),
             }
         }
         target
@@ -156,7 +151,7 @@ fn replay(
     let Inputs {
         writers,
         caller,
-        request,
+        answers,
         ..
     } = *inputs;
     let start = || Kept {
@@ -170,7 +165,7 @@ fn replay(
         let author = inputs
             .programs
             .author(version)?
-            .filter(|user| !request.revert_users.iter().any(|it| **it == **user));
+            .filter(|user| !answers.reverts_user(user));
         let author = author.filter(|_| {
             !cascade.contains(&version.record.revision) && caller.sees_change(&version.record)
         });

@@ -22,6 +22,7 @@ use uuid::Uuid;
 const MAX_FOLDED: u64 = 2_000;
 
 /// The objects that one change put at risk, as they were just before it.
+#[derive(Clone)]
 pub(super) struct Cascade {
     root: Key,
     /// False if the creation of the root is undone too. Only the dependents with selected changes of their own matter then.

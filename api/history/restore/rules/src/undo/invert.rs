@@ -1,19 +1,20 @@
 //! Computes each changed object without the selected changes, by inverting them newest first on top of its live version.
 
 use super::cascade::with_owner;
+use super::conflicts::Earlier;
 use super::{Undo, creates};
+use crate::answers::Answers;
 use crate::caller::Caller;
 use crate::dependents::{Dependents, Link, owner_uids};
 use crate::desired::{desired_state, with_body};
 use crate::live_state::LiveState;
 use crate::moment::Moment;
-use crate::revert::{Conflict, revert};
+use crate::revert::{only_fields, revert};
 use crate::scope::Scope;
-use crate::step::{Cure, Plan};
-use crate::step::{Note, Restored};
+use crate::step::{Plan, Restored};
 use crate::volumes::{CLAIMS, volume_of};
-use crate::writers::{MAX_VERSIONS, Version, Writers, editors};
-use admission::write::SECRETS;
+use crate::writers::{MAX_VERSIONS, Version, Writers};
+
 use eventstore::{Folded, Key, Object, View};
 use kinds::catalog::Catalog;
 use serde_json::Value;
@@ -22,10 +23,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
 use types::json::{ensure_map, take_from};
-
-/// The characters of a value that a conflict shows, and the fields that are shown for one change.
-const MAX_VALUE_CHARS: usize = 200;
-const MAX_FIELDS: usize = 100;
 
 /// None: the object does not exist.
 type Target = Option<Arc<Object>>;
@@ -43,7 +40,7 @@ impl Undo {
     /// Also sets `scope` to the objects concerned. Each plan needs a new inverse, because others may have written meanwhile.
     pub(crate) fn invert(
         &mut self,
-        (catalog, caller, table): (&Catalog, &dyn Caller, &LiveState),
+        (catalog, caller, table, answers): (&Catalog, &dyn Caller, &LiveState, &Answers),
         writers: &Writers,
         view: &View,
         restored: &Restored,
@@ -55,12 +52,19 @@ impl Undo {
             dependents,
             mut orphans,
         } = self.with_cascades(writers, view, &is_done)?;
+        let unselected = Vec::from_iter(
+            answers
+                .reverted
+                .iter()
+                .filter(|key| !changes.contains_key(key)),
+        );
         let mut inverter = Inverter {
             undo: self,
             catalog,
             writers,
             caller,
             table,
+            answers,
             notes: Plan {
                 warnings: self.warnings.clone(),
                 ..Plan::default()
@@ -96,19 +100,46 @@ impl Undo {
                 targets.insert(key, target);
             }
         }
+        for key in unselected {
+            let target = match is_done(key) {
+                true => self.targets[key].clone(),
+                false => self.lost_version(writers, view, key)?,
+            };
+            targets.extend(target.map(|it| (key.clone(), Some(it))));
+        }
         inverter.keep_parents_of_others(view, &mut targets)?;
         let Inverter { notes, merged, .. } = inverter;
         scope.keys = targets.keys().cloned().collect();
         scope.selected = scope.keys.difference(&dependents).cloned().collect();
-        if self.changes.len() - self.followers.len() == 1 {
-            scope.named = scope.selected.clone();
-        }
         self.targets = targets;
         Ok(Inverse {
             past: Moment::now(view.clone()).with(self.targets.clone()),
             notes,
             merged,
         })
+    }
+
+    /// For an object that the request reverts without a selected change: its last version, if it has gone or was made again since.
+    fn lost_version(
+        &self,
+        writers: &Writers,
+        view: &View,
+        key: &Key,
+    ) -> Result<Target, StatusError> {
+        let live = view.get(key).filter(|it| !it.is_terminating());
+        let was = match writers.newest(key, self.since, Version::is_alive)? {
+            None if live.is_none() => writers.newest(key, u64::MAX, Version::is_alive)?,
+            was => was,
+        };
+        match was {
+            None if live.is_none() => Err(StatusError::bad_request(format!(
+                "cannot revert {key}: history has no such object"
+            ))),
+            Some(was) if live.is_none_or(|it| it.uid() != was.uid()) => {
+                writers.last(&was, Version::is_alive).map(Some)
+            }
+            _ => Ok(None),
+        }
     }
 
     fn with_cascades(
@@ -154,13 +185,14 @@ struct Expanded {
     orphans: BTreeMap<Key, Vec<(Arc<Object>, uuid::Uuid)>>,
 }
 
-struct Inverter<'a> {
+pub(super) struct Inverter<'a> {
     undo: &'a Undo,
     catalog: &'a Catalog,
-    writers: &'a Writers<'a>,
-    caller: &'a dyn Caller,
+    pub writers: &'a Writers<'a>,
+    pub caller: &'a dyn Caller,
     table: &'a LiveState,
-    notes: Plan,
+    pub answers: &'a Answers,
+    pub notes: Plan,
     merged: BTreeSet<Key>,
 }
 
@@ -181,16 +213,24 @@ impl Inverter<'_> {
                 .as_ref()
                 .filter(|after| !after.is_terminating()),
         );
+        let fields = &self.undo.only_fields;
+        if !fields.is_empty() && (before.is_none() || after.is_none()) {
+            return Ok(current);
+        }
         if after.is_none() && current.is_none() {
             self.merged.remove(&change.key);
             return Ok(before.cloned());
         }
-        let Some([old, mut new, now]) = self.open(&change.key, [before, after, current.as_ref()])
+        let Some([mut old, mut new, now]) =
+            self.open(&change.key, [before, after, current.as_ref()])
         else {
             return Ok(self.invert_unread(change, current));
         };
+        if !fields.is_empty() {
+            old = only_fields(&old, &new, fields);
+        }
         // Later writes of live state are no conflict, because the planner leaves it anyway.
-        if !self.undo.includes_live_state && current.is_some() {
+        if !self.answers.reverts_live_state(&change.key) && current.is_some() {
             if self.table.reason(&change.key, &now).is_some() {
                 return Ok(before.cloned());
             }
@@ -202,10 +242,7 @@ impl Inverter<'_> {
             return Ok(current);
         }
         let Some(current) = current else {
-            if let Some(after) = after {
-                self.note_deletion(after)?;
-            }
-            return Ok(None);
+            return after.map_or(Ok(None), |after| self.invert_deleted(change, after));
         };
         let same_uid = after
             .or(before)
@@ -241,12 +278,7 @@ impl Inverter<'_> {
                 return Ok(Some(before.clone()));
             }
             (Some(_), None) if !is_edited(&old) => return Ok(Some(current)),
-            (_, None) => {
-                if let Some(before) = before {
-                    self.offer_restore(before)?;
-                }
-                "it has been created again"
-            }
+            (_, None) => "it has been created again",
             _ if !is_same => "it has been deleted and created again",
             (None, _) if is_edited(&new) => {
                 "the undo would delete it, but it has been changed since"
@@ -258,26 +290,36 @@ impl Inverter<'_> {
                     .map(Some);
             }
         };
-        self.conflict(&change.key, why, &later);
-        Ok(Some(current))
+        let earlier = if before.is_some() {
+            Earlier::Present
+        } else {
+            Earlier::Absent
+        };
+        Ok(match self.decide(&change.key, why, &later, earlier) {
+            true => before.cloned(),
+            false => Some(current),
+        })
     }
 
-    /// A later deletion is a conflict, unless the object's creation is undone too.
-    fn note_deletion(&mut self, object: &Arc<Object>) -> Result<(), StatusError> {
-        if !creates(&self.undo.changes, object) {
-            let later = self.writers.after(object, MAX_VERSIONS)?;
-            self.conflict(&object.key, "it has been deleted since", &later);
+    /// A later deletion is a conflict, unless the object's creation is undone too. `after` is the version that the change left.
+    fn invert_deleted(
+        &mut self,
+        change: &Folded,
+        after: &Arc<Object>,
+    ) -> Result<Target, StatusError> {
+        if creates(&self.undo.changes, after) {
+            return Ok(None);
         }
-        Ok(())
-    }
-
-    fn offer_restore(&mut self, deleted: &Arc<Object>) -> Result<(), StatusError> {
-        let deletion = self.writers.deletion(deleted)?;
-        self.notes.cures.extend(deletion.map(|it| Cure::Restore {
-            key: deleted.key.clone(),
-            at: Some(it.event.first - 1),
-        }));
-        Ok(())
+        let later = self.writers.after(after, MAX_VERSIONS)?;
+        match self.decide(
+            &change.key,
+            "it has been deleted since",
+            &later,
+            Earlier::Present,
+        ) {
+            true => self.invert(change, Some(self.writers.last(after, Version::is_alive)?)),
+            false => Ok(None),
+        }
     }
 
     /// For a Secret whose values cannot be compared. The planner skips it with the reason, unless it is only to be deleted.
@@ -286,12 +328,16 @@ impl Inverter<'_> {
         if revision(&change.after) == revision(&current) || self.caller.masks(&change.key) {
             return change.before.clone();
         }
-        self.conflict(
-            &change.key,
-            "it has been changed since, and one of its versions cannot be decrypted",
-            &[],
-        );
-        current
+        let why = "it has been changed since, and one of its versions cannot be decrypted";
+        let earlier = if change.before.is_some() {
+            Earlier::Present
+        } else {
+            Earlier::Absent
+        };
+        match self.decide(&change.key, why, &[], earlier) {
+            true => change.before.clone(),
+            false => current,
+        }
     }
 
     fn merge(
@@ -307,26 +353,22 @@ impl Inverter<'_> {
                 .iter()
                 .any(|it| it["apiVersion"] != now["apiVersion"])
         {
-            self.conflict(
-                key,
-                "it has been converted to another version since; use 'reckon restore'",
-                &[],
-            );
-            return Ok(current.clone());
+            let why = "it has been converted to another version since";
+            let earlier = change
+                .before
+                .as_ref()
+                .filter(|_| self.decide(key, why, &[], Earlier::Present));
+            return Ok(earlier.unwrap_or(current).clone());
         }
-        let (mut result, known) = (now.clone(), self.notes.conflicts.len());
-        for Conflict { path, values } in revert(kind, &old, &new, &mut result)
-            .into_iter()
-            .take(MAX_FIELDS)
-        {
-            let ([from, to, now], revision) = (values.each_ref().map(shown), change.revision);
-            let why = match key.resource == SECRETS {
-                true => format!("{path}: revision {revision} changed it, and it has changed again"),
-                false => format!(
-                    "{path}: revision {revision} changed it from {from} to {to}, and it has since become {now}"
-                ),
-            };
-            self.conflict(key, &why, later);
+        let known = self.notes.conflicts.len();
+        let mut result = now.clone();
+        let conflicts = revert(kind, [&old, &new], &mut result, &|_| false);
+        if !conflicts.is_empty() {
+            let reverted = self.decide_fields(change, &conflicts, later)?;
+            result = now.clone();
+            revert(kind, [&old, &new], &mut result, &|path| {
+                reverted.contains(path)
+            });
         }
         if result == now {
             return Ok(current.clone());
@@ -371,19 +413,19 @@ impl Inverter<'_> {
                     edit.is_edit()
                         && !(matches!(link, Link::Owner(_)) && edit.is_by_service_account())
                 });
-                if !edits.is_empty() {
-                    match self.caller.sees(key) {
-                        true => self.conflict(
-                            &parent.key,
-                            &format!("deleting it would also delete {key}"),
-                            &edits,
-                        ),
-                        false => self.conflict(
-                            &parent.key,
-                            "deleting it would also delete an object that you may not see",
-                            &[],
-                        ),
-                    }
+                if edits.is_empty() {
+                    continue;
+                }
+                let mut why = format!("deleting it would also delete {key}");
+                if !self.caller.sees(key) {
+                    why = "deleting it would also delete an object that you may not see".to_owned();
+                    edits.clear();
+                }
+                let earlier = match crate::finalizers::foreign(&dependent.object).is_empty() {
+                    true => Earlier::Absent,
+                    false => Earlier::AbsentForGood,
+                };
+                if !self.decide(&parent.key, &why, &edits, earlier) {
                     targets.remove(&parent.key);
                     break;
                 }
@@ -412,14 +454,6 @@ impl Inverter<'_> {
         });
         Some([old?, new?, now?])
     }
-
-    fn conflict(&mut self, key: &Key, why: &str, later: &[Version]) {
-        let why = match editors(later).join(", ").as_str() {
-            "" => why.to_owned(),
-            users => format!("{why} (written by {users})"),
-        };
-        self.notes.conflicts.push(Note::new(key, why));
-    }
 }
 
 /// The desired state without what controllers attach to an object.
@@ -428,16 +462,4 @@ fn content(object: &Value) -> Value {
     ensure_map(&mut content["metadata"])
         .retain(|field, _| field != "finalizers" && field != "ownerReferences");
     content
-}
-
-fn shown(value: &Value) -> String {
-    let json = if value.is_null() {
-        "(none)".to_owned()
-    } else {
-        value.to_string()
-    };
-    match json.char_indices().nth(MAX_VALUE_CHARS) {
-        Some((end, _)) => format!("{}…", &json[..end]),
-        None => json,
-    }
 }

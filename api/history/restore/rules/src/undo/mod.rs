@@ -1,14 +1,18 @@
 //! Undo inverts selected changes and keeps all others. It computes what the changed objects would be without them, and gives that to
 //! the restore's planner as the past, so the same rules and rights apply.
 //!
-//! `select` and `helm` find the changes, `cascade` what their deletions took along, and `invert` the resulting objects.
+//! `select` and `helm` find the changes, `cascade` what their deletions took along, `effects` what else they did, and `invert` the
+//! resulting objects. `conflicts` decides where a later change is in the way.
 
 mod cascade;
+mod conflicts;
+mod effects;
 mod helm;
 mod invert;
 
 mod select;
 
+use crate::answers::Answers;
 use crate::caller::{Caller, namespace_of};
 use crate::cleanup::{self, Cleanup};
 use crate::definitions::RestoreCatalog;
@@ -30,6 +34,7 @@ use types::error::StatusError;
 /// The size of the selected changes' versions, which stay in memory. It bounds an administrator, whose requests have no other limit.
 const MAX_BYTES: usize = 512 << 20;
 
+#[derive(Clone)]
 pub struct Undo {
     pub intent: Intent,
     /// The selected events.
@@ -37,9 +42,12 @@ pub struct Undo {
     /// The revision before the first of them.
     pub since: u64,
     pub(crate) cleanup: Cleanup,
-    /// The objects in `changes` that only a clean-up has deleted.
+    /// The objects in `changes` that are there only because of a clean-up or another effect.
     followers: BTreeSet<Key>,
-    includes_live_state: bool,
+    /// Empty for all.
+    only_fields: Vec<String>,
+    /// Whether it is an operation of Helm that has one before it.
+    pub(crate) has_earlier_operation: bool,
     warnings: Vec<Note>,
     /// The newest revision that could be selected.
     at: u64,
@@ -93,13 +101,26 @@ impl Undo {
             since: first.event.first - 1,
             cleanup: Cleanup::default(),
             followers: BTreeSet::new(),
-            includes_live_state: request.include_live_state,
+            only_fields: request
+                .undo
+                .iter()
+                .flat_map(|it| it.only_fields.clone())
+                .collect(),
+            has_earlier_operation: matches!(selector, Selector::Release { .. })
+                && !first.record.key.name.ends_with(".v1"),
             at,
             changes: BTreeMap::new(),
             cascades: Vec::new(),
             targets: BTreeMap::new(),
         };
-        undo.follow(writers, catalogs, caller, request, versions, &mut is_inside)?;
+        undo.follow(
+            writers,
+            catalogs,
+            caller,
+            &Answers::of(request)?,
+            versions,
+            &mut is_inside,
+        )?;
         for (key, changes) in &mut undo.changes {
             let after = changes
                 .iter()
@@ -122,13 +143,13 @@ impl Undo {
         Ok(undo)
     }
 
-    /// Adds the changes, their cascades, and what the holders of finalizers deleted because of them.
+    /// Adds the changes, their effects and cascades, and what the holders of finalizers deleted because of them.
     fn follow(
         &mut self,
         writers: &Writers,
         catalogs: &mut RestoreCatalog,
         caller: &dyn Caller,
-        request: &RestoreRequest,
+        answers: &Answers,
         mut versions: Vec<Version>,
         is_inside: &mut impl FnMut(&Key) -> bool,
     ) -> Read<()> {
@@ -141,6 +162,12 @@ impl Undo {
             }
             versions.sort_by_key(|it| it.record.revision);
             let loaded = load(&**store, &versions)?;
+            let mut effects = match depth {
+                0 => effects::deletions(writers, &catalog, &versions, self.at)?,
+                _ => Vec::new(),
+            };
+            effects.retain(|it| caller.sees_change(&it.record) && is_inside(&it.record.key));
+            let mut pruned = Vec::new();
             for mut cascade in cascade::find(store, catalogs, &loaded)? {
                 cascade.retain(is_inside);
                 returning.extend(cascade.dependents().cloned());
@@ -150,6 +177,7 @@ impl Undo {
                 if depth > 0 && !self.changes.contains_key(&change.key) {
                     self.followers.insert(change.key.clone());
                 }
+                pruned.extend(effects::pruned(writers, &change)?);
                 let earlier = self.changes.entry(change.key.clone()).or_default();
                 let is_deletion = change.after.as_ref().is_none_or(|it| it.is_terminating());
                 returning.extend(
@@ -160,7 +188,16 @@ impl Undo {
                 );
                 earlier.push(change);
             }
-            self.cleanup = Cleanup::find(writers, &catalog, caller, &returning, request)?;
+            for change in pruned.into_iter().filter(|it| is_inside(&it.key)) {
+                if !self.changes.contains_key(&change.key) {
+                    self.followers.insert(change.key.clone());
+                }
+                self.changes
+                    .entry(change.key.clone())
+                    .or_default()
+                    .push(change);
+            }
+            self.cleanup = Cleanup::find(writers, &catalog, caller, &returning, answers)?;
             self.cleanup.others.retain(|it| {
                 !known.contains(&it.version.record.revision) && is_inside(&it.object.key)
             });
@@ -170,6 +207,7 @@ impl Undo {
                 .iter()
                 .filter(|it| is_inside(&it.object.key))
                 .map(|it| it.version.clone())
+                .chain(effects)
                 .collect();
         }
         // No returning object waits for one whose creation is undone too.
@@ -178,6 +216,11 @@ impl Undo {
             deletions.retain(|it| !creates(&self.changes, &it.object));
         }
         Ok(())
+    }
+
+    /// The objects whose changes it takes back.
+    pub(crate) fn keys(&self) -> impl Iterator<Item = &Key> {
+        self.changes.keys()
     }
 }
 

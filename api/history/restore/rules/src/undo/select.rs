@@ -36,6 +36,8 @@ pub enum Selector<'a> {
     Release {
         namespace: String,
         name: String,
+        /// The last operation up to this revision.
+        until: Option<u64>,
     },
 }
 
@@ -76,9 +78,17 @@ impl Selector<'_> {
                         && filter(it)?)
                 },
             ),
-            Self::Release { namespace, name } => {
-                helm::last_operation(&**writers.store, caller, namespace, name, at)
-            }
+            Self::Release {
+                namespace,
+                name,
+                until,
+            } => helm::last_operation(
+                &**writers.store,
+                caller,
+                namespace,
+                name,
+                at.min(until.unwrap_or(at)),
+            ),
         }
     }
 
@@ -142,8 +152,13 @@ impl fmt::Display for Selector<'_> {
             Self::Search {
                 user, revisions, ..
             } => f.write_str(&search_text(user.as_deref(), *revisions.start())),
-            Self::Release { namespace, name } => {
-                write!(f, "Helm's last operation on the release {namespace}/{name}")
+            Self::Release {
+                namespace,
+                name,
+                until,
+            } => {
+                write!(f, "Helm's last operation on the release {namespace}/{name}")?;
+                until.map_or(Ok(()), |until| write!(f, " up to revision {until}"))
             }
         }
     }

@@ -74,5 +74,8 @@ scripts!(
     claims,
     snapshots,
     irreversible,
-    keep_running
+    keep_running,
+    answers,
+    merging,
+    pods
 );

@@ -71,6 +71,7 @@ impl Cluster {
             ("warning", &result.warnings),
             ("live", &result.live_state),
             ("differs", &result.differences),
+            ("stale", &result.stale_pods),
         ] {
             lines.extend(
                 notes
@@ -158,8 +159,10 @@ impl Cluster {
                 if run.must_watch() {
                     run.recheck(&Administrator, &mut plan)?;
                 }
-                self.last = run.result(plan, &Administrator);
-                return Ok(lines);
+                if let Some(last) = run.end_stage(plan) {
+                    self.last = run.result(last, &Administrator);
+                    return Ok(lines);
+                }
             }
             while !steps.is_empty() {
                 let mut event = batch::next_event(&mut steps, &run.restored);

@@ -1,17 +1,15 @@
 //! `apply --wait` and `--undo-on-failure`: asks for the release's effects, and carries out the verdict of `release_gate`.
 
 use std::process::ExitCode;
-use std::time::Duration;
 
 use anyhow::{Context, Result};
-use protocol::{ApplyResult, Faults, HealthState, RestoreRequest, UndoSelection};
-use release_gate::{Limits, Verdict, Watch};
-use tokio::time::{Instant, sleep};
+use protocol::{ApplyResult, HealthState, RestoreRequest, UndoSelection};
+use release_gate::{Limits, Verdict};
 
-use crate::commands::resource::escape;
-use crate::commands::{event_text, live_restore, unseen, why};
+use crate::commands::health_watch::{Outcome, Subject, report};
+use crate::commands::live_restore;
 use crate::output;
-use crate::rest::{Client, RequestError};
+use crate::rest::Client;
 
 pub struct Release<'a> {
     pub client: &'a Client,
@@ -20,38 +18,10 @@ pub struct Release<'a> {
     pub revision: u64,
 }
 
-/// The last answer of a watch.
-struct Outcome {
-    faults: Faults,
-    quiet_for: Duration,
-    quiet_period: Duration,
-}
-
-/// Finds out before anything is applied whether the caller can watch the cluster, or only its namespace.
-pub async fn scope(client: &Client, namespace: &str) -> Result<Option<String>> {
-    let probe = async |namespace| {
-        client
-            .read_optional::<Faults>(&format!(
-                "/reckon/v1/faults?namespace={}",
-                escape(namespace)
-            ))
-            .await
-    };
-    let (answer, scope) = match probe("").await {
-        Err(RequestError::Rejected { code, .. }) if code == 403 => {
-            (probe(namespace).await, Some(namespace.to_owned()))
-        }
-        answer => (answer, None),
-    };
-    answer?
-        .map(|_| scope)
-        .context("this server does not support --wait; upgrade it")
-}
-
 impl Release<'_> {
     pub async fn watch(self, applied: &ApplyResult, limits: Limits) -> Result<ExitCode> {
         let revision = self.revision;
-        let outcome = self.poll(limits).await;
+        let outcome = self.subject().poll(limits).await;
         let outcome = outcome
             .with_context(|| format!("failed to watch revision {revision}, which stays applied"))?;
         let is_outside = |own: &String| applied.objects.iter().any(|it| it.namespace != *own);
@@ -79,28 +49,11 @@ impl Release<'_> {
         Ok(ExitCode::FAILURE)
     }
 
-    async fn poll(&self, limits: Limits) -> Result<Outcome, RequestError> {
-        let path = format!(
-            "/reckon/v1/faults?namespace={}&affectedBy={}",
-            escape(self.scope.as_deref().unwrap_or_default()),
-            self.revision
-        );
-        let began = Instant::now();
-        let mut watch = Watch::new(limits);
-        loop {
-            let answer = self
-                .client
-                .read(&format!("{path}&probes={}", watch.needs_probes()))
-                .await;
-            let elapsed = began.elapsed();
-            let Some(pause) = watch.observe(elapsed, answer.as_ref().ok()) else {
-                return answer.map(|faults| Outcome {
-                    faults,
-                    quiet_for: watch.quiet_for(elapsed),
-                    quiet_period: watch.quiet_period(),
-                });
-            };
-            sleep(pause).await;
+    fn subject(&self) -> Subject<'_> {
+        Subject {
+            client: self.client,
+            scope: self.scope.clone(),
+            query: format!("affectedBy={}", self.revision),
         }
     }
 
@@ -118,7 +71,7 @@ impl Release<'_> {
         };
         output::line("");
         let flags = live_restore::Flags::without_questions();
-        if live_restore::run(self.client, request, &flags, None).await? != ExitCode::SUCCESS {
+        if live_restore::run(self.client, request, &flags, None, None).await? != ExitCode::SUCCESS {
             output::eprint_line("The undo is incomplete, so the service may not be back.");
             return Ok(());
         }
@@ -126,57 +79,9 @@ impl Release<'_> {
             undoes: false,
             ..limits
         };
-        let outcome = self
-            .poll(limits)
-            .await
-            .context("failed to check whether the service is back")?;
         output::line("");
-        report(&outcome.faults)?;
-        output::line(
-            match release_gate::verdict(&outcome.faults, self.revision) {
-                Verdict::Passed => {
-                    "The service is back: the changed objects, and all that depends on them, are as well as before."
-                }
-                Verdict::Incomplete => {
-                    "It is not known whether the service is back, because the check reached a bound."
-                }
-                _ => "The service is not back.",
-            },
-        );
-        Ok(())
+        self.subject().is_back(limits).await.map(drop)
     }
-}
-
-/// The diagnoses, and a line for each object that is not as asked.
-fn report(faults: &Faults) -> Result<()> {
-    if faults
-        .groups
-        .iter()
-        .any(|it| it.state != HealthState::AsAsked)
-    {
-        output::write(&why::diagnosis::faults(faults))?;
-        output::line("");
-    } else {
-        unseen::print(&faults.unseen);
-    }
-    for object in release_gate::watched(faults) {
-        let state = match object.state {
-            HealthState::AsAsked => continue,
-            HealthState::InProgress => "is still in progress",
-            HealthState::Failed => "has failed",
-            HealthState::AtRisk => "is at risk",
-            _ => "reports no health",
-        };
-        let symptom = object
-            .symptom
-            .map(|it| format!(": {it}"))
-            .unwrap_or_default();
-        output::line(&output::escape(&format!(
-            "{} {state}{symptom}.",
-            event_text::key(&object.key)
-        )));
-    }
-    Ok(())
 }
 
 fn report_success(outcome: &Outcome, verdict: Verdict) {

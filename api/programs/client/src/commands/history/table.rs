@@ -2,7 +2,7 @@
 //!
 //! The actor is never shortened. Output to a pipe or a file is always a table, whatever its width.
 
-use protocol::{Actor, Change, ChangeType, FieldChange, Folded, Received};
+use protocol::{Actor, Change, ChangeType, Folded, Received};
 
 use crate::commands::event_text::{actor, changes, field, intent, mutations};
 use crate::output::escape;
@@ -18,11 +18,6 @@ const MIN_WIDTH: usize = 20;
 const MAX_DETAIL_LINES: usize = 3;
 /// The columns up to and including ACTOR.
 const LEADING_COLUMNS: usize = 3;
-/// Fields that change along with others, and are shown only if no other did.
-const INCIDENTAL: [&str; 2] = [
-    "metadata.generation",
-    "metadata.annotations[\"kubectl.kubernetes.io/last-applied-configuration\"]",
-];
 
 #[derive(Clone, Copy, PartialEq, PartialOrd)]
 pub enum Scope {
@@ -299,7 +294,7 @@ fn what(item: &Change, is_wide: bool) -> String {
             .map_or(&item.event.happened, |access| &access.detail)
             .clone();
     };
-    let mut diff = item.diff.clone().unwrap_or_default();
+    let diff = item.diff.clone().unwrap_or_default();
     if item.verb.as_deref() == Some("delete") {
         let state = match change {
             ChangeType::Updated => &ChangeType::Terminating,
@@ -320,11 +315,10 @@ fn what(item: &Change, is_wide: bool) -> String {
     if let (ChangeType::Created, Some(first)) = (change, diff.first()) {
         return format!("created; {}", field(first));
     }
-    let is_incidental = |line: &FieldChange| INCIDENTAL.contains(&line.path.as_str());
-    if !diff.iter().all(is_incidental) {
-        diff.retain(|line| !is_incidental(line));
-    }
-    changes(change, &diff)
+    changes(
+        change,
+        &crate::commands::event_text::without_incidental(&diff),
+    )
 }
 
 /// An upper bound: from the first block with wide characters on, all but Latin letters, punctuation and arrows count as two columns.

@@ -1,10 +1,11 @@
-//! Asks the operator the questions of a restore's dry run, and whether to go on with its deletions.
+//! Asks the operator the questions of a restore's dry run, whether to restart pods, and whether to go on with its deletions and with
+//! changes in other namespaces.
 
 use std::collections::BTreeSet;
 use std::io::{IsTerminal, Write, stderr, stdin};
 
 use anyhow::{Context, Result, bail};
-use protocol::{ChangeType, RestoreRequest, RestoreResult};
+use protocol::{ChangeType, RestorePurpose, RestoreRequest, RestoreResult};
 
 use super::stream::Restore;
 use crate::commands::event_text::key;
@@ -19,7 +20,11 @@ pub fn is_interactive() -> bool {
 }
 
 /// True if the restore deletes nothing, or the operator has agreed to each deletion. Pins `request` to the revision that was shown.
-pub async fn plan(client: &Client, request: &mut RestoreRequest) -> Result<bool> {
+pub async fn plan(
+    client: &Client,
+    request: &mut RestoreRequest,
+    home: Option<&str>,
+) -> Result<bool> {
     let mut agreed = BTreeSet::new();
     for question in 0.. {
         let plan = answered(client, request).await?;
@@ -27,6 +32,9 @@ pub async fn plan(client: &Client, request: &mut RestoreRequest) -> Result<bool>
             break;
         }
         (request.at, request.before) = (plan.at.to_string(), None);
+        if question == 0 && !may_leave(&plan, home).await? {
+            return Ok(false);
+        }
         let mut lines = deleted(&plan);
         lines.retain(|line| !agreed.contains(line));
         if lines.is_empty() {
@@ -76,20 +84,60 @@ pub async fn answered(
                 .filter(|it| asked.insert(it.text.clone())),
         );
         if open.is_empty() {
-            return Ok(plan);
+            if plan.restart.is_none() || request.restart || !offer_restart(&plan).await? {
+                return Ok(plan);
+            }
+            request.restart = true;
         }
         for question in open {
-            question.objects.iter().for_each(|note| {
-                output::eprint_line(&output::escape(&format!("  {}: {}", note.key, note.why)))
-            });
+            let notes = super::text::notes("", &question.objects);
+            let lines = notes
+                .into_iter()
+                .chain(super::text::conflict_diff(question));
+            lines.for_each(|line| output::eprint_line(&format!("  {line}")));
             if ask(&output::escape(&question.text)).await? {
                 request.revert_users.extend(question.user.clone());
-                request.replace_claims.extend(question.claim.clone());
+                request.revert.extend(question.object.clone());
+                // A server of 0.4 names only the claim.
+                request
+                    .replace_claims
+                    .extend(question.claim.clone().filter(|_| question.object.is_none()));
             } else {
                 request.keep_users.extend(question.user.clone());
+                request
+                    .revert
+                    .retain(|key| Some(key) != question.object.as_ref());
+                request.keep.extend(question.object.clone());
             }
         }
     }
+}
+
+async fn offer_restart(plan: &RestoreResult) -> Result<bool> {
+    for line in super::text::notes("", &plan.stale_pods) {
+        output::eprint_line(&format!("  {line}"));
+    }
+    ask("These pods would go on carrying the change. Restart their workloads?").await
+}
+
+/// Whether the plan stays in the namespace `home`, or the operator lets it go beyond.
+pub async fn may_leave(plan: &RestoreResult, home: Option<&str>) -> Result<bool> {
+    let Some(home) = home else {
+        return Ok(true);
+    };
+    let items = plan.items.iter().flatten();
+    let outside = items
+        .filter(|item| item.key.namespace != home && item.purpose != Some(RestorePurpose::Retain));
+    let outside = Vec::from_iter(BTreeSet::from_iter(outside.map(|item| key(&item.key))));
+    if outside.is_empty() {
+        return Ok(true);
+    }
+    output::eprint_line(&format!(
+        "The undo changes these objects outside the context's namespace, {0}; '-n {0}' leaves them:\n  {1}",
+        output::escape(home),
+        outside.join("\n  ")
+    ));
+    ask("Continue?").await
 }
 
 /// One line for each object that the plan deletes.

@@ -1,18 +1,23 @@
 //! The result of a restore or an undo on a mirror: YAML for `kubectl apply` on standard output, and the other steps on standard error.
 
 use anyhow::{Result, ensure};
-use protocol::{Key, Manifests, RestoreResult, SourcePlan};
+use protocol::{Key, Manifests, RestoreRequest, RestoreResult, SourcePlan};
 
 use crate::output::{self, eprint_line, escape, shell_quote};
 
-pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) -> Result<()> {
+pub fn print(
+    request: &RestoreRequest,
+    result: &RestoreResult,
+    manifests: &Manifests,
+    show_secrets: bool,
+) -> Result<()> {
     let has_secrets = manifests
         .apply
         .iter()
         .any(|it| it["kind"] == "Secret" && it["apiVersion"] == "v1");
     ensure!(
         show_secrets || !has_secrets,
-        "the manifests hold the values of Secrets: add --show-secrets, or --exclude secrets"
+        "the manifests hold the values of Secrets: add --show-secrets, or --keep secrets"
     );
     let mut steps =
         vec!["Nothing was changed, because a mirror never writes to its source. To make the changes there, add --apply-to KUBECONFIG.".to_owned()];
@@ -39,11 +44,16 @@ pub fn print(result: &RestoreResult, manifests: &Manifests, show_secrets: bool) 
         )
     }));
     steps.extend(manifests.source.iter().flat_map(warnings));
-    steps.extend(notes(result));
+
     for object in &manifests.apply {
         output::write(&format!("---\n{}", output::yaml(object)?))?;
     }
     steps.iter().for_each(|step| eprint_line(&escape(step)));
+    let notes = [
+        super::text::remarks(request, result),
+        super::text::advice(request, result),
+    ];
+    notes.concat().iter().for_each(|line| eprint_line(line));
     Ok(())
 }
 
@@ -69,22 +79,6 @@ fn warnings(plan: &SourcePlan) -> Vec<String> {
         }
     }
     lines
-}
-
-pub fn notes(result: &RestoreResult) -> Vec<String> {
-    let lists = [
-        ("conflict", &result.conflicts),
-        ("skipped", &result.left),
-        ("differs", &result.differences),
-        ("warning", &result.warnings),
-        ("left alone", &result.live_state),
-    ];
-    let notes = lists.into_iter().flat_map(|(label, notes)| {
-        notes
-            .iter()
-            .map(move |note| format!("{label}: {}: {}", note.key, note.why))
-    });
-    notes.chain(super::text::advice(result)).collect()
 }
 
 fn kubectl(verb: &str, key: &Key) -> String {

@@ -1,8 +1,10 @@
 //! The first and the last lines of a restore's text: its scope, what it does to how many objects, and the command that undoes it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
-use protocol::{ChangeType, RestoreRequest, RestoreResult, RestoreTarget, UndoSelection};
+use protocol::{
+    ChangeType, RestoreNote, RestoreRequest, RestoreResult, RestoreTarget, UndoSelection,
+};
 
 /// Such as `Restore of the namespace shop to revision 120: 2 recreated, 1 deleted.`
 pub fn heading(request: &RestoreRequest, answer: &RestoreResult, moment: &str) -> String {
@@ -15,18 +17,17 @@ pub fn heading(request: &RestoreRequest, answer: &RestoreResult, moment: &str) -
             .items
             .iter()
             .flatten()
-            .filter(|item| item.change == change)
+            .filter(|item| item.change == change && item.purpose.is_none())
             .count()
     };
+    let outcomes = super::outcomes::Outcomes::of(request, answer);
+    let objects = |notes: &[RestoreNote]| BTreeSet::from_iter(notes.iter().map(|it| &it.key)).len();
     let counts = [
         (changed(ChangeType::Created), "recreated"),
         (changed(ChangeType::Updated), "reverted"),
         (changed(ChangeType::Deleted), "deleted"),
-        (answer.conflicts.len(), "in conflict"),
-        (answer.left.len(), "skipped"),
-        (answer.live_state.len(), "left as live state"),
-        (answer.differences.len(), "still different"),
-        (answer.warnings.len(), "with a warning"),
+        (objects(&outcomes.not_back), "not back"),
+        (objects(&outcomes.kept), "kept"),
     ];
     let counts = Vec::from_iter(
         counts

@@ -1,129 +1,205 @@
 //! The result of a live restore as text. Users' text is escaped, so that an object cannot forge a line.
 
-use protocol::{ChangeType, FieldChange, RestoreItem, RestoreRequest, RestoreResult};
+use std::collections::BTreeMap;
+
+use protocol::{
+    ChangeType, FieldChange, RestoreItem, RestoreNote, RestorePurpose, RestoreQuestion,
+    RestoreRequest, RestoreResult,
+};
 use serde_json::Value;
 
+use super::outcomes::Outcomes;
 use super::summary;
-use crate::commands::event_text::{changes, key};
+use crate::commands::event_text::{changes, field, key, without_incidental};
 use crate::output::escape;
 
-pub fn render(request: &RestoreRequest, answer: &RestoreResult) -> String {
-    let items = answer.items.as_deref().unwrap_or_default();
+/// The cure, or a repeated run, covers the others.
+const MAX_QUESTIONS: usize = 5;
+/// The objects that one line of a common reason names.
+const MAX_NAMED: usize = 3;
+
+/// `source` is the URL of a mirror's source, if the command has written there.
+pub fn render(request: &RestoreRequest, answer: &RestoreResult, source: Option<&str>) -> String {
     let moment = match answer.source.is_some() {
         true => format!("revision {} of the backup", answer.at),
         false => format!("revision {}", answer.at),
     };
-    let mut lines = vec![escape(&summary::heading(request, answer, &moment))];
+    let mut lines = Vec::from_iter(verdict(request, answer, &moment, source));
+    lines.push(escape(&summary::heading(request, answer, &moment)));
     lines.extend(summary::discarded(answer).map(|line| escape(&line)));
     // Before the items, of which there may be thousands.
-    for (notes, label) in [
-        (&answer.conflicts, "conflict"),
-        (&answer.left, "skipped"),
-        (&answer.warnings, "warning"),
-        (&answer.live_state, "live state"),
-        (&answer.differences, "differs"),
-    ] {
-        lines.extend(
-            notes
-                .iter()
-                .map(|note| escape(&format!("{} {label}: {}", note.key, note.why))),
-        );
-    }
-    lines.extend(items.iter().map(|it| item(it, answer.dry_run)));
-    if lines.len() == 1 {
-        lines.push(match request.undo {
-            Some(_) => "Nothing to undo: no effect of those changes is left.".to_owned(),
-            None => format!("Nothing to restore: no changes since {moment}."),
-        });
-    }
+    lines.extend(remarks(request, answer));
+    lines.extend(
+        answer
+            .items
+            .iter()
+            .flatten()
+            .map(|it| item(it, answer.dry_run)),
+    );
     if answer.only_readable {
         lines.push("Only the kinds of objects that you may list were compared.".to_owned());
     }
     if !answer.revisions.is_empty() {
-        let done = match (
-            request.undo.is_some(),
-            answer.left.is_empty() && answer.conflicts.is_empty() && answer.exit_code != Some(1),
-        ) {
-            (false, true) => format!("Restored to {moment}"),
-            (false, false) => format!("Partly restored to {moment}"),
-            (true, true) => "Undone".to_owned(),
-            (true, false) => "Partly undone".to_owned(),
-        };
-        let revisions = Vec::from_iter(answer.revisions.iter().map(u64::to_string)).join(", ");
-        lines.push(format!("{done}; written as revision {revisions}."));
         lines.push(escape(&format!(
             "To undo this: {}",
             summary::undo_command(request, answer)
         )));
-    } else if answer.dry_run && is_stopped(request, answer) {
-        lines.push("Nothing would be written. Add --skip-conflicts to undo the rest.".to_owned());
     }
-    lines.extend(advice(answer).iter().map(|line| escape(line)));
+    lines.extend(advice(request, answer));
     if let Some(code) = answer.exit_code.filter(|_| request.dry_run) {
         lines.push(format!("Without --dry-run, the exit code would be {code}."));
     }
     lines.join("\n") + "\n"
 }
 
-/// The open questions with the commands that answer them, and the cures.
-pub fn advice(answer: &RestoreResult) -> Vec<String> {
-    let questions = answer.questions.iter().flat_map(|it| {
-        [
-            it.text.clone(),
-            format!("  Yes: {}", it.yes.command),
-            format!("  No:  {}", it.no.command),
-        ]
-    });
-    let cures = Vec::from_iter(answer.cures.iter().map(|it| it.command.as_str())).join("; ");
-    questions
-        .chain((!cures.is_empty()).then(|| format!("To bring back the rest: {cures}")))
-        .collect()
+/// The first line. A dry run has one only if it would change nothing.
+fn verdict(
+    request: &RestoreRequest,
+    answer: &RestoreResult,
+    moment: &str,
+    source: Option<&str>,
+) -> Option<String> {
+    let outcomes = Outcomes::of(request, answer);
+    let done = match request.undo {
+        Some(_) => "undone".to_owned(),
+        None => format!("restored to {moment}"),
+    };
+    let has_failed = answer.exit_code == Some(1) || !outcomes.not_back.is_empty();
+    if outcomes.is_stopped && answer.dry_run {
+        return Some(format!("It would not be {done} without an answer."));
+    }
+    if answer.items.iter().flatten().next().is_none() {
+        return Some(match request.undo {
+            _ if has_failed => format!("Not {done}: nothing was written."),
+            _ if !outcomes.kept.is_empty() || !answer.stale_pods.is_empty() => {
+                "Nothing was changed.".to_owned()
+            }
+            Some(_) => "Nothing to undo: no effect of those changes is left.".to_owned(),
+            None => format!("Nothing to restore: no changes since {moment}."),
+        });
+    }
+    let result = match answer.stale_pods.len() {
+        _ if answer.dry_run => return None,
+        _ if outcomes.is_stopped => format!("Not {done}"),
+        _ if answer.is_complete() => done[..1].to_uppercase() + &done[1..],
+        _ if has_failed || !answer.conflicts.is_empty() => format!("Partly {done}"),
+        1 => "The objects are back, but 1 pod still carries the change".to_owned(),
+        pods => format!("The objects are back, but {pods} pods still carry the change"),
+    };
+    let revisions = Vec::from_iter(answer.revisions.iter().map(u64::to_string)).join(", ");
+    Some(match source {
+        Some(url) => escape(&format!("{result}; written to {url}.")),
+        None => format!("{result}; written as revision {revisions}."),
+    })
 }
 
-/// The error for skipped objects, or for an undo's conflicts. A dry run only lists them.
-pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<String> {
-    let skipped = match answer.left.len() {
-        _ if answer.dry_run && (request.dry_run || answer.manifests.is_none()) => return None,
-        _ if is_stopped(request, answer) => {
-            let written = if answer.revisions.is_empty() {
-                "nothing"
-            } else {
-                "only a part"
-            };
-            if !answer.cures.is_empty() {
-                return Some(format!(
-                    "error: the undo conflicts with later changes, so {written} was written"
-                ));
-            }
-            return Some(format!(
-                "error: the undo conflicts with later changes, so {written} was written; use --skip-conflicts to undo the rest"
-            ));
-        }
-        0 if answer.exit_code == Some(1) => {
-            return Some(
-                "error: not everything is as it was; see the warnings and differences".to_owned(),
-            );
-        }
-        0 => return None,
-        1 => "1 object was".to_owned(),
-        count => format!("{count} objects were"),
+/// What is not back, or needs attention.
+pub fn remarks(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
+    let outcomes = Outcomes::of(request, answer);
+    let mut lines = notes(" not back", &outcomes.not_back);
+    lines.extend(notes(" still carries the change", &answer.stale_pods));
+    lines.extend(grouped(" warning", &outcomes.warnings));
+    lines.extend(grouped(" kept", &outcomes.kept));
+    let untried = answer.untried.as_ref();
+    lines.extend(untried.map(|why| {
+        escape(&format!(
+            "The result was not tried in a sandbox, because {why}."
+        ))
+    }));
+    lines
+}
+
+pub fn notes(label: &str, notes: &[RestoreNote]) -> Vec<String> {
+    let line = |note: &RestoreNote| escape(&format!("{}{label}: {}", note.key, note.why));
+    notes.iter().map(line).collect()
+}
+
+/// Like `notes`, with one line for many objects that have the same reason.
+fn grouped(label: &str, all: &[RestoreNote]) -> Vec<String> {
+    let mut keys = BTreeMap::<&str, Vec<&str>>::new();
+    for note in all {
+        keys.entry(&note.why).or_default().push(&note.key);
+    }
+    let line = |note: &RestoreNote| {
+        let subject = match &keys[&*note.why][..] {
+            few if few.len() <= MAX_NAMED => note.key.clone(),
+            many if many[0] == note.key => format!(
+                "{} and {} more",
+                many[..MAX_NAMED].join(", "),
+                many.len() - MAX_NAMED
+            ),
+            _ => return None,
+        };
+        Some(escape(&format!("{subject}{label}: {}", note.why)))
     };
+    all.iter().filter_map(line).collect()
+}
+
+/// What the answer yes would do to the fields of a conflict.
+pub fn conflict_diff(question: &RestoreQuestion) -> impl Iterator<Item = String> {
+    question.diff.iter().map(field)
+}
+
+/// The open questions with the commands that answer them, and the commands for what is left.
+pub fn advice(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
+    let mut lines = Vec::new();
+    for question in answer.questions.iter().take(MAX_QUESTIONS) {
+        lines.push(escape(&question.text));
+        lines.extend(conflict_diff(question).map(|line| format!("  {line}")));
+        lines.push(escape(&format!("  Yes: {}", question.yes.command)));
+        lines.push(escape(&format!("  No:  {}", question.no.command)));
+    }
+    if let more @ 1.. = answer.questions.len().saturating_sub(MAX_QUESTIONS) {
+        lines.push(format!("There are {more} more questions."));
+    }
+    if answer.stopped.is_none() && Outcomes::of(request, answer).is_stopped {
+        lines.push("To keep the later changes and undo the rest, add --conflicts keep.".to_owned());
+    }
+    let cures = Vec::from_iter(answer.cures.iter().map(|it| it.command.as_str())).join("; ");
+    let is_shown = matches!(&answer.questions[..], [only] if only.yes.command == cures);
+    for (label, command) in [
+        (
+            "To restart those pods",
+            answer.restart.as_ref().map(|it| &it.command),
+        ),
+        (
+            "To undo the operation before it",
+            answer.earlier_operation.as_ref().map(|it| &it.command),
+        ),
+        (
+            "To bring back the rest",
+            Some(&cures).filter(|it| !it.is_empty() && !is_shown),
+        ),
+    ] {
+        lines.extend(command.map(|command| escape(&format!("{label}: {command}"))));
+    }
+    lines
+}
+
+/// The error if something is not back. A dry run only lists it.
+pub fn failure(request: &RestoreRequest, answer: &RestoreResult) -> Option<String> {
+    if answer.dry_run && (request.dry_run || answer.manifests.is_none()) {
+        return None;
+    }
+    let outcomes = Outcomes::of(request, answer);
     let command = if request.undo.is_some() {
         "undo"
     } else {
         "restore"
     };
-    Some(format!(
-        "error: the {command} is incomplete: {skipped} skipped"
-    ))
-}
-
-pub fn is_stopped(request: &RestoreRequest, answer: &RestoreResult) -> bool {
-    !answer.conflicts.is_empty()
-        && request
-            .undo
-            .as_ref()
-            .is_some_and(|undo| !undo.skip_conflicts)
+    let objects = std::collections::BTreeSet::from_iter(outcomes.not_back.iter().map(|it| &it.key));
+    let cause = if answer.conflicts.is_empty() {
+        "would do harm"
+    } else {
+        "conflicts with later changes"
+    };
+    Some(match objects.len() {
+        _ if outcomes.is_stopped => format!("error: the {command} {cause}, and needs an answer"),
+        0 if answer.exit_code != Some(1) => return None,
+        0 => format!("error: the {command} is incomplete"),
+        1 => format!("error: the {command} is incomplete: 1 object is not back"),
+        count => format!("error: the {command} is incomplete: {count} objects are not back"),
+    })
 }
 
 fn item(item: &RestoreItem, is_dry_run: bool) -> String {
@@ -132,15 +208,23 @@ fn item(item: &RestoreItem, is_dry_run: bool) -> String {
         "" => String::new(),
         users => format!("\n  discards changes by {}", escape(users)),
     };
-    let verb = match item.change {
-        ChangeType::Created => "recreated",
-        ChangeType::Deleted => "deleted",
+    let verb = match (&item.purpose, &item.change) {
+        (Some(RestorePurpose::Retain), _) => "retained",
+        (Some(RestorePurpose::Restart), _) => "restarted",
+        (Some(RestorePurpose::Replace), _) => "replaced",
+        (_, ChangeType::Created) => "recreated",
+        (_, ChangeType::Deleted) => "deleted",
         _ => "reverted",
     };
-    match (is_dry_run, item.change == ChangeType::Updated) {
-        (true, _) => format!("{key} would be {verb}{}{discards}", full_diff(item)),
-        (false, true) => format!("{key} {verb}: {}", changes(&item.change, &item.diff)),
-        (false, false) => format!("{key} {verb}"),
+    let be = if is_dry_run { "would be " } else { "" };
+    match item.change {
+        _ if item.purpose.is_some() => format!("{key} {be}{verb}"),
+        _ if is_dry_run => format!("{key} {be}{verb}{}{discards}", full_diff(item)),
+        ChangeType::Updated => format!(
+            "{key} {verb}: {}",
+            changes(&item.change, &without_incidental(&item.diff))
+        ),
+        _ => format!("{key} {verb}"),
     }
 }
 
@@ -162,7 +246,7 @@ fn full_diff(item: &RestoreItem) -> String {
             (from, to, _) => format!("{path}: {} → {}", value(from), value(to)),
         })
     };
-    let lines: Vec<String> = item.diff.iter().map(line).collect();
+    let lines: Vec<String> = without_incidental(&item.diff).iter().map(line).collect();
     match (&lines[..], is_update) {
         ([], _) => String::new(),
         ([one], true) => format!(": {one}"),
@@ -193,8 +277,8 @@ mod tests {
             {"key": key("f"), "change": "created", "diff": [], "diffLeftOut": true},
         ]});
         let expected = format!(
-            "Restore of the whole cluster to revision 120 (dry run): 2 recreated, 2 reverted, 1 deleted, 1 skipped.\n\
-             configmaps/shop/e skipped: its owner is not there\n\
+            "Restore of the whole cluster to revision 120 (dry run): 2 recreated, 2 reverted, 1 deleted, 1 not back.\n\
+             configmaps/shop/e not back: its owner is not there\n\
              configmaps/shop/a would be reverted: data.colour: blue → red\nconfigmaps/shop/b would be reverted:\n  data.f0: 0 → \
              (none)\n  data.f1: 1 → (none)\n  data.f2: 2 → (none)\n  data.f3: 3 → (none)\n  data.f4: 4 → (none)\nconfigmaps/shop/c \
              would be recreated:\n  + kind: ConfigMap\n  + data: {{\"text\":\"{long}\"}}\nconfigmaps/shop/d would be deleted:\n  - \
@@ -202,88 +286,94 @@ mod tests {
              object alone to see it)\n"
         );
         assert_eq!(
-            render(&RestoreRequest::default(), &message(&answer)),
+            render(&RestoreRequest::default(), &message(&answer), None),
             expected
         );
     }
 
     #[test]
-    fn summary_and_failure_follow_from_what_was_skipped() {
-        let item = json!([{"key": {"resource": "pods", "namespace": "shop", "name": "a"}, "change": "created", "discards": ["ann"]}]);
+    fn the_first_line_is_the_result() {
+        let item = json!([{"key": {"resource": "pods", "namespace": "shop", "name": "a"}, "change": "created"}]);
         let note = json!([{"key": "pods/shop/b", "why": "x\n\u{1b}[2K"}]);
-        let (restore, heading) = (
-            json!({"namespace": "shop"}),
-            "Restore of the namespace shop to revision 120",
-        );
-        let undo = |skips: bool| json!({"undo": {"revision": 7, "skipConflicts": skips}});
-        let (why, discards) = (
-            "x\\n\\x1b[2K",
-            "It discards later changes by ann (1 object).",
-        );
-        let end = "to revision 120; written as revision 130.\nTo undo this: reckon undo --id 00000000-0000-0000-0000-000000000000 -n shop";
-        let conflict = format!(
-            "Undo of revision 7 in the whole cluster: 1 in conflict.\npods/shop/b conflict: {why}"
-        );
-        // The request, the answer, whether it fails, the text.
-        for (request, mut answer, fails, expected) in [
+        let many = Value::from_iter((0..5).map(|it| json!({"key": format!("p{it}"), "why": "w"})));
+        let written = |mut more: Value| {
+            more["items"] = item.clone();
+            more["revisions"] = json!([130]);
+            more
+        };
+        // The answer, whether it fails, the first line, another line.
+        for (mut answer, fails, first, other) in [
             (
-                &restore,
                 json!({}),
                 false,
-                format!(
-                    "{heading}: no changes.\nNothing to restore: no changes since revision 120."
-                ),
+                "Nothing to undo: no effect of those changes is left.",
+                "Undo of revision 7 in the whole cluster: no changes.",
             ),
             (
-                &restore,
-                json!({"warnings": note}),
+                written(json!({})),
                 false,
-                format!("{heading}: 1 with a warning.\npods/shop/b warning: {why}"),
+                "Undone; written as revision 130.",
+                "pods/shop/a recreated",
             ),
             (
-                &restore,
-                json!({"liveState": note}),
+                written(json!({"warnings": note})),
                 false,
-                format!("{heading}: 1 left as live state.\npods/shop/b live state: {why}"),
+                "Undone; written as revision 130.",
+                r"pods/shop/b warning: x\n\x1b[2K",
             ),
             (
-                &restore,
-                json!({"differences": note}),
+                written(json!({"kept": many, "warnings": many})),
                 false,
-                format!("{heading}: 1 still different.\npods/shop/b differs: {why}"),
+                "Undone; written as revision 130.",
+                "p0, p1, p2 and 2 more kept: w",
             ),
             (
-                &restore,
-                json!({"items": item, "revisions": [130]}),
+                json!({"kept": note}),
                 false,
-                format!(
-                    "{heading}: 1 recreated.\n{discards}\npods/shop/a recreated\nRestored {end}"
-                ),
+                "Nothing was changed.",
+                "Undo of revision 7 in the whole cluster: 1 kept.",
             ),
             (
-                &restore,
-                json!({"items": item, "revisions": [130], "left": note}),
+                written(json!({"kept": note, "conflicts": note})),
+                false,
+                "Partly undone; written as revision 130.",
+                r"pods/shop/b kept: x\n\x1b[2K",
+            ),
+            (
+                written(json!({"notBack": note, "exitCode": 1})),
                 true,
-                format!(
-                    "{heading}: 1 recreated, 1 skipped.\n{discards}\npods/shop/b skipped: {why}\npods/shop/a recreated\nPartly restored {end}"
-                ),
+                "Partly undone; written as revision 130.",
+                r"pods/shop/b not back: x\n\x1b[2K",
             ),
             (
-                &undo(false),
-                json!({"conflicts": note}),
-                true,
-                conflict.clone(),
-            ),
-            (
-                &undo(true),
-                json!({"conflicts": note}),
+                written(json!({"stalePods": note, "restart": {"command": "c"}})),
                 false,
-                conflict.clone(),
+                "The objects are back, but 1 pod still carries the change; written as revision 130.",
+                "To restart those pods: c",
+            ),
+            (
+                json!({"notBack": note, "stopped": true, "exitCode": 1, "cures": [{"command": "c"}]}),
+                true,
+                "Not undone: nothing was written.",
+                "To bring back the rest: c",
+            ),
+            (
+                json!({"conflicts": note, "stopped": null}),
+                true,
+                "Not undone: nothing was written.",
+                "To keep the later changes and undo the rest, add --conflicts keep.",
             ),
         ] {
-            let request = message(request);
-            answer["at"] = json!(120);
-            assert_eq!(render(&request, &message(&answer)), expected + "\n");
+            answer
+                .as_object_mut()
+                .unwrap()
+                .entry("stopped")
+                .or_insert(json!(false));
+            let request = message(json!({"undo": {"revision": 7}}));
+            let text = render(&request, &message(&answer), None);
+            assert_eq!(text.lines().next(), Some(first), "{text}");
+            assert!(text.lines().any(|line| line == other), "{text}");
+            assert!(!text.contains("warning: w"), "{text}");
             assert_eq!(
                 failure(&request, &message(&answer)).is_some(),
                 fails,

@@ -139,6 +139,107 @@ async fn a_policy_decides_each_sort_of_step_for_each_kind() {
     }
 }
 
+/// Takes a verb from the team. Without one, it has them all again.
+async fn withhold(server: &Server, verb: &str) {
+    let mut verbs = vec![
+        "get", "list", "watch", "create", "update", "patch", "delete",
+    ];
+    verbs.retain(|it| *it != verb);
+    let own = json!({"apiGroups": ["reckon.dev"], "verbs": ["*"], "resources": ["*"]});
+    let rules = json!([{"apiGroups": ["*"], "verbs": verbs, "resources": ["*"]}, own]);
+    patch(
+        server,
+        &format!("{RBAC}/roles/team"),
+        json!({"rules": rules}),
+    )
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn each_sort_of_step_needs_its_verbs() {
+    let server = server_with_namespace_admin().await;
+    for (step, verb) in [
+        (Step::Create, "create"),
+        (Step::Update, "update"),
+        (Step::Delete, "delete"),
+        (Step::Cancel, "create"),
+        (Step::Cancel, "update"),
+    ] {
+        withhold(&server, verb).await;
+        let result = undo(&server, MAPS, &map("", "text"), step, verb).await;
+        let is_forbidden = result
+            .as_ref()
+            .is_err_and(|why| why.contains(&format!("cannot {verb}")));
+        assert!(is_forbidden, "{step:?} {verb}: {result:?}");
+    }
+}
+
+/// A StatefulSet's pod starts with a wrong value. If it is ready, `restart` updates the set; if not, it deletes the pod.
+#[tokio::test(start_paused = true)]
+async fn pods_are_replaced_and_restarted_with_the_callers_rights() {
+    let server = server_with_namespace_admin().await;
+    install_policy(&server).await;
+    // Whether the pod is ready, the withheld verb, the denied operation, the purpose of the step or a part of its refusal.
+    for (number, (ready, verb, denied, expected)) in [
+        ("True", "", "nothing", Ok("restart")),
+        ("True", "", "UPDATE", Err("ValidatingAdmissionPolicy")),
+        ("True", "update", "nothing", Err("cannot update")),
+        ("False", "", "nothing", Ok("replace")),
+        ("False", "", "DELETE", Err("ValidatingAdmissionPolicy")),
+        ("False", "delete", "nothing", Err("cannot delete")),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let name = format!("db{number}");
+        let labels = json!({"app": name, "deny": denied});
+        let container =
+            json!({"name": "c", "image": "i", "envFrom": [{"configMapRef": {"name": name}}]});
+        let template = json!({"metadata": {"labels": labels}, "spec": {"containers": [container]}});
+        let set = json!({"metadata": {"name": name, "labels": labels}, "spec": {"selector": {"matchLabels": labels}, "template": template}});
+        put(&server, MAPS, map(&name, "right")).await;
+        put(
+            &server,
+            "/apis/apps/v1/namespaces/default/statefulsets",
+            set,
+        )
+        .await;
+        let pod = format!("{PODS}/{name}-0");
+        there(&server, &pod).await;
+        let change = |text: &str| json!({"data": {"text": text}});
+        let mistake = write_as(
+            &server,
+            "ann",
+            &format!("PATCH {MAPS}/{name}"),
+            change("wrong"),
+        )
+        .await;
+        let running = json!({"name": "c", "image": "i", "state": {"running": {"startedAt": "2027-01-01T00:00:00Z"}}});
+        let status = json!({"phase": "Running", "conditions": [{"type": "Ready", "status": ready}], "containerStatuses": [running]});
+        patch(&server, &format!("{pod}/status"), json!({"status": status})).await;
+        patch(&server, &format!("{MAPS}/{name}"), change("right")).await;
+        withhold(&server, verb).await;
+        let revision: u64 = mistake["metadata"]["resourceVersion"]
+            .as_str()
+            .unwrap()
+            .parse()
+            .unwrap();
+        let request =
+            json!({"namespace": "default", "undo": {"revision": revision}, "restart": true});
+        let done = as_team(&server, request, 200).await;
+        match expected {
+            Ok(purpose) => assert!(
+                done["items"][0]["purpose"] == purpose && done["stalePods"].is_null(),
+                "{done}"
+            ),
+            Err(why) => assert!(
+                done["items"] == json!([]) && done["stalePods"].to_string().contains(why),
+                "{done}"
+            ),
+        }
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn no_step_grants_rights_that_the_team_lacks() {
     let server = server_with_namespace_admin().await;

@@ -114,7 +114,7 @@ async fn only_locks_and_the_changes_of_their_holders_are_left() {
     )
     .await;
     assert!(
-        named["left"].to_string().contains("--include-live-state"),
+        named["exitCode"] == 1 && named["questions"][0]["object"]["name"] == "lock",
         "{named}"
     );
     let forced = restore(&server, with(&request, "includeLiveState", json!(true))).await;
@@ -158,7 +158,14 @@ async fn the_count_stays_while_its_autoscaler_does() {
         json!({"metadata": {"name": "web"}, "spec": spec}),
     )
     .await;
-    patch(&server, &web, json!({"spec": {"replicas": 3}})).await;
+    let autoscaler = "system:kube-controller-manager kube-controller-manager";
+    write_as(
+        &server,
+        autoscaler,
+        &format!("PATCH {web}"),
+        json!({"spec": {"replicas": 3}}),
+    )
+    .await;
     delete(&server, &web).await;
     let alone = with(&whole, "include", json!([{"resource": "apps/deployments"}]));
     for (request, count) in [(alone, 3), (whole, 1)] {

@@ -513,11 +513,11 @@ async fn what_was_being_deleted_is_not_wanted_back() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_waits_for_its_owner_is_said() {
+async fn a_dependent_waits_for_its_owner_unless_it_is_named() {
     let server = server().await;
     let path = "/api/v1/namespaces/default/configmaps";
     let owner = put(&server, path, map("owner", "1")).await;
-    let mut owned = map("owned", "1");
+    let mut owned = map("owned", "2");
     owned["metadata"]["ownerReferences"] = json!([{
         "apiVersion": "v1", "kind": "ConfigMap", "name": "owner", "uid": owner["metadata"]["uid"],
     }]);
@@ -530,7 +530,8 @@ async fn what_waits_for_its_owner_is_said() {
     gone(&server, &format!("{path}/owned")).await;
     let one = |name: &str, dry_run: bool| json!({"at": at.to_string(), "namespace": "default", "resource": "configmaps", "name": name, "dryRun": dry_run});
     for dry_run in [true, false] {
-        let done = restore(&server, one("owned", dry_run)).await;
+        let by_label = json!({"at": at.to_string(), "namespace": "default", "labelSelector": "text=2", "dryRun": dry_run});
+        let done = restore(&server, by_label).await;
         let why = "its owner configmaps/default/owner does not exist; restore the owner, then restore again";
         assert_eq!(
             (&done["items"], &done["left"]),
@@ -540,6 +541,9 @@ async fn what_waits_for_its_owner_is_said() {
             ),
         );
     }
+    let alone = restore(&server, one("owned", true)).await;
+    assert_eq!(items(&alone), ["created configmaps/owned"]);
+    assert!(!alone.to_string().contains("ownerReferences"), "{alone}");
     let done = restore(&server, one("owner", false)).await;
     let both = ["created configmaps/owned", "created configmaps/owner"];
     assert_eq!(items(&done), both, "{done}");

@@ -35,12 +35,17 @@ async fn what_belonged_to_a_pod_that_had_ended_does_not_come_back() {
     let back = ["created configmaps/of-runs", "created pods/runs"];
     assert_eq!(items(&done), back, "{done}");
     assert_eq!(done["left"], json!([]));
-    // Whoever asks for it by its name is told.
+    // A named object returns without its owner.
     let asked = json!({"at": at.to_string(), "namespace": "default", "resource": "configmaps", "name": "of-done"});
     let done = restore(&server, asked).await;
-    let why =
-        "configmaps/default/of-done: all of its owners are gone, and none of them is restored";
-    assert_eq!((items(&done), left(&done)), (vec![], vec![why.to_owned()]));
+    assert_eq!(items(&done), ["created configmaps/of-done"]);
+    let owners = super::field(
+        &server,
+        &format!("{MAPS}/of-done"),
+        "/metadata/ownerReferences",
+    )
+    .await;
+    assert!(owners.is_null(), "{owners}");
 }
 
 /// There were none yet at the first revisions.

@@ -13,7 +13,8 @@ use anyhow::{Context, Result, ensure};
 use protocol::{RestoreRequest, SourcePlan};
 use serde_json::json;
 
-use super::{Flags, confirm, manifests, stream, text};
+use super::outcomes::Outcomes;
+use super::{Flags, confirm, stream, text};
 use crate::output::{self, Format, eprint_line, escape};
 use crate::rest::{Client, transport};
 use writer::Writer;
@@ -23,6 +24,7 @@ pub async fn run(
     mut request: RestoreRequest,
     kubeconfig: &Path,
     flags: &Flags,
+    home: Option<&str>,
     format: Option<Format>,
 ) -> Result<ExitCode> {
     let mut config = crate::kubeconfig::read(&[kubeconfig.to_owned()])?;
@@ -42,12 +44,14 @@ pub async fn run(
     };
     let plan = answer.manifests.as_mut().and_then(|it| it.source.take());
     let mut plan = plan.context("--apply-to needs a mirror of release 0.4 or later, and this server is none; nothing was changed")?;
-    if text::is_stopped(&request, &answer) {
+    if Outcomes::of(&request, &answer).is_stopped {
         plan.steps.clear();
+        answer.items = None;
     }
-    manifests::notes(&answer)
-        .iter()
-        .for_each(|it| eprint_line(&escape(it)));
+    ensure!(
+        !must_ask || confirm::may_leave(&answer, home).await?,
+        "cancelled: nothing was changed"
+    );
     let server = &source.servers()[0];
     let new_writer = |is_dry_run| Writer::new(server, &plan, is_dry_run, flags.delete_volume_data);
     let mut writer = new_writer(true);
@@ -80,7 +84,21 @@ pub async fn run(
             .map(|it| eventstore::Key::from(&it.key).to_string()),
     );
     let report = json!({"source": server.url(), "dryRun": request.dry_run, "done": writer.done, "notDone": rest, "left": answer.left, "conflicts": answer.conflicts});
+    let failure = text::failure(&request, &answer);
+    answer.dry_run = request.dry_run;
+    if !flags.show_secrets {
+        super::mask_secrets(&mut answer);
+    }
+    if format.is_some() {
+        text::remarks(&request, &answer)
+            .iter()
+            .for_each(|line| eprint_line(line));
+    }
     output::print(format, &report, || {
+        // The source's own writes also show what was retained there, and where a failure stopped them.
+        let result = outcome
+            .is_ok()
+            .then(|| text::render(&request, &answer, Some(server.url())));
         let title = if request.dry_run {
             "Dry run in"
         } else {
@@ -92,14 +110,15 @@ pub async fn run(
             .map(ToString::to_string)
             .chain(rest.iter().map(|it| format!("not finished: {it}")));
         format!(
-            "{title} {}: {}\n{}",
+            "{}{title} {}: {}\n{}",
+            result.unwrap_or_default(),
             server.url(),
             writer.done.len(),
             String::from_iter(lines.map(|it| format!("  {}\n", escape(&it))))
         )
     })?;
     outcome.context("stopped after the listed changes; once the mirror has recorded them, run the command again for the rest")?;
-    let failure = text::failure(&request, &answer).inspect(|it| eprint_line(it));
+    let failure = failure.inspect(|it| eprint_line(it));
     Ok(if failure.is_some() {
         ExitCode::FAILURE
     } else {

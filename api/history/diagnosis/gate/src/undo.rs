@@ -1,0 +1,51 @@
+//! What is watched after an undo or a restore: the objects of the undone events and of its own, compared with the time before the change.
+
+use protocol::RestoreResult;
+
+/// The most that the route takes in `alsoBy`.
+const MAX_FURTHER_EVENTS: usize = 200;
+
+/// The parameters for `/reckon/v1/faults`. Empty after a restore that wrote nothing, for which any fault counts.
+pub fn after_undo(result: &RestoreResult) -> String {
+    let (first_undone, other_undone) = result.undone.split_at(result.undone.len().min(1));
+    let mut events = first_undone
+        .iter()
+        .chain(&result.revisions)
+        .chain(other_undone);
+    let Some(first) = events.next() else {
+        return String::new();
+    };
+    let further = Vec::from_iter(events.take(MAX_FURTHER_EVENTS).map(u64::to_string));
+    let query = format!("affectedBy={first}&alsoBy={}", further.join(","));
+    // A backup's revision may be another cluster's.
+    match result.undone.is_empty() && result.source.is_none() {
+        true => format!("{query}&baseline={}", result.at),
+        false => query,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_comparison_is_with_the_time_before_the_change() {
+        for (result, expected) in [
+            (
+                json!({"undone": [5, 7], "revisions": [9]}),
+                "affectedBy=5&alsoBy=9,7",
+            ),
+            (
+                json!({"at": 4, "revisions": [9, 10]}),
+                "affectedBy=9&alsoBy=10&baseline=4",
+            ),
+            (json!({"at": 4}), ""),
+        ] {
+            assert_eq!(
+                after_undo(&serde_json::from_value(result).unwrap()),
+                expected
+            );
+        }
+    }
+}

@@ -1,0 +1,100 @@
+//! The request's answers to the one question of a restore: the earlier version, or the present one?
+
+use std::collections::BTreeSet;
+
+use eventstore::Key;
+use protocol::RestoreRequest;
+use types::error::StatusError;
+
+use crate::history::Read;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Side {
+    Earlier,
+    Present,
+}
+
+/// The objects that are kept are not here, because they are outside the scope.
+#[derive(Clone)]
+pub struct Answers {
+    kept_users: BTreeSet<String>,
+    reverted_users: BTreeSet<String>,
+    pub reverted: BTreeSet<Key>,
+    conflicts: Option<Side>,
+    /// As `NAME` or `NAMESPACE/NAME`.
+    claims: BTreeSet<String>,
+    /// It covers the changes of all programs too.
+    pub reverts_all_live_state: bool,
+    pub runs_all_finalizers: bool,
+}
+
+impl Answers {
+    /// Fails if the request gives both answers to one question.
+    pub fn of(request: &RestoreRequest) -> Read<Self> {
+        let both = |what: &dyn std::fmt::Display| {
+            StatusError::bad_request(format!("{what} cannot be both kept and reverted"))
+        };
+        let undo = request.undo.as_ref();
+        let conflicts = match undo.map(|it| (it.skip_conflicts, it.revert_conflicts)) {
+            Some((true, true)) => return Err(both(&"conflicts")),
+            Some((true, false)) => Some(Side::Present),
+            Some((false, true)) => Some(Side::Earlier),
+            Some((false, false)) | None => None,
+        };
+        let answers = Self {
+            kept_users: request.keep_users.iter().cloned().collect(),
+            reverted_users: request.revert_users.iter().cloned().collect(),
+            reverted: request.revert.iter().map(Key::from).collect(),
+            conflicts,
+            claims: request.replace_claims.iter().cloned().collect(),
+            reverts_all_live_state: request.include_live_state,
+            runs_all_finalizers: request.run_finalizers,
+        };
+        if let Some(user) = answers
+            .kept_users
+            .intersection(&answers.reverted_users)
+            .next()
+        {
+            return Err(both(user));
+        }
+        let mut kept = request.keep.iter().map(Key::from);
+        match kept.find(|key| answers.reverts(key)) {
+            Some(key) => Err(both(&key)),
+            None => Ok(answers),
+        }
+    }
+
+    pub fn keeps_user(&self, user: &str) -> bool {
+        self.kept_users.contains(user)
+    }
+
+    pub fn reverts_user(&self, user: &str) -> bool {
+        self.reverted_users.contains(user)
+    }
+
+    pub fn reverts(&self, key: &Key) -> bool {
+        self.reverted.contains(key)
+    }
+
+    pub fn reverts_live_state(&self, key: &Key) -> bool {
+        self.reverts_all_live_state || self.reverts(key)
+    }
+
+    pub fn replaces_claim(&self, claim: &Key) -> bool {
+        let full = format!("{}/{}", claim.namespace, claim.name);
+        self.claims.contains(&full) || self.claims.contains(&*claim.name)
+    }
+
+    /// For a conflict with the later changes of `users`. The narrowest answer counts.
+    pub fn of_conflict(&self, key: &Key, users: &BTreeSet<String>) -> Option<Side> {
+        if self.reverts(key) {
+            Some(Side::Earlier)
+        } else if !users.is_disjoint(&self.kept_users) {
+            Some(Side::Present)
+        } else if !users.is_empty() && users.is_subset(&self.reverted_users) {
+            Some(Side::Earlier)
+        } else {
+            self.conflicts
+        }
+    }
+}

@@ -1,0 +1,15 @@
+//! The sandbox in which a restore's result is tried. It belongs to `why`, which is above this package.
+
+use apiserver::request::RequestContext;
+use audit::viewer::Viewer;
+use futures::future::BoxFuture;
+pub use restore_rules::trial::{Harm, Trial, Untried};
+
+pub trait Sandbox: Send + Sync {
+    fn find_harm<'a>(
+        &'a self,
+        call: &'a RequestContext,
+        viewer: &'a Viewer,
+        trial: &'a Trial,
+    ) -> BoxFuture<'a, Result<Vec<Harm>, Untried>>;
+}
