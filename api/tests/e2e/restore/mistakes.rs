@@ -62,6 +62,16 @@ impl Shell {
         self.run(said.split(label).nth(1).unwrap().lines().next().unwrap());
     }
 
+    fn provide_scripts(&self) {
+        for (name, text) in [
+            ("functions", include_str!("functions")),
+            ("reports", include_str!("reports")),
+            ("updates", include_str!("updates")),
+        ] {
+            std::fs::write(self.0.path(name), text).unwrap();
+        }
+    }
+
     fn define(&self, group: &str, kind: &str) {
         let plural = kind.to_lowercase() + "s";
         let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": {"type": "object"}}});
@@ -235,7 +245,7 @@ fn programs_snapshots_and_tokens() {
 #[ignore = "system"]
 fn ten_reports() {
     let mut shell = Shell(one_node());
-    std::fs::write(shell.0.path("reports"), include_str!("reports")).unwrap();
+    shell.provide_scripts();
     for name in [
         "admin-role",
         "all-services",
@@ -254,4 +264,42 @@ fn ten_reports() {
         ));
     }
     shell.0.stop();
+}
+
+fn undo_updates(names: &[&str]) {
+    let mut shell = Shell(one_node());
+    shell.provide_scripts();
+    for name in names {
+        shell.run(&format!(
+            "IMAGE={} bash updates {name}",
+            image::reference("v1")
+        ));
+    }
+    shell.0.stop();
+}
+
+#[test]
+#[ignore = "system"]
+fn an_undone_update_leaves_no_pod_behind() {
+    undo_updates(&["bad-image", "bad-setting", "pruned-configmap"]);
+}
+
+#[test]
+#[ignore = "system"]
+fn an_undo_brings_the_data_back_with_one_cure() {
+    undo_updates(&["scaled-in", "installed-again"]);
+}
+
+#[test]
+#[ignore = "system"]
+fn an_undo_follows_effects_and_keeps_later_work() {
+    undo_updates(&[
+        "autoscaled",
+        "pruning-schema",
+        "later-apply",
+        "adopted-secret",
+        "two-releases",
+        "other-namespace",
+        "taint",
+    ]);
 }
