@@ -100,6 +100,21 @@ def rollout(target: Target) -> None:
     target.cluster.kubectl(f"set env deployment/web RELEASE={uuid.uuid4()}")
 
 
+def break_web_tier(target: Target) -> int:
+    """Starts a rollout that cannot finish, and returns the revision of that change."""
+    return int(target.cluster.kubectl("set image deployment/web '*=reckon.local/typo:1' -o jsonpath={.metadata.resourceVersion}"))
+
+
+@operation("A bad release of the web tier, and its undo", "web servers")
+def undo(target: Target) -> None:
+    target.cluster.reckon(f"undo {break_web_tier(target)} --restart")
+
+
+@operation("The same, and a restore of the Deployment", "web servers")
+def restore(target: Target) -> None:
+    target.cluster.reckon(f"restore deployment/web --before {break_web_tier(target)} --restart")
+
+
 @operation("A drain of a node", "cordon", database=30)
 def drain(target: Target) -> None:
     target.cluster.kubectl(f"drain {target.node.name} --ignore-daemonsets --timeout=60s")
