@@ -28,6 +28,7 @@ mod slow_disk;
 mod starts;
 mod superseded_session;
 mod undo;
+mod undo_twins;
 
 use crate::agents;
 use crate::cluster::SimCluster;
@@ -40,6 +41,7 @@ use replica::Tamper;
 use replica::config::HistoryRetention;
 use replica::{Replica, Status};
 use serde_json::{Value, json};
+use std::ops::Range;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -61,6 +63,15 @@ fn run_scenario<F: Future<Output = ()>>(scenario: F) {
     runtime.block_on(scenario);
     runtime.shutdown_background();
     assert_eq!(panics::check(), Ok(()));
+}
+
+/// `RECKON_SEEDS=from..to` replaces a long test's seeds.
+fn seeds(default: Range<u64>) -> Range<u64> {
+    let Ok(given) = std::env::var("RECKON_SEEDS") else {
+        return default;
+    };
+    let (from, to) = given.split_once("..").expect("RECKON_SEEDS is from..to");
+    from.parse().unwrap()..to.parse().unwrap()
 }
 
 /// A cluster whose servers are not started yet.

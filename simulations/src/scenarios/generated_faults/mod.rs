@@ -8,7 +8,6 @@ mod node;
 mod outages;
 mod releases;
 
-use std::ops::Range;
 use std::time::Duration;
 
 use eventstore::{Actor, Key};
@@ -16,7 +15,7 @@ use http::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::{Harness, SEED, done};
+use super::{Harness, SEED, done, seeds};
 use crate::cluster::SimCluster;
 use crate::fakes::SimRng;
 use crate::invariants::leaks::Incarnations;
@@ -25,15 +24,6 @@ use faults::{Edit, Fault};
 
 /// No agent keeps the nodes alive.
 const NODE_GRACE_S: u64 = 86_400;
-
-/// `RECKON_SEEDS=from..to` replaces a long test's seeds.
-fn seeds(default: Range<u64>) -> Range<u64> {
-    let Ok(given) = std::env::var("RECKON_SEEDS") else {
-        return default;
-    };
-    let (from, to) = given.split_once("..").expect("RECKON_SEEDS is from..to");
-    from.parse().unwrap()..to.parse().unwrap()
-}
 
 struct Stage {
     harness: Harness,

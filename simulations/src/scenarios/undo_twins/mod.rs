@@ -1,0 +1,347 @@
+//! Makes a drawn mistake in one of two clusters, and later commands in both. After `undo --restart --wait`, the two must agree.
+
+mod application;
+mod edits;
+mod observed;
+mod world;
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+use std::time::Duration;
+
+use http::Method;
+use protocol::{Faults, RestoreResult};
+use release_gate::{Limits, Verdict, Watch};
+use serde_json::{Value, json};
+use tokio::time::{Instant, sleep};
+use types::json::text;
+
+use super::{done, run_scenario, seeds};
+use crate::fakes::SimRng;
+use crate::workload::Answer;
+use application::CORE;
+use edits::Edit;
+use world::World;
+
+const LIMITS: Limits = Limits {
+    wait: Duration::from_secs(90),
+    quiet: None,
+    undoes: false,
+};
+/// The fields of a workload whose later edits break nothing, so that both twins finish their rollouts.
+const HARMLESS: [&str; 5] = [
+    "/metadata/",
+    "/spec/revisionHistoryLimit",
+    "/spec/template/spec/terminationGracePeriodSeconds",
+    "/spec/template/spec/containers/0/resources",
+    "/spec/template/spec/containers/0/workingDir",
+];
+
+/// The generator's own record.
+#[derive(Debug, Default)]
+struct Record {
+    path: String,
+    /// The edit, for the log. Empty for a deletion.
+    edit: String,
+    /// The pointers of the fields that the mistake changed.
+    fields: BTreeSet<String>,
+    revision: u64,
+    later: Vec<String>,
+    /// A later command changed the same field.
+    has_conflict: bool,
+    /// The operator deleted a claim because of the mistake.
+    has_lost_claim: bool,
+    /// The values of the ConfigMap and the Secret that later commands changed.
+    unsettled: BTreeSet<String>,
+}
+
+struct Twins {
+    rng: SimRng,
+    mistaken: World,
+    untouched: World,
+    record: Record,
+}
+
+/// The fields that an edit would change. None if the API refuses it.
+async fn try_edit(world: &World, path: &str, edit: &Edit) -> Option<BTreeSet<String>> {
+    let object = Some(world.get(path).await).filter(|it| !it.is_null())?;
+    let Answer::Done(edited) = world
+        .call(
+            "ops",
+            Method::PUT,
+            &format!("{path}?dryRun=All"),
+            &edit.applied_to(&object),
+        )
+        .await
+    else {
+        return None;
+    };
+    let fields = edits::changed("", &observed::content(&object), &observed::content(&edited));
+    (!fields.is_empty()).then_some(fields)
+}
+
+/// Returns the revision of the change.
+async fn edit(world: &World, user: &str, path: &str, edit: &Edit) -> u64 {
+    let mut edited = edit.applied_to(&world.get(path).await);
+    edited["metadata"]["resourceVersion"].take();
+    let stored = done(world.call(user, Method::PUT, path, &edited).await);
+    text(&stored["metadata"]["resourceVersion"])
+        .parse()
+        .unwrap()
+}
+
+impl Twins {
+    /// Workloads and their settings are drawn more often than the rest.
+    fn draw_path(&self) -> String {
+        let manifests = application::manifests();
+        let among = if self.rng.below(2) == 0 {
+            1..6
+        } else {
+            0..manifests.len() - 1
+        };
+        self.rng.pick(&manifests[among]).unwrap().path()
+    }
+
+    async fn make_mistake(&mut self) {
+        let workload = self
+            .rng
+            .one_of(&["deployments/web", "statefulsets/db", "daemonsets/agent"]);
+        let (path, drawn) = match self.rng.below(20) {
+            0 => (
+                World::ring_path(),
+                Edit::at("/spec/size", self.rng.below(2).into()),
+            ),
+            1 => (
+                format!("{}/{workload}", application::APPS),
+                Edit::at("/spec/template/spec/containers/0/image", "typo".into()),
+            ),
+            2 | 3 => return self.delete().await,
+            _ => loop {
+                let path = self.draw_path();
+                if let Some(drawn) = Edit::draw(&self.rng, &self.mistaken.get(&path).await)
+                    && try_edit(&self.mistaken, &path, &drawn).await.is_some()
+                {
+                    break (path, drawn);
+                }
+            },
+        };
+        self.record = Record {
+            fields: try_edit(&self.mistaken, &path, &drawn).await.unwrap(),
+            revision: edit(&self.mistaken, "ops", &path, &drawn).await,
+            has_lost_claim: path == World::ring_path(),
+            edit: format!("{} = {:?}", drawn.pointer(), drawn.value),
+            path,
+            ..Record::default()
+        };
+    }
+
+    async fn delete(&mut self) {
+        self.record.path = self.draw_path();
+        self.record.revision = self.mistaken.revision() + 1;
+        done(
+            self.mistaken
+                .call("ops", Method::DELETE, &self.record.path, &Value::Null)
+                .await,
+        );
+    }
+
+    async fn later_command(&mut self) {
+        match self.rng.below(10) {
+            0..3 => {
+                let app = self.rng.one_of(&["web", "db", "agent", "ring"]);
+                for world in [&self.mistaken, &self.untouched] {
+                    done(
+                        world
+                            .call(
+                                "dev",
+                                Method::DELETE,
+                                &format!("{CORE}/pods?labelSelector=app%3D{app}"),
+                                &Value::Null,
+                            )
+                            .await,
+                    );
+                }
+                self.record.later.push(format!("delete the pods of {app}"));
+            }
+            3 => {
+                self.mistaken.load = 3;
+                self.untouched.load = 3;
+                self.record.later.push("the load rises".to_owned());
+            }
+            _ => self.later_edit().await,
+        }
+        self.mistaken.settle().await;
+        self.untouched.settle().await;
+    }
+
+    async fn later_edit(&mut self) {
+        for _ in 0..50 {
+            let path = if self.rng.below(2) == 0 {
+                self.record.path.clone()
+            } else {
+                self.draw_path()
+            };
+            let Some(drawn) = Edit::draw(&self.rng, &self.untouched.get(&path).await) else {
+                continue;
+            };
+            let pointer = drawn.pointer();
+            let is_harmless = match path.rsplit('/').nth(1).unwrap() {
+                "deployments"
+                | "statefulsets"
+                | "daemonsets"
+                | "services"
+                | "horizontalpodautoscalers" => HARMLESS.iter().any(|it| pointer.starts_with(it)),
+                "configmaps" | "secrets" => drawn.value.is_some(),
+                _ => true,
+            };
+            if !is_harmless {
+                continue;
+            }
+            let fields = try_edit(&self.untouched, &path, &drawn).await;
+            let Some(own) = try_edit(&self.mistaken, &path, &drawn)
+                .await
+                .filter(|own| Some(own) == fields.as_ref())
+            else {
+                continue;
+            };
+            let overlaps = |field: &String| {
+                self.record
+                    .fields
+                    .iter()
+                    .any(|it| it.starts_with(field) || field.starts_with(it))
+            };
+            if path == self.record.path && own.iter().any(overlaps) {
+                if own != BTreeSet::from([format!("{pointer}/")]) || own != self.record.fields {
+                    continue;
+                }
+                self.record.has_conflict = true;
+            }
+            for world in [&self.mistaken, &self.untouched] {
+                edit(world, "dev", &path, &drawn).await;
+            }
+            self.record
+                .unsettled
+                .extend(pointer.strip_prefix("/data/").map(str::to_owned));
+            self.record
+                .later
+                .push(format!("{path} {pointer} {:?}", drawn.value));
+            return;
+        }
+    }
+
+    async fn undo(&self, request: &Value) -> RestoreResult {
+        let answer = self
+            .mistaken
+            .call("responder", Method::POST, "/reckon/v1/restore", request)
+            .await;
+        serde_json::from_value(done(answer)).unwrap()
+    }
+
+    /// Whether `--wait` says that the service is back.
+    async fn wait(&mut self, result: &RestoreResult) -> bool {
+        let path = format!("/reckon/v1/faults?{}", release_gate::after_undo(result));
+        let began = Instant::now();
+        let mut watch = Watch::new(LIMITS);
+        loop {
+            self.mistaken.settle().await;
+            let faults: Faults = serde_json::from_value(self.mistaken.get(&path).await).unwrap();
+            if watch.observe(began.elapsed(), Some(&faults)).is_none() {
+                return result.stale_pods.is_empty()
+                    && release_gate::verdict(&faults, 0) == Verdict::Passed;
+            }
+            sleep(Duration::from_secs(14)).await;
+        }
+    }
+
+    async fn differences(&self) -> BTreeSet<String> {
+        let mistaken = observed::of(&self.mistaken, &self.record.unsettled).await;
+        let untouched = observed::of(&self.untouched, &self.record.unsettled).await;
+        edits::changed("", &mistaken, &untouched)
+    }
+}
+
+#[derive(Default)]
+struct Score {
+    /// The cases in which the record has no conflict and no lost claim, and those of them that agree after one command.
+    plain: usize,
+    agreeing: usize,
+    errors: Vec<String>,
+}
+
+async fn run(seed: u64, score: &mut Score) {
+    let mut twins = Twins {
+        rng: SimRng::new(seed, 3),
+        mistaken: World::new().await,
+        untouched: World::new().await,
+        record: Record::default(),
+    };
+    twins.make_mistake().await;
+    twins.mistaken.settle().await;
+    for _ in 0..twins.rng.below(4) {
+        twins.later_command().await;
+    }
+    let mut result = twins
+        .undo(&json!({"undo": {"revision": twins.record.revision}, "restart": true}))
+        .await;
+    let Record {
+        path,
+        edit,
+        later,
+        has_conflict,
+        ..
+    } = &twins.record;
+    let case = format!("seed {seed}: {path} {edit}, then {later:?}, conflict {has_conflict}");
+    let is_plain = !twins.record.has_conflict && !twins.record.has_lost_claim;
+    if twins.record.has_lost_claim {
+        match result.cures.first().filter(|_| result.exit_code == Some(1)) {
+            Some(cure) => result = twins.undo(&cure.request).await,
+            None => score
+                .errors
+                .push(format!("{case}: no cure is offered for the claim")),
+        }
+    }
+    let is_back = result.exit_code == Some(0) && twins.wait(&result).await;
+    let differences = twins.differences().await;
+    let agrees = is_back && differences.is_empty();
+    score.plain += usize::from(is_plain);
+    score.agreeing += usize::from(is_plain && agrees);
+    let said = json!([result.not_back, result.kept, result.stale_pods]);
+    println!(
+        "{} {case}: back {is_back}, {said}, {differences:?}",
+        if agrees { "agrees" } else { "differs" }
+    );
+    if (result.is_complete() || is_back) && !differences.is_empty() {
+        score
+            .errors
+            .push(format!("{case}: a false Undone, with {differences:?}"));
+    }
+    if twins.record.has_lost_claim && !agrees {
+        score
+            .errors
+            .push(format!("{case}: the cure has not helped: {said}"));
+    }
+}
+
+fn check(seeds: Range<u64>) {
+    let mut score = Score::default();
+    for seed in seeds {
+        run_scenario(run(seed, &mut score));
+    }
+    println!(
+        "{} of {} cases without a conflict agree after one undo",
+        score.agreeing, score.plain
+    );
+    assert!(score.errors.is_empty(), "{}", score.errors.join("\n"));
+    assert!(score.plain > 0 && score.agreeing * 100 >= score.plain * 95);
+}
+
+#[test]
+fn an_undone_mistake_leaves_no_trace() {
+    check(0..4);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_500_undone_mistakes_leave_no_trace() {
+    check(seeds(1_000..1_500));
+}
