@@ -109,7 +109,7 @@ def only_the_recorded_values_of_the_mirrored_cluster_are_changed(peer: Peer) -> 
     shows(peer.mirror, f"reckon undo {created} {APPLY}", "nothing was changed.*changed since", code=1)
     peer.source.run("kubectl -n shop delete secret login")
     deleted = revision(peer, f"-n shop secret/login --since {created}", '.change == "deleted"')
-    shows(peer.mirror, f"reckon undo {deleted} {APPLY}", ": 0\n.*did not record", code=1)
+    shows(peer.mirror, f"reckon undo {deleted} {APPLY}", "did not record.*: 0\n", code=1)
 
 
 if __name__ == "__main__":
