@@ -42,7 +42,8 @@ function Steps({ request, subject }: Props) {
   const run = useMutation({
     mutationFn: async (preview: Report) => {
       const report = await restore({ ...body, before: undefined, at: String(preview.at) });
-      if (isBlocked(report) && report.revisions.length === 0) throw new Error("There is a new conflict or new harm, so nothing was changed.");
+      if (isBlocked(report) && report.revisions.length === 0)
+        throw new Error("There is a new conflict or new harm, so nothing was changed.");
       return report;
     },
     onError: () => plan.refetch(),
