@@ -41,12 +41,15 @@ pub struct RestoreRequest {
     /// Restores only the objects whose labels match, now or at the moment.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub label_selector: Option<String>,
-    /// These objects stay in their present versions.
+    /// These objects, each a `Key`, stay in their present versions.
+    // A type that a request refers to has no required fields in the document, and answers need those of `Key`.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<Value>")]
     pub keep: Vec<Key>,
     /// These objects get their earlier versions, despite a conflict, harm, a program's change, live state or a finalizer. One that is gone
     /// returns, even if it was not selected.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(with = "Vec<Value>")]
     pub revert: Vec<Key>,
     /// Rolls the workloads whose pods still carry the change.
     #[serde(default, skip_serializing_if = "Not::not")]

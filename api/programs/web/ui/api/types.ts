@@ -1779,15 +1779,15 @@ export interface Key {
   /**
    * The plural, after its group if it has one: `pods`, `apps/deployments`.
    */
-  resource?: string;
+  resource: string;
   /**
    * Empty for a cluster-scoped object.
    */
-  namespace?: string;
+  namespace: string;
   /**
    * The object's name.
    */
-  name?: string;
+  name: string;
 }
 
 /**
@@ -3308,14 +3308,14 @@ export interface RestoreRequest {
    */
   labelSelector?: string | null;
   /**
-   * These objects stay in their present versions.
+   * These objects, each a `Key`, stay in their present versions.
    */
-  keep?: Key[];
+  keep?: unknown[];
   /**
    * These objects get their earlier versions, despite a conflict, harm, a program's change, live state or a finalizer. One that is gone
    * returns, even if it was not selected.
    */
-  revert?: Key[];
+  revert?: unknown[];
   /**
    * Rolls the workloads whose pods still carry the change.
    */
