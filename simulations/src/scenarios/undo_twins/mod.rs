@@ -82,8 +82,7 @@ async fn try_edit(world: &World, path: &str, edit: &Edit) -> Option<BTreeSet<Str
 
 /// Returns the revision of the change.
 async fn edit(world: &World, user: &str, path: &str, edit: &Edit) -> u64 {
-    let mut edited = edit.applied_to(&world.get(path).await);
-    edited["metadata"]["resourceVersion"].take();
+    let edited = edit.applied_to(&world.get(path).await);
     let stored = done(world.call(user, Method::PUT, path, &edited).await);
     text(&stored["metadata"]["resourceVersion"])
         .parse()
