@@ -359,21 +359,3 @@ pub struct HealthPage {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_log_keeps_its_last_distinct_lines() {
-        let log = "10:01 starting\n10:02 no database\n\n10:03 no database\n10:04 no database\n";
-        assert_eq!(
-            ContainerRun::distinct_lines(log),
-            ["10:01 starting", "10:04 no database"]
-        );
-        assert_eq!(
-            ContainerRun::distinct_lines("a\nb\nc\nd\ne\nf").concat(),
-            "bcdef"
-        );
-    }
-}

@@ -77,3 +77,16 @@ fn every_storable_object_survives_in_every_message() {
     check::<ReplayLine>(r#"{"type":"decision","object":@,"drafts":[{"writes":[{"object":@}]}]}"#);
     check::<RestoreLine>(r#"{"left":[],"items":[{"diff":[{"from":@}]}]}"#);
 }
+
+#[test]
+fn a_log_keeps_its_last_distinct_lines() {
+    let log = "10:01 starting\n10:02 no database\n\n10:03 no database\n10:04 no database\n";
+    assert_eq!(
+        ContainerRun::distinct_lines(log),
+        ["10:01 starting", "10:04 no database"]
+    );
+    assert_eq!(
+        ContainerRun::distinct_lines("a\nb\nc\nd\ne\nf").concat(),
+        "bcdef"
+    );
+}
