@@ -59,7 +59,8 @@ pub use election::Rollback;
 pub use membership::{LAG_MAX, MemberProgress, RejectionKind, ReplicationStatus, how_to_rebuild};
 pub use node::{
     APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ChangeError, ENTRY_BYTES_MAX, Node, NodeConfig,
-    NodeMetrics, PeerView, RebuildError, StartError, StateCopy, Timings, TransferError,
+    NodeMetrics, PeerView, RebuildError, RollbackWitness, StartError, StateCopy, Timings,
+    TransferError,
 };
 pub use offline::{DiskIdentity, Offline, bootstrap_from_state};
 pub use read_index::ReadError;

@@ -183,6 +183,7 @@ impl Mistakes {
             self.image = self
                 .rng
                 .pick(&alive)
+                .filter(|index| !is_only_voter(cluster, **index))
                 .map(|index| (*index, image))
                 .inspect(|(index, image)| image.copy_from(&cluster.servers[*index].disks));
             return Ok(());
@@ -336,4 +337,14 @@ fn is_upgraded(cluster: &SimCluster) -> bool {
     cluster
         .alive()
         .any(|(.., parts)| parts.replica.view().level >= eventstore::VERSION_OWNERSHIP)
+}
+
+/// Its disk would lead a history of its own and be fenced, which this judge forbids. The scenario of seed 291 covers that.
+fn is_only_voter(cluster: &SimCluster, index: usize) -> bool {
+    let parts = cluster.servers[index].parts.as_ref();
+    parts.is_some_and(|parts| {
+        let status = parts.replica.node().status();
+        let voters = status.members.iter().filter(|member| member.voter);
+        voters.map(|member| member.peer.id).eq([status.id])
+    })
 }

@@ -44,7 +44,7 @@ pub use append::{APPENDS_BYTES_MAX, APPENDS_MAX, AppendError, ENTRY_BYTES_MAX};
 pub use config::{NodeConfig, Timings};
 pub use fetch_copy::{RebuildError, StateCopy};
 pub use members::ChangeError;
-pub use peers::PeerView;
+pub use peers::{PeerView, RollbackWitness};
 pub use start::StartError;
 pub use transfer::TransferError;
 

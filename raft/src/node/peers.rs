@@ -47,6 +47,16 @@ pub struct PeerView {
     pub report: Option<Bytes>,
 }
 
+/// A server of another history, in which this server has acknowledged entries that it now lacks. It need not be a member here.
+#[derive(Clone, Debug)]
+pub struct RollbackWitness {
+    pub name: String,
+    /// The last entry that both have.
+    pub fork: Option<Position>,
+    /// Its last [`crate::Reporter::report`].
+    pub report: Bytes,
+}
+
 pub(crate) struct Rounds {
     raft: Raft,
     transport: Arc<TransportShared>,
@@ -203,6 +213,22 @@ impl Node {
     /// The other members.
     pub fn peers(&self) -> Vec<PeerView> {
         self.inner.rounds.views()
+    }
+
+    /// Those that have called in the last few seconds. Only a server that is its own majority has any: it leads before a peer can warn it.
+    pub fn rollback_witnesses(&self) -> Vec<RollbackWitness> {
+        let transport = &self.inner.transport;
+        let own = transport.log.committed_lineage();
+        let records = transport.peers.records().into_iter();
+        let witnesses = records.filter(|it| it.is_heard()).filter_map(|record| {
+            let summary = record.summary?;
+            Some(RollbackWitness {
+                name: record.witness_name?,
+                fork: own.fork(&summary.committed),
+                report: summary.report.clone(),
+            })
+        });
+        witnesses.collect()
     }
 
     /// Changes at the end of each round of the exchange, about every 2 s.

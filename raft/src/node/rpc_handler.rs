@@ -304,8 +304,26 @@ impl RpcHandler {
                 return Ok(self.reply(reply));
             }
         }
-        let (caller, theirs) = self.identify(from, message)?;
-        Ok(self.reply(self.transport.answer_exchange(caller, theirs).await))
+        // A disk from the time when this server was the only voter names no peer, so the caller need not be a member.
+        let is_witness = self.is_own_cluster(&message)
+            && self.is_only_voter()
+            && self.transport.proves_rollback(&message.body);
+        let (caller, theirs) = match is_witness {
+            true => (message.from.id, message.body),
+            false => self.identify(from, message)?,
+        };
+        let reply = self.transport.answer_exchange(caller, theirs).await;
+        self.transport.peers.update(caller, |record| {
+            record.witness_name = is_witness.then(|| from.name.clone());
+        });
+        Ok(self.reply(reply))
+    }
+
+    fn is_only_voter(&self) -> bool {
+        use openraft::async_runtime::watch::WatchReceiver;
+        let metrics = self.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        metrics.membership_config.voter_ids().eq([metrics.id])
     }
 
     /// `entries` are any that the leader is known to have.

@@ -103,6 +103,14 @@ impl TransportShared {
         })
     }
 
+    /// Whether the sender has another history, in which this server has acknowledged entries that it now lacks.
+    pub(crate) fn proves_rollback(&self, theirs: &Summary) -> bool {
+        let own = self.log.committed_lineage();
+        let acknowledged = theirs.evidence.members.get(&self.known_peers.me().id);
+        compare(&own, &theirs.committed) == Ancestry::Diverged
+            && acknowledged.is_some_and(|entry| self.log.lacks(*entry))
+    }
+
     async fn ask_witness(&self, peer: &Peer) -> Result<(), NetworkError> {
         let request = self.witness(false);
         match self

@@ -42,6 +42,8 @@ pub(crate) struct PeerRecord {
     /// Its first Raft message that came before any summary.
     pub(crate) first_call: Option<Instant>,
     pub(crate) is_reached: Option<bool>,
+    /// The name in its certificate, if it has called with the proof that this server has left its history by a rollback.
+    pub(crate) witness_name: Option<String>,
     failed_rounds: u32,
 }
 
@@ -98,6 +100,10 @@ impl PeerTable {
 
     pub(crate) fn update<T>(&self, id: NodeId, change: impl FnOnce(&mut PeerRecord) -> T) -> T {
         change(self.lock().entry(id).or_default())
+    }
+
+    pub(crate) fn records(&self) -> Vec<PeerRecord> {
+        self.lock().values().cloned().collect()
     }
 
     pub(crate) fn unreached(&self) -> BTreeSet<NodeId> {

@@ -14,7 +14,7 @@
 //! | – | a received snapshot was deleted when the last step of its installation failed, but the next start needed it | `raft::nodes::snapshot::late_installation_failure_keeps_the_received_database` |
 //! | – | a stopped server was kept alive by its own RPC handler | `simulations::cluster::stopped_server_is_freed` |
 
-use super::{Harness, done, refused, run_scenario};
+use super::{CONFIG_MAPS, Harness, done, refused, run_scenario};
 use crate::cluster::SimCluster;
 use crate::fakes::{SimDisks, SimRng};
 use crate::invariants::leaks::Incarnations;
@@ -195,6 +195,51 @@ fn seed_281_rollback_to_before_all_peers_is_noticed() {
             .until("the rollback to be noticed", 8, noticed)
             .await;
         assert!(rollback.found < rollback.acknowledged);
+    });
+}
+
+/// Seed 291: a disk from the time when the server was the only voter made it serve a history of its own, and refuse the other servers.
+#[test]
+fn seed_291_rollback_to_the_only_voter_is_fenced() {
+    run_scenario(async {
+        let cluster = SimCluster::new(1, 1, None, 8, Incarnations::default());
+        let mut harness = Harness::from_cluster(cluster, 0).await;
+        let image = SimDisks::new(SimRng::new(1, 1));
+        let pause = Duration::from_secs(15);
+        sleep(pause).await;
+        image.copy_from(&harness.cluster.servers[0].disks);
+        for name in ["server-2", "server-3"] {
+            let identity = invite_and_join(&harness, 0, name).await;
+            let index = harness.cluster.add_joined(name.to_owned(), identity);
+            harness.cluster.start(index).await.unwrap();
+            sleep(pause).await;
+        }
+        done(harness.create(0, "acknowledged").await);
+        sleep(pause).await;
+
+        // One other server is no majority, so neither side gives way.
+        harness.cluster.crash(2);
+        harness.cluster.crash(0);
+        harness.cluster.servers[0].disks.copy_from(&image);
+        harness.cluster.start(0).await.unwrap();
+        sleep(pause).await;
+        done(harness.create(0, "only-here").await);
+        assert_eq!(harness.replica(0).fenced(), None);
+        assert_eq!(harness.replica(1).fenced(), None);
+
+        harness.cluster.start(2).await.unwrap();
+        let fenced = async || harness.replica(0).fenced();
+        let reason = harness.until("the fence", 15, fenced).await;
+        for part in ["server-2 and server-3 committed", "Only it has revisions"] {
+            assert!(reason.contains(part), "{part:?} is not in {reason:?}");
+        }
+        let (code, _) = refused(harness.create(0, "never").await);
+        assert_eq!(code, StatusCode::SERVICE_UNAVAILABLE);
+        let path = format!("{CONFIG_MAPS}/acknowledged");
+        for server in [1, 2] {
+            done(harness.call(server, Method::GET, &path, None).await);
+            done(harness.create(server, &format!("after-{server}")).await);
+        }
     });
 }
 

@@ -46,8 +46,10 @@ impl Watch {
         };
         if is_undecided && is_other_side_serving(&diverged, voters) {
             self.undecided_rounds = 0;
-            replica.raise_fence(fence_reason(replica, &diverged));
+            let fork = diverged.iter().filter_map(|it| it.fork).max();
+            replica.raise_fence(fence_reason(replica, &names(&diverged), fork));
         }
+        fence_former_only_voter(replica);
         let is_unsettled = |it: &&PeerView| Report::of(it).is_none_or(|it| !it.is_fenced);
         let unsettled = Vec::from_iter(diverged.iter().copied().filter(is_unsettled));
         replica.comparisons().lock().divergence = if self.undecided_rounds >= ROUNDS_BEFORE_ADVICE {
@@ -95,16 +97,26 @@ fn names(peers: &[&PeerView]) -> String {
     Vec::from_iter(peers.iter().map(|it| it.member.peer.name.as_str())).join(" and ")
 }
 
-fn fence_reason(replica: &Replica, diverged: &[&PeerView]) -> String {
+/// A disk from the time when this server was the only voter gives it a majority of its own. The cluster that it has left decides.
+fn fence_former_only_voter(replica: &Replica) {
+    let witnesses = replica.node().rollback_witnesses();
+    let mut reports = witnesses.iter().filter_map(|it| Report::read(&it.report));
+    if replica.fenced().is_none() && reports.any(|it| it.is_confirmed) {
+        let others = Vec::from_iter(witnesses.iter().map(|it| it.name.as_str()));
+        let fork = witnesses.iter().filter_map(|it| it.fork).max();
+        replica.raise_fence(fence_reason(replica, &others.join(" and "), fork));
+    }
+}
+
+/// `others` names the servers of the other history, and `fork` is the last entry that both have.
+fn fence_reason(replica: &Replica, others: &str, fork: Option<Position>) -> String {
     let name = replica.name();
-    let fork = diverged.iter().filter_map(|it| it.fork).max();
     let own = fork.and_then(|fork| own_revisions(replica, fork));
     let own = own.unwrap_or_else(|| "It may have writes that they lack".to_owned());
     format!(
-        "{name} has diverged from a majority of the servers: {} committed other entries, as after a rollback of a disk. It serves no reads or \
+        "{name} has diverged from a majority of the servers: {others} committed other entries, as after a rollback of a disk. It serves no reads or \
          writes. {own}. Keep a copy of its data directory, and read it as 'Read a diverged server' in docs/operate/damaged-servers.md says. To \
          rebuild it, {}",
-        names(diverged),
         how_to_rebuild(name)
     )
 }

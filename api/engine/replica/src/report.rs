@@ -50,7 +50,7 @@ impl Report {
         Self::read(peer.report.as_ref()?)
     }
 
-    fn read(json: &[u8]) -> Option<Self> {
+    pub(crate) fn read(json: &[u8]) -> Option<Self> {
         serde_json::from_slice(json).ok()
     }
 }
