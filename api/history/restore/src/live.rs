@@ -3,6 +3,8 @@
 //! A rehearsal on a copy of the state makes every pass first, and a sandbox tries its result. A restore that fits is one atomic event. A larger one takes several, which share an id and each name the previous one as their cause.
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
+mod rehearsal;
+
 use super::{goal, stored_history};
 use eventstore::Facts;
 use restore_rules::batch::{detach, next_event};
@@ -15,7 +17,6 @@ use super::sink::Sink;
 use super::terminating::Wait;
 use restore_rules::report::Report;
 use restore_rules::step::{Action, Note, Plan, Step};
-use restore_rules::trial::Untried;
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 
 use super::manifests::Mirrored;
@@ -241,49 +242,6 @@ impl Restore {
             manifests: manifests.map(Box::new),
             ..self.run.result(last, &self.rights)
         })
-    }
-
-    /// Makes every pass on a copy of the state, so that an error comes before the first write, and has the result tried for harm.
-    async fn rehearse(&mut self) -> Result<Option<Untried>, StatusError> {
-        let before = match &self.sink {
-            Sink::Log(_) => now(&self.call).await?,
-            Sink::DryRun(state, _) => state.view().clone(),
-        };
-        let mut rehearsal = Self {
-            call: self.call.with(self.call.request()),
-            rights: self.rights.fork(),
-            run: self.run.rehearsal(),
-            sink: Sink::DryRun(Box::new(copy_state(before)), self.call.request()),
-            mirrored: None,
-            sandbox: self.sandbox.clone(),
-            written: BTreeSet::new(),
-            wait: Wait::new(MAX_WAIT_S),
-            revisions: Vec::new(),
-            is_resumed: false,
-            events: 0,
-            plans: 0,
-            report: Report::default(),
-            lines: None,
-        };
-        let last = rehearsal.plan_and_apply().await?;
-        self.rights = rehearsal.rights;
-        let Sink::DryRun(after, _) = &rehearsal.sink else {
-            unreachable!("a rehearsal is a dry run");
-        };
-        if last.is_stopped() || rehearsal.written.is_empty() {
-            return Ok(None);
-        }
-        let trial = rehearsal.run.trial(&rehearsal.written, after.view());
-        let found = self
-            .sandbox
-            .find_harm(&self.call, &self.rights.viewer, &trial)
-            .await;
-        let untried = found.as_ref().err().copied();
-        found
-            .into_iter()
-            .flatten()
-            .for_each(|harm| self.run.add_harm(harm));
-        Ok(untried)
     }
 
     /// Returns the notes of the last plans, which have nothing to do and nothing to wait for.

@@ -281,7 +281,12 @@ fn undo_updates(names: &[&str]) {
 #[test]
 #[ignore = "system"]
 fn an_undone_update_leaves_no_pod_behind() {
-    undo_updates(&["bad-image", "bad-setting", "pruned-configmap"]);
+    undo_updates(&[
+        "bad-image",
+        "bad-setting",
+        "pruned-configmap",
+        "conflict-and-harm",
+    ]);
 }
 
 #[test]

@@ -146,6 +146,14 @@ impl Run {
         rehearsal
     }
 
+    /// A dry run of the request that also gives these objects their earlier versions.
+    #[must_use]
+    pub fn rehearsal_reverting(&self, keys: &BTreeSet<Key>) -> Self {
+        let mut rehearsal = self.rehearsal();
+        rehearsal.answers.reverted.extend(keys.iter().cloned());
+        rehearsal
+    }
+
     /// For a rehearsal that has written these objects, and ended with this view.
     pub fn trial(&self, written: &BTreeSet<Key>, after: &View) -> Trial {
         let object = |key: &Key| after.get(key).filter(|it| !it.is_terminating()).cloned();
@@ -164,24 +172,16 @@ impl Run {
 
     /// Harm stops the run, unless the request reverts the object behind it by name.
     pub fn add_harm(&mut self, harm: Harm) {
-        let Harm {
-            victim,
-            fault,
-            culprit,
-            missing,
-        } = harm;
-        let note = match victim == culprit {
-            true => Note::new(&culprit, format!("its earlier version would fail: {fault}")),
-            false => Note::new(
-                &culprit,
-                format!("its earlier version would break {victim}: {fault}"),
-            ),
-        };
-        if self.answers.reverts(&culprit) {
-            return self.notes.warnings.push(note);
+        if self.answers.reverts(&harm.culprit) {
+            return self.notes.warnings.push(harm.note());
         }
-        self.harm.ask(Obstacle::Harm, note);
-        self.harm.cures.extend(missing.map(Cure::Revert));
+        self.harm.ask(Obstacle::Harm, harm.note());
+        self.harm.cures.extend(harm.missing.map(Cure::Revert));
+    }
+
+    /// Shows, in the question about a conflict, what the earlier version would break.
+    pub fn add_harm_of_conflict(&mut self, harm: &Harm) {
+        self.harm.ask(Obstacle::Conflict, harm.note());
     }
 
     pub fn has_reached_pods(&self) -> bool {

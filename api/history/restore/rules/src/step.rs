@@ -127,6 +127,14 @@ impl Plan {
         self.questions.iter().any(|(ask, _)| stops(ask))
     }
 
+    pub fn open_conflicts(&self) -> BTreeSet<Key> {
+        let keys = self.questions.iter().filter_map(|(ask, _)| match ask {
+            Ask::Object(key, Obstacle::Conflict) => Some(key.clone()),
+            Ask::Object(..) | Ask::User(_) => None,
+        });
+        keys.collect()
+    }
+
     /// Lists a program's change that stays.
     pub fn leave(&mut self, note: Note) {
         self.settled.insert(note.key.clone());

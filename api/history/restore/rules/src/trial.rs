@@ -6,6 +6,7 @@ use std::sync::Arc;
 use eventstore::{Key, Object};
 
 use crate::scope::Scope;
+use crate::step::Note;
 
 pub struct Trial {
     /// The objects as the restore would leave them. None: it is deleted.
@@ -40,6 +41,17 @@ pub struct Harm {
     pub culprit: Key,
     /// The deleted object that the victim would need.
     pub missing: Option<Key>,
+}
+
+impl Harm {
+    pub(crate) fn note(&self) -> Note {
+        let Self { victim, fault, .. } = self;
+        let text = match *victim == self.culprit {
+            true => format!("its earlier version would fail: {fault}"),
+            false => format!("its earlier version would break {victim}: {fault}"),
+        };
+        Note::new(&self.culprit, text)
+    }
 }
 
 /// Why a sandbox could not run. The restore goes on without it.
