@@ -112,6 +112,7 @@ impl Rights {
                 // Allocation comes after all of admission, and the plan has settled it.
                 if let Err(refusal) = admitted.await
                     && refusal.stage != Stage::Allocation
+                    && !is_name_taken(write, &refusal)
                 {
                     errors.push((write.key.clone(), *refusal.status));
                     writes.push(write);
@@ -122,6 +123,13 @@ impl Rights {
         self.refused.extend(errors);
         is_admitted
     }
+}
+
+/// The plan has left out the deletion before this replacement, and its note gives the real reason.
+fn is_name_taken(write: &Write, refusal: &Refusal) -> bool {
+    matches!(write.operation, Operation::Create(_))
+        && refusal.stage == Stage::Precondition
+        && refusal.status.code == 409
 }
 
 impl Caller for Rights {

@@ -90,3 +90,24 @@ fn a_log_keeps_its_last_distinct_lines() {
         "bcdef"
     );
 }
+
+#[test]
+#[allow(clippy::disallowed_methods, reason = "the shell is the judge")]
+fn a_posix_shell_reads_a_quoted_word_back() {
+    for word in [
+        "ann",
+        "a b",
+        "it's",
+        "$HOME",
+        "-x\u{1b}[2J",
+        "a\nb",
+        "%s\\\t",
+        "a\u{202e}b",
+    ] {
+        let quoted = shell_quote(word);
+        assert!(!quoted.contains(is_invisible), "{quoted:?}");
+        let mut shell = std::process::Command::new("sh");
+        let output = shell.args(["-c", &format!("printf %s {quoted}")]).output();
+        assert_eq!(output.unwrap().stdout, word.as_bytes(), "{quoted}");
+    }
+}

@@ -150,6 +150,7 @@ impl Cluster {
         let intent = match verb {
             "create" => Intent::Create,
             "find" => Intent::Listed { is_first: true },
+            "relist" => Intent::Listed { is_first: false },
             "status" => Intent::Status,
             _ => Intent::Update,
         };

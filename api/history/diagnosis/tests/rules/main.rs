@@ -3,7 +3,7 @@
 //! | Line | Meaning |
 //! |---|---|
 //! | `== TITLE` | a new cluster |
-//! | `WHO VERB PLURAL/NAME [YAML]` | `create`, `patch`, `status`, `delete`, or `find` as a mirror does. `&` joins several into one event |
+//! | `WHO VERB PLURAL/NAME [YAML]` | `create`, `patch`, `status`, `delete`, or `find` and `relist` as a mirror does at its start and after a gap. `&` joins several into one event |
 //! | `app NAME [YAML]` | a StatefulSet with this patch of its container, a Service, and a ready pod |
 //! | `pod NAME STATE` | the app's pod becomes `ready`, `unready`, `crashing`, `oom` or `unstartable`; `new` replaces it, and `gone` removes it |
 //! | `wait SECONDS` | time passes |

@@ -98,3 +98,27 @@ impl Answers {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Comparing each name with each other one would take 40 billion steps, and outlast the test runner's limit.
+    #[test]
+    fn long_lists_of_users_are_compared_as_sets() {
+        let users = |prefix: &str| Vec::from_iter((0..200_000).map(|n| format!("{prefix}{n}")));
+        let mut request = RestoreRequest {
+            keep_users: users("kept-"),
+            revert_users: users("reverted-"),
+            ..RestoreRequest::default()
+        };
+        let answers = Answers::of(&request).ok().unwrap();
+        assert!(answers.keeps_user("kept-199999") && !answers.reverts_user("kept-199999"));
+        request.revert_users.push("kept-199999".to_owned());
+        let error = Answers::of(&request).err().unwrap();
+        assert_eq!(
+            error.message,
+            "kept-199999 cannot be both kept and reverted"
+        );
+    }
+}

@@ -240,6 +240,91 @@ async fn pods_are_replaced_and_restarted_with_the_callers_rights() {
     }
 }
 
+/// Binds the claim `name` to a new volume.
+async fn bind_claim(server: &Server, name: &str, volume: &str, denied: &str) {
+    let csi = json!({"driver": "disk.example.com", "volumeHandle": volume});
+    let spec =
+        json!({"accessModes": ["ReadWriteOnce"], "capacity": {"storage": "1Gi"}, "csi": csi});
+    let object = json!({"metadata": {"name": volume, "labels": {"deny": "nothing"}}, "spec": spec});
+    put(server, "/api/v1/persistentvolumes", object).await;
+    let mut claim = claim(name);
+    claim["metadata"]["labels"] = json!({"deny": denied});
+    claim["spec"]["volumeName"] = json!(volume);
+    put(server, CLAIMS, claim).await;
+    let is_bound = |it: &Value| it["metadata"]["name"] == name && it["status"]["phase"] == "Bound";
+    listed(server, CLAIMS, |claims| claims.iter().any(is_bound)).await;
+}
+
+/// It takes several passes, and the right to write the volume is needed only after the claim has gone.
+#[tokio::test(start_paused = true)]
+async fn a_claim_is_replaced_whole_or_not_at_all() {
+    let server = server_with_namespace_admin().await;
+    install_policy(&server).await;
+    let rule = json!({"apiGroups": [""], "verbs": ["*"], "resources": ["persistentvolumes"]});
+    let rbac = "/apis/rbac.authorization.k8s.io/v1";
+    let role = json!({"metadata": {"name": "volumes"}, "rules": [rule]});
+    put(&server, &format!("{rbac}/clusterroles"), role).await;
+    let binding = with(
+        &binding_to("volumes"),
+        "metadata",
+        json!({"name": "volumes"}),
+    );
+    put(&server, &format!("{rbac}/clusterrolebindings"), binding).await;
+    // Who may write volumes, the withheld verb, the denied operation, and a part of the refusal.
+    for (number, (writer, verb, denied, refusal)) in [
+        ("team", "", "nothing", None),
+        ("friend", "", "nothing", Some("persistentvolumes")),
+        ("team", "delete", "nothing", Some("cannot delete")),
+        ("team", "create", "nothing", Some("cannot create")),
+        ("team", "", "DELETE", Some("ValidatingAdmissionPolicy")),
+        ("team", "", "CREATE", Some("ValidatingAdmissionPolicy")),
+    ]
+    .into_iter()
+    .enumerate()
+    {
+        let name = format!("data{number}");
+        let path = format!("{CLAIMS}/{name}");
+        let first = format!("first{number}");
+        let second = format!("second{number}");
+        bind_claim(&server, &name, &first, denied).await;
+        let mut request = moment(&server).await;
+        delete(&server, &path).await;
+        gone(&server, &path).await;
+        bind_claim(&server, &name, &second, denied).await;
+        let subjects = json!({"subjects": [{"kind": "User", "name": writer}]});
+        patch(
+            &server,
+            &format!("{rbac}/clusterrolebindings/volumes"),
+            subjects,
+        )
+        .await;
+        withhold(&server, verb).await;
+
+        request["include"] = json!([{"resource": "persistentvolumeclaims", "name": name}]);
+        request["replaceClaims"] = json!([name]);
+        let restore = "/reckon/v1/restore?namespace=default";
+        let (_, answer) = server
+            .post_as(Some(("team", "team")), restore, request)
+            .await;
+        let claim = field(&server, &path, "").await;
+        let expected = refusal.map_or(&first, |_| &second);
+        assert_eq!(
+            claim["spec"]["volumeName"], **expected,
+            "{number}: {answer}"
+        );
+        assert!(
+            claim["metadata"]["deletionTimestamp"].is_null(),
+            "{number}: {answer}"
+        );
+        assert!(
+            answer
+                .to_string()
+                .contains(refusal.unwrap_or(r#""exitCode":0"#)),
+            "{number}: {answer}"
+        );
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn no_step_grants_rights_that_the_team_lacks() {
     let server = server_with_namespace_admin().await;
