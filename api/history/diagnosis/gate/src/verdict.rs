@@ -1,6 +1,6 @@
 //! What the last answer means for a release. What is still in progress then is overdue.
 
-use protocol::{Certainty, FaultGroup, Faults, HealthState, Key, UnseenReason, Watched};
+use protocol::{Certainty, FaultGroup, Faults, HealthState, Key, Link, UnseenReason, Watched};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
@@ -77,7 +77,7 @@ fn has(group: &FaultGroup, key: &Key) -> bool {
     group.key == *key || steps.any(|step| step.key == *key)
 }
 
-/// None also if the release is only suspected, and a dependency of the failing object has failed since.
+/// None also if the release is only suspected, and since then a dependency of the failing object has failed, or a rival was made.
 fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
     let first = group.diagnosis.causes.first()?;
     let mut roots = group.diagnosis.branches.iter().filter_map(|it| it.last());
@@ -87,7 +87,20 @@ fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
     });
     let is_tested = first.certainty == Certainty::Recorded || first.undo.is_some();
     let candidate = first.change.event.revision;
-    (candidate != revision || is_tested || !has_later_fault).then_some(candidate)
+    let is_doubted = has_later_fault || has_later_rival(group, revision);
+    (candidate != revision || is_tested || !is_doubted).then_some(candidate)
+}
+
+/// Whether the release has not changed the root itself, and a later change may explain its fault as well.
+fn has_later_rival(group: &FaultGroup, revision: u64) -> bool {
+    let diagnosis = &group.diagnosis;
+    let root = diagnosis.path.last().map_or(&group.key, |step| &step.key);
+    let mut changes = diagnosis.causes.iter().map(|it| &it.change);
+    let has_changed_root = changes
+        .clone()
+        .any(|it| it.event.revision == revision && it.key.as_ref() == Some(root));
+    let is_later = |it: &Link| it.event.revision > revision;
+    !has_changed_root && (changes.any(is_later) || diagnosis.later.iter().any(is_later))
 }
 
 #[cfg(test)]
@@ -139,6 +152,24 @@ mod tests {
                 json!({"watched": watched, "groups": [group(&[OURS], &branches)]}),
                 expected,
             );
+        }
+    }
+
+    #[test]
+    fn a_later_rival_casts_doubt_unless_the_release_changed_the_root() {
+        let key = |name: &str| json!({"resource": "apps/deployments", "name": name});
+        // The object that the release has changed, the other suspect, the change after the onset, and the verdict.
+        for (changed, rival, later, expected) in [
+            ("callee", OURS - 1, OURS - 2, Guilty),
+            ("callee", OURS + 1, OURS - 2, Unexplained),
+            ("callee", OURS - 1, OURS + 1, Unexplained),
+            ("root", OURS + 1, OURS + 2, Guilty),
+        ] {
+            let causes = json!([{"change": {"revision": OURS, "key": key(changed)}}, {"change": {"revision": rival}}]);
+            let diagnosis = json!({"causes": causes, "later": [{"revision": later}]});
+            let groups = json!([{"key": key("root"), "diagnosis": diagnosis}]);
+            let watched = json!([{"key": key("root"), "state": "failed"}]);
+            check(json!({"watched": watched, "groups": groups}), expected);
         }
     }
 
