@@ -71,8 +71,8 @@ fn a_mirror_gives_back_what_a_newer_source_accepted() {
 }
 
 #[test]
-#[ignore = "system"]
-fn apply_to_guards_its_writes_and_links_new_uids() {
+#[ignore = "long"]
+fn full_apply_to_guards_its_writes_and_links_new_uids() {
     run("apply_to.py", &[], &[]);
 }
 

@@ -12,8 +12,8 @@ fn a_cluster_starts_with_its_own_ca() {
 }
 
 #[test]
-#[ignore = "system"]
-fn an_archive_moves_after_an_expiry_and_keeps_every_moment() {
+#[ignore = "long"]
+fn full_an_archive_moves_after_an_expiry_and_keeps_every_moment() {
     passes(SCRIPT, &[reckon(), "install+expire+move_archive"]);
 }
 

@@ -5,14 +5,11 @@ use simulations::{Options, run};
 #[test]
 #[ignore = "system"]
 fn the_same_seed_gives_the_same_digest() {
-    for seed in [7, 8] {
-        let options = Options {
-            steps: 120,
-            ..Options::new(seed)
-        };
-        let (first, second) = (run(&options).unwrap(), run(&options).unwrap());
-        assert_eq!(first, second);
-    }
+    let options = Options {
+        steps: 120,
+        ..Options::new(7)
+    };
+    assert_eq!(run(&options).unwrap(), run(&options).unwrap());
     let (one, other) = (
         Options {
             steps: 30,

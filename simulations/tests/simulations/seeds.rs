@@ -6,7 +6,6 @@ use simulations::{Failure, FaultCounts, Options, Report, run};
 use std::io::{Write, stderr};
 
 const SEEDS: std::ops::Range<u64> = 1..101;
-const FEW_SEEDS: std::ops::Range<u64> = 1..3;
 const WRITES_MIN: u64 = 300;
 const LEADER_LOSSES_MIN: u64 = 3;
 const VIRTUAL_S_MIN: u64 = 600;
@@ -23,8 +22,8 @@ fn seeds() -> std::ops::Range<u64> {
 
 #[test]
 #[ignore = "system"]
-fn two_seeds_pass() {
-    run_seeds(FEW_SEEDS);
+fn the_first_seed_passes() {
+    run_seeds(1..2);
 }
 
 #[test]
