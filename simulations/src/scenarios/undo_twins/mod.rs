@@ -37,6 +37,9 @@ const HARMLESS: [&str; 5] = [
     "/spec/template/spec/containers/0/workingDir",
 ];
 
+/// A new pod gets this field from its ServiceAccount.
+const PULL_SECRETS: &str = "imagePullSecrets";
+
 /// The generator's own record.
 #[derive(Debug, Default)]
 struct Record {
@@ -221,6 +224,9 @@ impl Twins {
             self.record
                 .unsettled
                 .extend(pointer.strip_prefix("/data/").map(str::to_owned));
+            if pointer.starts_with(&format!("/{PULL_SECRETS}")) {
+                self.record.unsettled.insert(PULL_SECRETS.to_owned());
+            }
             self.record
                 .later
                 .push(format!("{path} {pointer} {:?}", drawn.value));
@@ -337,6 +343,12 @@ fn check(seeds: Range<u64>) {
 #[test]
 fn an_undone_mistake_leaves_no_trace() {
     check(0..4);
+}
+
+/// The mistake is in a ServiceAccount, and the autoscaler then adds pods.
+#[test]
+fn a_pod_carries_the_pull_secrets_of_its_account() {
+    check(1_188..1_189);
 }
 
 #[test]

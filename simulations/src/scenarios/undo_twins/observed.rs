@@ -73,6 +73,7 @@ pub async fn of(world: &World, unsettled: &BTreeSet<String>) -> Value {
         ensure_map(&mut values).retain(|name, _| !unsettled.contains(name));
         let volumes = Vec::from_iter(items(&pod["spec"]["volumes"]).iter().filter_map(volume));
         let mut spec = pod["spec"].clone();
+        ensure_map(&mut spec).retain(|name, _| !unsettled.contains(name));
         // These have generated names, or name the node.
         for (pointer, field) in [
             ("", "volumes"),

@@ -19,10 +19,11 @@ use settings::Settings;
 use workload::{Rollout, Workload};
 
 /// The resources whose changes a pod can carry.
-pub const RESOURCES: [&str; 8] = [
+pub const RESOURCES: [&str; 9] = [
     "configmaps",
     "secrets",
     settings::LIMIT_RANGES,
+    settings::SERVICE_ACCOUNTS,
     "apps/daemonsets",
     "apps/deployments",
     "apps/replicasets",

@@ -1,4 +1,4 @@
-//! Whether a pod started with a value that is taken back: of a ConfigMap, of a Secret, or a default of a LimitRange.
+//! Whether a pod started with a value that is taken back: of a ConfigMap or a Secret, or a default of a LimitRange or a ServiceAccount.
 //!
 //! A program may read a mounted file only once, so files count like variables. Revisions decide, because a node's clock may differ.
 
@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use eventstore::{Key, Object};
 use serde_json::{Map, Value, json};
-use types::json::{entries, items};
+use types::json::{entries, items, text};
 use types::pod::references::{self, Place};
 
 use super::Pod;
@@ -17,6 +17,10 @@ use crate::history::Read;
 use crate::inputs::Inputs;
 
 pub(super) const LIMIT_RANGES: &str = "limitranges";
+pub(super) const SERVICE_ACCOUNTS: &str = "serviceaccounts";
+/// The fields of a ServiceAccount that admission gives to a pod that lacks its own.
+const PULL_SECRETS: &str = "imagePullSecrets";
+const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
 /// The newest versions of one object that are compared.
 const MAX_VERSIONS: usize = 200;
 
@@ -67,6 +71,9 @@ impl<'a> Settings<'a> {
                 }
             }
         }
+        if let Some(account) = self.carried_account(pod)? {
+            return Ok(Some(account));
+        }
         let Some(creation) = pod.creation().filter(|_| takes_defaults(&pod.value)) else {
             return Ok(None);
         };
@@ -79,6 +86,28 @@ impl<'a> Settings<'a> {
             }
         }
         Ok(None)
+    }
+
+    /// The pod's ServiceAccount, if that gave it a value that is taken back.
+    fn carried_account(&mut self, pod: &Pod) -> Read<Option<Key>> {
+        let spec = &pod.value["spec"];
+        let namespace = pod.stored.key.namespace.clone();
+        let key = Key::new(
+            SERVICE_ACCOUNTS,
+            namespace,
+            text(&spec["serviceAccountName"]),
+        );
+        let Some(creation) = pod.creation().filter(|_| self.changed.contains(&key)) else {
+            return Ok(None);
+        };
+        let then = self.values(self.inputs.writers.object(&key, creation)?.as_ref());
+        let offered = then.get(PULL_SECRETS).map(items).unwrap_or_default();
+        let mut taken = Vec::new();
+        taken.extend((items(&spec[PULL_SECRETS]) == offered).then_some(PULL_SECRETS));
+        taken.extend(spec[MOUNTS_TOKEN].is_null().then_some(MOUNTS_TOKEN));
+        let is_carried =
+            !taken.is_empty() && self.had_other_value(&key, &taken, &(creation..creation + 1))?;
+        Ok(is_carried.then_some(key))
     }
 
     /// The revisions between the last report without a container's present run, and the first with it. None if it does not run and has
@@ -161,6 +190,12 @@ impl<'a> Settings<'a> {
             .unwrap_or_default();
         let data = entries(&value["data"]).chain(entries(&value["binaryData"]));
         let mut values = Values::from_iter(data.map(|(name, value)| (name.clone(), value.clone())));
+        if !items(&value[PULL_SECRETS]).is_empty() {
+            values.insert(PULL_SECRETS.to_owned(), value[PULL_SECRETS].clone());
+        }
+        if value[MOUNTS_TOKEN] == false {
+            values.insert(MOUNTS_TOKEN.to_owned(), false.into());
+        }
         for limit in items(&value["spec"]["limits"])
             .iter()
             .filter(|it| it["type"] == "Container")
