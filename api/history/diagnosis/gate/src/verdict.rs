@@ -77,7 +77,7 @@ fn has(group: &FaultGroup, key: &Key) -> bool {
     group.key == *key || steps.any(|step| step.key == *key)
 }
 
-/// None also if the release is only suspected, and since then a dependency of the failing object has failed, or a rival was made.
+/// None also if the release is only suspected, and since then a dependency of the failing object has failed, or another change may explain the fault.
 fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
     let first = group.diagnosis.causes.first()?;
     let mut roots = group.diagnosis.branches.iter().filter_map(|it| it.last());
