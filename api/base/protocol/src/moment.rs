@@ -1,8 +1,8 @@
 //! The grammar of moments. It is pure: the current time and the local zone are an argument.
 
 use chrono::{
-    DateTime, Datelike, FixedOffset, LocalResult, NaiveDate, NaiveDateTime, NaiveTime, TimeDelta,
-    TimeZone,
+    DateTime, Datelike, FixedOffset, LocalResult, Months, NaiveDate, NaiveDateTime, NaiveTime,
+    TimeDelta, TimeZone,
 };
 
 use encoding::duration::{self, Units};
@@ -36,8 +36,14 @@ pub enum Parsed {
 /// The error is a message for the user.
 pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed, String> {
     let text = text.trim();
-    if let Ok(number) = text.parse() {
+    if let Ok(number) = text.strip_prefix("revision ").unwrap_or(text).parse() {
         return Ok(Parsed::Number(number));
+    }
+    // A record that happened at some time in a period has taken effect by its end.
+    if let Some((first, last)) = text.split_once("..").or(text.split_once(" to "))
+        && let (Some(_), Some(last)) = (printed_time(first), printed_time(last))
+    {
+        return Ok(Parsed::Instant(last));
     }
     if DateTime::parse_from_rfc3339(text).is_ok() {
         return Ok(Parsed::Rfc3339);
@@ -54,6 +60,7 @@ pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed,
     };
     let instant = unix(&lower)
         .or_else(|| now.fixed_offset().checked_sub_signed(ago(&lower)?))
+        .or_else(|| now.fixed_offset().checked_sub_months(months_ago(&lower)?))
         // `kubectl describe` prints this form.
         .or_else(|| DateTime::parse_from_rfc2822(text).ok());
     if let Some(time) = instant {
@@ -79,6 +86,33 @@ pub fn parse<Zone: TimeZone>(text: &str, now: &DateTime<Zone>) -> Result<Parsed,
             "'{text}' does not exist in the local time zone, because the clocks changed: add a UTC offset"
         )),
     }
+}
+
+/// One end of a period, as the commands or the console print it.
+fn printed_time(text: &str) -> Option<DateTime<FixedOffset>> {
+    let in_utc =
+        || NaiveDateTime::parse_from_str(text.trim_end_matches(" UTC"), "%Y-%m-%d %H:%M:%S%.f");
+    let exact = DateTime::parse_from_rfc3339(text).ok();
+    exact.or_else(|| Some(in_utc().ok()?.and_utc().fixed_offset()))
+}
+
+/// `3mo`, `3 months` or `1 year ago`, by the calendar.
+fn months_ago(text: &str) -> Option<Months> {
+    let text = text.strip_suffix(" ago").unwrap_or(text);
+    let (count, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit())?);
+    let count: u32 = count.parse().ok()?;
+    match unit.trim_start() {
+        "mo" | "month" | "months" => Some(Months::new(count)),
+        "year" | "years" => count.checked_mul(12).map(Months::new),
+        _ => None,
+    }
+}
+
+/// How a spelling with two likely meanings was read.
+pub fn ambiguity(text: &str) -> Option<&'static str> {
+    let count = text.trim().trim_end_matches(" ago").strip_suffix('M')?;
+    let is_count = count.trim_start_matches('-').parse::<u64>().is_ok();
+    is_count.then_some("M means minutes; write months as in 3mo")
 }
 
 /// `@1798283540` or `@1798283540.25`, as `date -d` takes them.

@@ -17,7 +17,18 @@ fn parsed(text: &str) -> String {
 fn moments() {
     for (text, expected) in [
         ("1207", "Number(1207)"),
+        ("revision 1207", "Number(1207)"),
         ("Now", "Now"),
+        ("3mo", "2026-09-26T01:30:00+02:00"),
+        ("1 year ago", "2025-12-26T01:30:00+02:00"),
+        (
+            "2026-12-01T10:00:00.000Z..2026-12-01T11:00:00.500Z",
+            "2026-12-01T11:00:00.500+00:00",
+        ),
+        (
+            "2026-12-01 10:00:00 to 2026-12-01 11:00:00 UTC",
+            "2026-12-01T11:00:00+00:00",
+        ),
         ("2026-12-26T11:00:00.123456Z", "Rfc3339"),
         ("2026-12-26 11:00:00+05:45", "Rfc3339"),
         ("10m", "2026-12-26T01:20:00+02:00"),
@@ -95,5 +106,18 @@ fn a_weekday_is_the_latest_one() {
             panic!("{text}")
         };
         assert_eq!(time.to_rfc3339(), format!("{expected}+00:00"));
+    }
+}
+
+#[test]
+fn a_capital_m_is_said_to_mean_minutes() {
+    assert_eq!(parsed("3M"), "2026-12-26T01:27:00+02:00");
+    for (text, is_ambiguous) in [
+        ("3M", true),
+        ("3M ago", true),
+        ("3m", false),
+        ("3mo", false),
+    ] {
+        assert_eq!(ambiguity(text).is_some(), is_ambiguous, "{text}");
     }
 }

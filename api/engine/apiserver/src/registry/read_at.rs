@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use types::error::StatusError;
 
 /// A revision further ahead of the cluster than this is a mistake, and is not waited for.
-const AHEAD_MAX: u64 = 10_000;
+pub const AHEAD_MAX: u64 = 10_000;
 /// How long to wait for the leader to confirm the cluster's revision.
 const CONFIRM_WAIT: Duration = Duration::from_secs(1);
 

@@ -8,7 +8,7 @@ use protocol::{EventPage, Revision};
 
 use crate::output;
 use crate::rest::Client;
-use protocol::moment::{Parsed, UNIX_SECONDS, parse};
+use protocol::moment::{Parsed, UNIX_SECONDS, ambiguity, parse};
 
 /// For commands that only read: a time without an offset is local. `client` is `None` for a backup.
 pub async fn for_reading(text: &str, client: Option<&Client>) -> Result<String> {
@@ -47,7 +47,13 @@ async fn resolve(text: &str, parsed: Parsed, client: Option<&Client>) -> Result<
         (Parsed::Instant(time) | Parsed::Local(time), _) => time,
     };
     let time = rfc3339(time);
-    output::eprint_line(&format!("Taking '{}' as {time}.", output::escape(text)));
+    let reading = ambiguity(text)
+        .map(|it| format!(" ({it})"))
+        .unwrap_or_default();
+    output::eprint_line(&format!(
+        "Taking '{}' as {time}{reading}.",
+        output::escape(text)
+    ));
     Ok(time)
 }
 

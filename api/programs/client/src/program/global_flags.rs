@@ -6,7 +6,7 @@ use std::ffi::OsString;
 /// It has every global flag.
 const EXAMPLE: &str = "why";
 
-/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user` and `-o wide` as they are defined.
+/// Moves the flags before the command to after it, and rewrites `--server`, `--cluster`, `--user`, `-o wide` and `-o csv` as they are defined.
 pub fn arrange(program: &Command, arguments: Vec<OsString>) -> Vec<OsString> {
     let words: Option<Vec<&str>> = arguments.iter().map(|word| word.to_str()).collect();
     let arranged = words.and_then(|words| rearranged(program, &words));
@@ -48,11 +48,16 @@ fn rearranged(program: &Command, words: &[&str]) -> Option<Vec<String>> {
     while let Some(word) = words.next_if(|word| *word != "--") {
         let (name, value) = split(word);
         arranged.push(match find(command, name).and_then(Arg::get_long) {
-            Some("output")
-                if find(command, "--wide").is_some()
-                    && value.or_else(|| words.next_if_eq(&"wide")) == Some("wide") =>
-            {
-                "--wide".to_owned()
+            Some("output") => {
+                let has_flag = |format: &&str| {
+                    matches!(*format, "wide" | "csv")
+                        && find(command, &format!("--{format}")).is_some()
+                };
+                let format = match value {
+                    Some(value) => Some(value).filter(has_flag),
+                    None => words.next_if(has_flag),
+                };
+                format.map_or_else(|| word.to_owned(), |format| format!("--{format}"))
             }
             Some(long) if long.starts_with("kube-") || long == "v" => {
                 joined(&format!("--{long}"), value)

@@ -17,7 +17,8 @@ pub(crate) async fn of_path(call: &RequestContext, text: &str) -> Result<Moment,
         {
             Time::from_s(number as i64).milli()
         }
-        Parsed::Number(_) | Parsed::Rfc3339 => text.trim().to_owned(),
+        Parsed::Number(number) => number.to_string(),
+        Parsed::Rfc3339 => text.trim().to_owned(),
         // `2h` names a later moment with each page.
         _ if call.info.verb == "list" && !token.is_empty() => {
             ContinueToken::read(token)?.rv.to_string()
