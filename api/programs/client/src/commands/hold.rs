@@ -3,12 +3,15 @@
 use std::process::ExitCode;
 
 use anyhow::Result;
+use eventstore::Time;
 use http::Method;
 use protocol::{HoldList, HoldRequest, NewHold, Received, ReleasedHold};
 
 use super::resource::escape;
+use super::search::Search;
 use crate::connection::Connection;
 use crate::input;
+use crate::input::consent::Consent;
 use crate::output::{self, table};
 use crate::rest::Client;
 
@@ -38,6 +41,8 @@ pub struct Args {
     #[arg(long, conflicts_with_all = ["name", "release"])]
     list: bool,
     #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -54,13 +59,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             output::print(format, &answer, || listed(&answer))?;
         }
         Some(name) if args.release => {
+            confirm(&client, &args.consent, &name, None).await?;
             let path = format!("{PATH}/{}", escape(&name));
             let answer: Received<ReleasedHold> = client.ask(Method::DELETE, &path).await?;
             output::print(format, &answer, || {
                 format!("hold {} released\n", output::escape(&name))
             })?;
         }
-        Some(name) => hold(&client, &name, args.at.as_deref(), format).await?,
+        Some(name) => hold(&client, &name, args.at.as_deref(), &args.consent, format).await?,
     }
     Ok(ExitCode::SUCCESS)
 }
@@ -69,18 +75,47 @@ async fn hold(
     client: &Client,
     name: &str,
     at: Option<&str>,
+    consent: &Consent,
     format: Option<output::Format>,
 ) -> Result<()> {
     let at = match at {
         Some(at) => Some(input::time::for_writing(at, Some(client)).await?),
         None => None,
     };
+    if let Some(at) = &at {
+        confirm(client, consent, name, Some(at)).await?;
+    }
     let asked = HoldRequest {
         name: name.to_owned(),
         at,
     };
     let answer: Received<NewHold> = client.post(PATH, &asked).await?;
     output::print(format, &answer, || held(name, &answer))
+}
+
+/// Asks before a hold is released, or moved forward to the revision or time `to`.
+async fn confirm(client: &Client, consent: &Consent, name: &str, to: Option<&str>) -> Result<()> {
+    if !consent.is_needed() {
+        return Ok(());
+    }
+    let holds: Received<HoldList> = client.read(PATH).await?;
+    let Some(held) = holds.items.iter().find(|hold| hold.name == name) else {
+        return Ok(());
+    };
+    let from = Search::new(client).time_at(held.revision).await;
+    let is_earlier = to.is_some_and(|to| match to.parse::<u64>() {
+        Ok(revision) => revision <= held.revision,
+        Err(_) => Time::parse(to) <= from.as_deref().and_then(Time::parse),
+    });
+    if is_earlier {
+        return Ok(());
+    }
+    let loss = format!(
+        "The history from {} until {} is then pruned as the retention says, unless another hold keeps it.",
+        from.unwrap_or_else(|| format!("revision {}", held.revision)),
+        to.unwrap_or("now")
+    );
+    consent.require(&loss).await
 }
 
 /// What a hold keeps, and of what there was less to keep.

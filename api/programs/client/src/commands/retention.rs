@@ -6,13 +6,16 @@ use std::process::ExitCode;
 use anyhow::{Result, bail};
 use clap::Subcommand;
 use protocol::{
-    Bytesize, HistorySize, Received, RetentionChange, RetentionReport, RetentionRequest,
+    Bytesize, Change, HistorySize, Received, RetentionChange, RetentionReport, RetentionRequest,
 };
 
 use super::member::server_message;
+use super::search::Search;
 use crate::connection::Connection;
+use crate::input::consent::Consent;
 use crate::input::size;
 use crate::output::{self, table};
+use crate::rest::Client;
 
 const PATH: &str = "/reckon/v1/retention";
 
@@ -49,13 +52,15 @@ Examples:
   reckon retention set --max-size off
 
 A RETENTION is a duration (90d), a number of revisions, or 'forever'. Settings that are not given stay as they are. The policy prunes \
-nothing that a hold keeps or that the archive has not received.")]
+nothing that a hold keeps or that the archive has not received. On a terminal, the command says what would be lost, and asks.")]
 struct SetArgs {
     #[command(flatten)]
     settings: Settings,
     /// Only show the new policy, and what it would free
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
     #[command(flatten)]
     connection: Connection,
 }
@@ -110,6 +115,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         Some(Command::Set(set)) => {
             let asked = request(set.settings, set.dry_run)?;
             let client = set.connection.client()?;
+            let counts = revision_counts(&asked);
+            counts.iter().for_each(|it| output::eprint_line(it));
+            if set.consent.is_needed() && !set.dry_run {
+                confirm(&client, &asked, &set.consent, !counts.is_empty()).await?;
+            }
             (set.connection.output, client.post(PATH, &asked).await)
         }
     };
@@ -119,6 +129,86 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         output::eprint_line(&format!("warning: {}", output::escape(warning)));
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// A warning for each bare number, which is easily taken for days.
+fn revision_counts(asked: &RetentionRequest) -> Vec<String> {
+    let values = asked
+        .all
+        .iter()
+        .chain(asked.resources.values())
+        .chain(&asked.renewals);
+    let counts = values.filter_map(|value| value.parse::<u64>().ok());
+    let warning = |count| {
+        format!(
+            "warning: {count} means {count} revisions, which may be only seconds; for days, write {count}d"
+        )
+    };
+    counts.map(warning).collect()
+}
+
+/// Asks if the policy prunes something at once, or if it has a bare number.
+async fn confirm(
+    client: &Client,
+    asked: &RetentionRequest,
+    consent: &Consent,
+    has_count: bool,
+) -> Result<()> {
+    let trial = RetentionRequest {
+        dry_run: true,
+        ..asked.clone()
+    };
+    let report: Received<RetentionReport> =
+        client.post(PATH, &trial).await.map_err(server_message)?;
+    let Some(change) = &report.change else {
+        return Ok(());
+    };
+    let mut losses = Vec::new();
+    let resources = change
+        .horizons
+        .iter()
+        .map(|(resource, to)| (resource.as_str(), *to));
+    for (resource, horizon) in [("", change.horizon)].into_iter().chain(resources) {
+        losses.extend(loss(client, resource, horizon).await);
+    }
+    if losses.is_empty() && has_count {
+        losses.push(
+            "Nothing is pruned now, but older history will be as soon as there is more.".to_owned(),
+        );
+    }
+    match losses.is_empty() {
+        true => Ok(()),
+        false => consent.require(&losses.join(" ")).await,
+    }
+}
+
+/// What a new horizon prunes of a resource, or of all if that is empty. None if it prunes nothing.
+async fn loss(client: &Client, resource: &str, horizon: u64) -> Option<String> {
+    let mut search = Search::new(client);
+    search.set("resource", resource);
+    search.set("unfold", "true");
+    search.set_range("before", &horizon.to_string());
+    let what = match resource {
+        "" => "all history".to_owned(),
+        resource => format!("the history of {resource}"),
+    };
+    let from = match search.page::<Change>("oldest", 1, None).await {
+        _ if horizon == 0 => return None,
+        Ok(page) if page.items.is_empty() && page.token.is_none() && page.unseen.is_empty() => {
+            return None;
+        }
+        Ok(page) => page
+            .items
+            .first()
+            .map(|it| format!(" from {}", it.event.when())),
+        Err(_) => None,
+    };
+    let to = Search::new(client).time_at(horizon).await;
+    let to = to.unwrap_or_else(|| format!("revision {horizon}"));
+    Some(format!(
+        "This deletes {what}{} up to {to}.",
+        from.unwrap_or_default()
+    ))
 }
 
 fn request(settings: Settings, dry_run: bool) -> Result<RetentionRequest> {

@@ -7,7 +7,9 @@ use http::Method;
 use protocol::{Received, Shredded};
 
 use super::resource::{Target, escape};
+use super::search::Search;
 use crate::connection::Connection;
+use crate::input::consent::Consent;
 use crate::{input, output};
 
 #[derive(clap::Args)]
@@ -34,6 +36,8 @@ pub struct Args {
     #[arg(long)]
     force: bool,
     #[command(flatten)]
+    consent: Consent,
+    #[command(flatten)]
     connection: Connection,
 }
 
@@ -43,6 +47,23 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let target = Target::resolve(&client, &object, args.namespace.as_deref()).await?;
     if target.resource() != "secrets" {
         bail!("only Secrets are encrypted, and so only they can be shredded");
+    }
+    if args.consent.is_needed() {
+        let mut search = Search::new(&client);
+        search.set("resource", "secrets");
+        search.set("namespace", &target.namespace);
+        search.set("name", &target.name);
+        let from = search
+            .time_at(0)
+            .await
+            .map(|time| format!(" from {time} until now"));
+        let loss = format!(
+            "This makes every past value of the Secret {}/{}{} unreadable.",
+            target.namespace,
+            target.name,
+            from.unwrap_or_default()
+        );
+        args.consent.require(&loss).await?;
     }
     let path = format!(
         "/reckon/v1/shred?namespace={}&name={}&force={}",

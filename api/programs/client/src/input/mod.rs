@@ -1,5 +1,6 @@
 //! Parsers for what people type on the command line. docs/reference/input.md lists the formats.
 
+pub mod consent;
 pub mod duration;
 pub mod object;
 pub mod size;

@@ -11,6 +11,7 @@ use uuid::Uuid;
 use super::{URLS, size};
 use crate::backup_keys::choose_unambiguous;
 use crate::cli::progress::Progress;
+use client::input::consent::Consent;
 use client::input::duration;
 use client::output::{self, Format};
 
@@ -38,6 +39,8 @@ pub struct Args {
     /// Verify the base and print what would be freed, but change nothing
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
     /// Print machine-readable output in this format
     #[arg(short, long, value_name = "FORMAT", value_enum)]
     output: Option<Format>,
@@ -49,12 +52,20 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let progress = Progress::start("Checking the backup");
     let plan = Plan::new(&archive, cluster, args.retention).await;
     let plan = plan.context("nothing was deleted; check the backup with 'reckon backup verify'")?;
+    drop(progress);
     if !args.dry_run {
-        progress.doing("Deleting the expired files");
+        if let Some((revision, time)) = plan.base {
+            let loss = format!(
+                "This deletes all of the backup's history before {} (revision {revision}), which is {}.",
+                time.milli(),
+                size(plan.bytes())
+            );
+            args.consent.require(&loss).await?;
+        }
+        let _progress = Progress::start("Deleting the expired files");
         let deleted = plan.execute(&archive).await;
         deleted.context("the expiry is incomplete; run the command again")?;
     }
-    drop(progress);
     let answer = json!({
         "url": args.from, "cluster": cluster, "dryRun": args.dry_run, "files": plan.files.len(), "bytes": plan.bytes(),
         "base": plan.base.map(|(revision, time)| json!({"revision": revision, "time": time.milli()})),

@@ -2,22 +2,18 @@
 //! changes in other namespaces.
 
 use std::collections::BTreeSet;
-use std::io::{IsTerminal, Write, stderr, stdin};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use protocol::{ChangeType, RestorePurpose, RestoreRequest, RestoreResult};
 
 use super::stream::Restore;
 use crate::commands::event_text::key;
+use crate::input::consent::ask;
 use crate::output;
 use crate::rest::Client;
 
 /// Objects that are created while the question is open would be deleted too, so it is asked again, at most this often.
 const MAX_QUESTIONS: usize = 5;
-
-pub fn is_interactive() -> bool {
-    stdin().is_terminal() && stderr().is_terminal()
-}
 
 /// True if the restore deletes nothing, or the operator has agreed to each deletion. Pins `request` to the revision that was shown.
 pub async fn plan(
@@ -154,18 +150,4 @@ fn deleted(plan: &RestoreResult) -> Vec<String> {
         false => key,
     };
     keys(ChangeType::Deleted).map(line).collect()
-}
-
-/// Reads on a thread of its own, so that Ctrl-C is noticed meanwhile.
-pub async fn ask(question: &str) -> Result<bool> {
-    write!(stderr(), "{question} [y/N] ").context("failed to write to the terminal")?;
-    let (sender, receiver) = tokio::sync::oneshot::channel();
-    std::thread::spawn(move || {
-        let mut answer = String::new();
-        drop(sender.send(stdin().read_line(&mut answer).map(|_| answer)));
-    });
-    let answer = receiver
-        .await?
-        .context("failed to read from the terminal")?;
-    Ok(matches!(answer.trim().to_lowercase().as_str(), "y" | "yes"))
 }
