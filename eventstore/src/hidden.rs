@@ -91,6 +91,8 @@ hidden! {
     Defaults = "~defaults": Moment, Drop, Omit;
     Admission = "~admission": Moment, Drop, Omit;
     Restores = "~restores": Moment, Drop, Omit;
+    // It describes the history that stays readable.
+    Coverage = "~coverage": End, Drop, Omit;
     // A mirror's source and coverage.
     Mirror = "~mirror": Moment, Drop, Omit;
     MirrorGaps = "~mirror-gaps": Moment, Drop, Omit;

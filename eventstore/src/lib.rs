@@ -59,8 +59,8 @@ pub use replay::{Archived, Beginning, Bodies, ReplayError, bodies_of};
 pub use retention::{Horizons, Retention};
 pub use settings::Settings;
 pub use state::{
-    MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_FACTS, VERSION_HANDOVER,
-    VERSION_LATE_GRACE, VERSION_OWNERSHIP, VERSION_RECOVERY, VERSION_RETENTION,
+    MAX_SUPPORTED_VERSION, Session, State, VERSION_CHOSEN_UID, VERSION_COVERAGE, VERSION_FACTS,
+    VERSION_HANDOVER, VERSION_LATE_GRACE, VERSION_OWNERSHIP, VERSION_RECOVERY, VERSION_RETENTION,
     VERSION_ROUND_DIGEST, View,
 };
 pub use time::Time;

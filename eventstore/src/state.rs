@@ -39,6 +39,8 @@ pub const VERSION_FACTS: u32 = 8;
 
 /// From this level on, a recovered cluster records which pods of its predecessor may still run.
 pub const VERSION_HANDOVER: u32 = 9;
+/// From this level, servers record which accesses they record, and the refusals of people.
+pub const VERSION_COVERAGE: u32 = 9;
 
 /// A consistent snapshot of the state at one revision. Cheap to clone.
 #[derive(Clone, Debug, Default)]

@@ -13,6 +13,8 @@ open_enum! {
         Gap = "gap",
         Scope = "scope",
         Pruned = "pruned",
+        Unrecorded = "unrecorded",
+        Unknown = "unknown",
     }
 }
 

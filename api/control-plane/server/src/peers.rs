@@ -3,6 +3,7 @@
 
 use crate::members::builds::{self, METHOD_BUILD};
 use crate::members::reachability::{self, METHOD_CALL_BACK};
+use apiserver::access_log::flush::{self, METHOD_FLUSH_ACCESSES};
 use archive::METHOD_ARCHIVED;
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -56,6 +57,7 @@ impl Peers {
             METHOD_CALL_BACK,
             METHOD_WALL_CLOCKS,
             METHOD_MOVED,
+            METHOD_FLUSH_ACCESSES,
         ];
         for method in methods {
             replica.node().handle(method, peers.clone());
@@ -80,6 +82,7 @@ impl Handler for Peers {
             METHOD_WALL_CLOCKS => clock::answer(hub.replica()),
             METHOD_CALL_BACK => reachability::answer(hub.replica(), &from.name).await,
             METHOD_MOVED => moves::answer(hub.replica(), &from.name, &body).await,
+            METHOD_FLUSH_ACCESSES => flush::answer(hub.registry().access_log()).await,
             METHOD_BUILD => Ok(builds::answer()),
             METHOD_PIN => pins::answer(hub.replica(), &body).await,
             METHOD_RETENTION => Ok(retention::answer(hub.replica())),

@@ -13,6 +13,7 @@ pub mod catalogs;
 pub mod console;
 pub mod control_loop;
 pub mod conversion;
+pub mod coverage;
 pub(crate) mod errors;
 pub mod filters;
 mod flow_control;

@@ -8,7 +8,9 @@ use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
+use eventstore::Time;
 use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
+use protocol::moment::{Parsed, UNIX_SECONDS, parse_in_utc};
 use protocol::{Change, EventPage, HistoryPage, RecordedEvent, RequestOutcome, Revision};
 use replica::proposal_id_ranges;
 use serde_json::Value;
@@ -53,8 +55,32 @@ pub async fn revision(call: &RequestContext) -> Result<Reply, StatusError> {
                 .then(|| apiserver::registry::mirror::public_gaps(&view))
                 .flatten(),
             revision: view.revision,
+            parsed: parsed_moment(call, view.revision)?,
         },
     ))
+}
+
+/// The console has no parser of its own.
+fn parsed_moment(call: &RequestContext, revision: u64) -> Result<Option<String>, StatusError> {
+    let text = call.query.text("parse").trim();
+    if text.is_empty() {
+        return Ok(None);
+    }
+    let exact = match parse_in_utc(text, call.now_ms()).map_err(StatusError::bad_request)? {
+        Parsed::Number(number) if UNIX_SECONDS.contains(&number) && number > revision => {
+            Time::from_s(number as i64).milli()
+        }
+        Parsed::Number(number) => {
+            super::query::check_not_far_ahead(number, revision)?;
+            number.to_string()
+        }
+        Parsed::Now => revision.to_string(),
+        Parsed::Rfc3339 => Time::parse(text).map_or_else(|| text.to_owned(), Time::milli),
+        Parsed::Instant(time) | Parsed::Local(time) => {
+            Time::from_ms(time.timestamp_millis()).milli()
+        }
+    };
+    Ok(Some(exact))
 }
 
 fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, StatusError> {

@@ -62,3 +62,13 @@ pub fn number(call: &RequestContext, name: &str) -> Result<Option<u64>, StatusEr
         }),
     }
 }
+
+/// Such a number is a mistake, and usually a date.
+pub fn check_not_far_ahead(revision: u64, current: u64) -> Result<(), StatusError> {
+    if revision.saturating_sub(current) <= apiserver::registry::read_at::AHEAD_MAX {
+        return Ok(());
+    }
+    Err(StatusError::bad_request(format!(
+        "revision {revision} is in the future; the current revision is {current}. If you meant a date, write it as in 2026-11-21"
+    )))
+}

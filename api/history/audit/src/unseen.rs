@@ -3,14 +3,12 @@
 
 use std::ops::RangeInclusive;
 
-use apiserver::registry::mirror::{Gap, Origin};
+use apiserver::coverage::{self, Point, Question};
 use apiserver::request::RequestContext;
 use eventstore::{Key, View};
 use protocol::{Unseen, UnseenReason};
 
 use super::viewer::Viewer;
-
-const MAX_GAPS: usize = 5;
 
 /// None stands for all resources, and an empty namespace for all.
 pub fn of(
@@ -20,14 +18,19 @@ pub fn of(
     namespace: &str,
     range: &RangeInclusive<u64>,
 ) -> Vec<Unseen> {
-    let (view, key) = (
-        &call.replica().view(),
-        &Key::new(
-            resource.unwrap_or_default(),
-            namespace,
-            call.query.text("name"),
-        ),
-    );
+    let name = call.query.text("name");
+    let key = Key::new(resource.unwrap_or_default(), namespace, name);
+    let mut unseen = for_lack_of_rights(viewer, resource, namespace, range);
+    unseen.extend(unrecorded(&call.replica().view(), &key, range));
+    unseen
+}
+
+pub(crate) fn for_lack_of_rights(
+    viewer: &Viewer,
+    resource: Option<&str>,
+    namespace: &str,
+    range: &RangeInclusive<u64>,
+) -> Vec<Unseen> {
     let sees_all = match resource {
         Some(resource) => {
             viewer.has_named() || viewer.sees_collection(&resource.into(), &namespace.into())
@@ -45,51 +48,24 @@ pub fn of(
         reason: UnseenReason::Rights,
         what,
     });
-    rights
-        .chain(of_scope(view, key))
-        .chain(gaps(view, key, range))
-        .collect()
-}
-
-pub fn of_scope(view: &View, key: &Key) -> impl Iterator<Item = Unseen> {
-    Origin::of(view)
-        .unwrap_or_default()
-        .scope
-        .missing(key)
-        .into_iter()
-        .map(|what| Unseen {
-            reason: UnseenReason::Scope,
-            what,
-        })
+    rights.collect()
 }
 
 /// What a mirror has not recorded of these objects.
-pub fn gaps(view: &View, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
-    let overlaps = |gap: &Gap| {
-        gap.from.1 <= range.end().saturating_add(1)
-            && gap
-                .to
-                .is_none_or(|(_, to)| gap.is_lossy && to >= *range.start())
+pub fn unrecorded(view: &View, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
+    let question = Question {
+        objects: key,
+        changes: Some(period(view, range)),
+        accesses: None,
     };
-    let gaps = Gap::all(view).filter(|gap| overlaps(gap) && gap.overlaps(key));
-    let mut all = Vec::from_iter(gaps.map(|gap| match gap.to {
-        Some((to, _)) => format!("changes from {} to {to}", gap.from.0),
-        None => format!("changes since {}", gap.from.0),
-    }));
-    all.extend(
-        Origin::of(view)
-            .unwrap_or_default()
-            .omitted_of(&key.resource)
-            .cloned(),
-    );
-    if all.len() > MAX_GAPS {
-        let more = all.drain(MAX_GAPS..).count();
-        all.push(format!("{more} more"));
-    }
-    all.into_iter()
-        .map(|what| Unseen {
-            reason: UnseenReason::Gap,
-            what,
-        })
-        .collect()
+    coverage::missing(view, &question)
+}
+
+/// A range that ends at the newest revision reaches into a gap that has no event yet.
+pub(crate) fn period(view: &View, range: &RangeInclusive<u64>) -> [Point; 2] {
+    let last = match *range.end() >= view.revision {
+        true => Point::Now,
+        false => Point::Revision(*range.end()),
+    };
+    [Point::Revision(*range.start()), last]
 }

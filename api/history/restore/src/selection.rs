@@ -58,6 +58,7 @@ pub(super) fn selector<'a>(
             let first = since.parse().or_else(|_| {
                 revision_of(call, "since", since, TimeBound::Before).map(|it| it + 1)
             })?;
+            audit::query::check_not_far_ahead(first, call.replica().view().revision)?;
             let last = last_revision(call, asked)?.unwrap_or(u64::MAX);
             let filter = filter(asked)?;
             let period = [Some(since), asked.until.as_ref()].map(|it| Time::parse(it?));

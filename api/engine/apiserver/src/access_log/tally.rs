@@ -61,6 +61,10 @@ impl Unwritten {
         }
     }
 
+    pub fn first(&self) -> Time {
+        self.times[0]
+    }
+
     pub fn record(&self, server: &str) -> AccessRecord {
         let [first, last] = self.times.map(Time::milli);
         AccessRecord {
@@ -185,6 +189,15 @@ impl Tally {
             taken.extend(record);
         }
         taken
+    }
+
+    /// The time of the oldest access that has been counted and not taken.
+    pub fn oldest(&self) -> Option<Time> {
+        let waiting = self.entries.values().map(|entry| &entry.unwritten);
+        waiting
+            .filter(|it| it.count > 0)
+            .map(Unwritten::first)
+            .min()
     }
 
     /// Whether or not they are due.

@@ -1,15 +1,17 @@
-//! Proposes the access records that are due, and marks a gap after a stop that may have lost some.
+//! Proposes the access records that are due or asked for, and marks a gap after a stop that may have lost some.
 
+use super::own_coverage::OwnCoverage;
 use super::tally::{Tally, Unwritten};
 use super::{AccessLog, Inner};
-use eventstore::{Cause, Intent, VERSION_RETENTION};
+use crate::coverage::accesses::Start;
+use eventstore::{Cause, Intent, Time, VERSION_RETENTION};
 use replica::membership::stored;
 use replica::{Draft, ProposeError, Replica, Request};
 use std::collections::VecDeque;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Duration;
-use tokio::sync::oneshot;
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
@@ -20,6 +22,18 @@ const BATCH_RECORDS: usize = 100;
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(5);
 const STOP_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Searches that wait for a flush. A further one names this server as not seen.
+const MAX_FLUSHES: usize = 64;
+
+#[derive(Clone, Copy)]
+pub struct Settings {
+    /// It records no access, and only that it does not.
+    pub is_off: bool,
+    pub keeps_arguments: bool,
+    /// By the wall clock, before the process joined the cluster.
+    pub launched: Time,
+}
+
 /// The task that writes a server's records. It ends when this is dropped.
 pub struct Writer {
     stop: Option<oneshot::Sender<()>>,
@@ -27,29 +41,29 @@ pub struct Writer {
 }
 
 impl Writer {
-    pub fn start(
-        log: &AccessLog,
-        replica: &Replica,
-        data_dir: &Path,
-        keeps_arguments: bool,
-    ) -> Self {
+    pub fn start(log: &AccessLog, replica: &Replica, data_dir: &Path, settings: Settings) -> Self {
+        let (flushes, asked) = mpsc::channel(MAX_FLUSHES);
         log.0.get_or_init(|| Inner {
             replica: replica.clone(),
-            keeps_arguments,
+            settings,
             tally: Mutex::new(Tally::new(replica.name())),
+            flushes,
         });
         let marker = data_dir.join(MARKER);
-        let why = "the server stopped abruptly, and may have lost its last records and counts";
-        let gap = marker
-            .exists()
-            .then(|| Unwritten::gap(replica.name(), why, replica.now()));
-        if let Err(error) = replica.seams().directory.write_file(MARKER, &[]) {
+        let start = Start {
+            time: replica.now(),
+            is_off: settings.is_off,
+            follows_crash: marker.exists(),
+        };
+        if !settings.is_off
+            && let Err(error) = replica.seams().directory.write_file(MARKER, &[])
+        {
             tracing::warn!(%error, "failed to create the file {MARKER}; a crash will leave no gap in the access history");
         }
         let (stop, stopped) = oneshot::channel();
         let task = tokio::spawn(tasks::finite(
             "access-history",
-            run(log.clone(), gap, marker, stopped),
+            run(log.clone(), start, marker, asked, stopped),
         ));
         Self {
             stop: Some(stop),
@@ -74,27 +88,67 @@ impl Drop for Writer {
 
 async fn run(
     log: AccessLog,
-    gap: Option<Unwritten>,
+    start: Start,
     marker: PathBuf,
+    mut flushes: mpsc::Receiver<oneshot::Sender<()>>,
     mut stopped: oneshot::Receiver<()>,
 ) {
     let Some(log) = log.0.get() else { return };
-    let mut queue = Queue(gap.into_iter().map(|record| (record, None)).collect());
-    let is_allowed = || log.replica.view().level >= VERSION_RETENTION;
+    let replica = &log.replica;
+    let why = "the server stopped abruptly, and may have lost its last records and counts";
+    let crash = Unwritten::gap(replica.name(), why, start.time);
+    let mut queue = Queue(VecDeque::from_iter(
+        start.follows_crash.then_some((crash, None)),
+    ));
+    let mut coverage = OwnCoverage::new(start, log.settings.launched);
+    let mut waiting = Vec::new();
+    let is_allowed = || replica.view().level >= VERSION_RETENTION;
     while timeout(INTERVAL, &mut stopped).await.is_err() {
+        if coverage.is_due(replica) {
+            let queued = queue.0.iter().map(|(record, _)| record.first());
+            let unwritten = queued.chain(log.tally().oldest()).min();
+            let change = coverage.store(replica, unwritten).await;
+            queue.0.extend(change.map(|record| (record, None)));
+        }
+        // Their records are taken at once, so that further accesses cannot keep them waiting.
+        if waiting.is_empty() {
+            waiting.extend(std::iter::from_fn(|| flushes.try_recv().ok()));
+            if !waiting.is_empty() && is_allowed() {
+                let all = log.tally().take_all();
+                queue.0.extend(all.into_iter().map(|record| (record, None)));
+            }
+        }
         if is_allowed() {
-            let due = log
-                .tally()
-                .take_due(Instant::now(), BATCH_RECORDS.saturating_sub(queue.0.len()));
-            queue.write(&log.replica, due).await;
+            let room = match waiting.is_empty() {
+                true => BATCH_RECORDS.saturating_sub(queue.0.len()),
+                false => 0,
+            };
+            let due = log.tally().take_due(Instant::now(), room);
+            let mut is_written = queue.write(replica, due).await;
+            while is_written && !waiting.is_empty() && !queue.0.is_empty() {
+                is_written = queue.write(replica, Vec::new()).await;
+            }
+        }
+        if queue.0.is_empty() && !coverage.is_unrecorded(replica) {
+            for search in waiting.drain(..) {
+                // The search may have given up.
+                let _ = search.send(());
+            }
         }
     }
     let mut rest = log.tally().take_all();
     while is_allowed() && !(rest.is_empty() && queue.0.is_empty()) {
-        queue.write(&log.replica, std::mem::take(&mut rest)).await;
+        queue.write(replica, std::mem::take(&mut rest)).await;
     }
-    if let Err(error) = std::fs::remove_file(marker) {
-        tracing::warn!(%error, "failed to remove the file {MARKER}");
+    // The marker also tells the next process of an earlier crash that is not in the log yet.
+    if coverage.has_unrecorded_crash(replica) {
+        return;
+    }
+    match std::fs::remove_file(marker) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            tracing::warn!(%error, "failed to remove the file {MARKER}");
+        }
+        Ok(()) | Err(_) => {}
     }
 }
 
@@ -102,8 +156,8 @@ async fn run(
 struct Queue(VecDeque<(Unwritten, Option<Request>)>);
 
 impl Queue {
-    /// Adds records, and proposes one batch. Those that fail stay.
-    async fn write(&mut self, replica: &Replica, new: Vec<Unwritten>) {
+    /// Adds records, and proposes one batch. Those that fail stay, and make it return false.
+    async fn write(&mut self, replica: &Replica, new: Vec<Unwritten>) -> bool {
         self.0.extend(new.into_iter().map(|record| (record, None)));
         let batch = Vec::from_iter(
             self.0
@@ -111,10 +165,12 @@ impl Queue {
                 .map(|(record, sent)| propose(replica, record, sent)),
         );
         let failed = Vec::from_iter(futures::future::join_all(batch).await.into_iter().flatten());
-        if !failed.is_empty() {
+        let is_written = failed.is_empty();
+        if !is_written {
             self.0.extend(failed);
             sleep(INTERVAL).await;
         }
+        is_written
     }
 }
 

@@ -48,9 +48,11 @@ impl TokenAuthenticator for ServiceAccounts {
         };
         let checked = checked.map(Some).map_err(Refusal::into_message);
         if let (Err(why), Some(verified), true) = (&checked, verified, is_for_the_api) {
-            self.registry
-                .access_log()
-                .denied(&verified.user, &format!("401: {why}"));
+            self.registry.access_log().denied(
+                &verified.user,
+                &eventstore::Key::new("", "", ""),
+                &format!("401: {why}"),
+            );
         }
         checked
     }

@@ -2,11 +2,12 @@
 
 use super::filter::Filter;
 use super::item;
+use super::request::Search;
 use crate::viewer::Viewer;
 use apiserver::access_log::{self, UserCertificate};
-use eventstore::{Actor, ChangeRecord, Envelope, Key, Text};
+use eventstore::{Actor, ChangeRecord, Envelope, Key, Text, Time};
 use eventstore_disk::{Group, ReadError, Store, Verb};
-use protocol::{AccessRecord, AccessVerb, Change};
+use protocol::{AccessRecord, AccessVerb, Change, SourceTime};
 use replica::membership::stored;
 use serde::de::DeserializeOwned;
 
@@ -59,11 +60,15 @@ pub(super) fn record_of(event: &Envelope) -> Option<&ChangeRecord> {
 pub(super) fn item(
     store: &Store,
     viewer: &Viewer,
-    filter: &Filter,
+    search: &Search,
     event: &Envelope,
     record: &ChangeRecord,
 ) -> Result<Option<Change>, ReadError> {
+    let filter = &search.filter;
     let Some((verb, object)) = access_log::subject(&record.key) else {
+        if !search.period.has(event) {
+            return Ok(None);
+        }
         return certificate(store, viewer, filter, event, record);
     };
     let is_gap = verb == AccessVerb::Gap.as_str() && !filter.access.is_empty();
@@ -78,7 +83,18 @@ pub(super) fn item(
         return Ok(None);
     }
     let access: AccessRecord = spec(store, record)?;
+    let time = |text: &str| Time::parse(text).unwrap_or(event.time);
+    if !search
+        .period
+        .overlaps(time(&access.first), time(&access.last))
+    {
+        return Ok(None);
+    }
     let mut item = item::of_event(viewer, event, Verb::Create, event.last);
+    item.event.source_time = Some(SourceTime {
+        earliest: access.first.clone(),
+        latest: access.last.clone(),
+    });
     (item.event.intent, item.event.intent_text) = ("Access".to_owned(), format!("Access ({verb})"));
     item.event.happened = match access.count {
         ..=1 => access.detail.clone(),

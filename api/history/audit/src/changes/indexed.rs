@@ -73,7 +73,9 @@ impl Scan<'_> {
         if filter.may_match_access(group) {
             return Ok(Some(Interest::Read));
         }
-        if group.resource == Group::ACCESS || !filter.matches_group(group) {
+        let period = &self.search.period;
+        let is_too_late = period.is_past_end(*revisions.start()) && !period.has_late_changes;
+        if is_too_late || group.resource == Group::ACCESS || !filter.matches_group(group) {
             return Ok(None);
         }
         if group.resource.is_empty() {
@@ -96,6 +98,7 @@ impl Scan<'_> {
             || filter.needs_objects()
             || (filter.user.is_some() && group.writer.is_empty())
             || may_be_unseen
+            || (period.late_to > 0 && period.is_past_end(*revisions.end()))
             || *revisions.start() < horizon
         {
             return Ok(Some(Interest::Read));

@@ -3,7 +3,7 @@
 use super::deleter::Deletion;
 use crate::event_json::{self, Restores};
 use crate::viewer::Viewer;
-use eventstore::{ChangeRecord, Envelope};
+use eventstore::{ChangeRecord, Envelope, Intent};
 use eventstore_disk::Verb;
 use kinds::kind::Kind;
 use kinds::mask;
@@ -36,6 +36,7 @@ impl Item<'_> {
             kind: Some(self.kind.map(|kind| kind.kind.clone())),
             uid: Some(self.record.uid.to_string()),
             change: Some(change(self.record)),
+            baseline: self.event.intent == Intent::Listed { is_first: true },
             diff: Some(self.diff),
             deleted_by: deleted_by.map(|deletion| protocol::Deletion {
                 revision: deletion.revision,

@@ -4,6 +4,8 @@
 //! index, `filter` chooses changes, and `item` renders them.
 
 mod access;
+pub(crate) mod all;
+mod coverage;
 pub mod deleter;
 mod field;
 mod filter;
@@ -11,25 +13,34 @@ mod follow;
 mod helm;
 mod indexed;
 mod item;
+mod period;
 mod range;
 mod request;
 mod scan;
 
 use crate::viewer::Viewer;
+use apiserver::access_log::flush;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, unavailable};
 pub use field::FieldPath;
 pub use filter::Filter;
+use period::Period;
 use range::Revisions;
 use request::Search;
 pub use request::parse_verb;
 use types::error::StatusError;
 
 pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, StatusError> {
-    let search = Search::parse(call)?;
+    let mut search = Search::parse(call)?;
     search.authorize(viewer).await?;
+    if !search.filter.access.is_empty() && !search.follow && call.query.text("continue").is_empty()
+    {
+        let flushed = flush::all(call.registry().access_log(), call.replica()).await;
+        search.accesses = Some(coverage::accesses(call, flushed));
+    }
     let view = call.replica().linearizable(call.deadline).await;
     let view = view.map_err(|error| unavailable(&error))?;
+    search.period = Period::of(call, &search.filter, &view)?;
     let revisions = Revisions::of(call, &search, &view)?;
     let page = scan::page(call, viewer, &search, revisions)?;
     if search.follow {

@@ -3,6 +3,7 @@
 //! A time is found by binary search, so no event outside the range is scanned.
 
 use super::request::Search;
+use crate::query::check_not_far_ahead;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{Time, View};
@@ -28,6 +29,11 @@ impl Revisions {
         let replica = call.replica();
         let (since, until) = (bound(call, "since")?, bound(call, "until")?);
         let before = bound(call, "before")?;
+        for bound in [&since, &until] {
+            if let Some(Bound::Revision(revision)) = bound {
+                check_not_far_ahead(*revision, view.revision)?;
+            }
+        }
         if search.follow && (until.is_some() || before.is_some()) {
             let message = "follow has no end; remove until and before";
             return Err(StatusError::bad_request(message));
@@ -62,6 +68,7 @@ impl Revisions {
         let mut to = view.revision;
         if let Some(until) = until {
             to = to.min(end(replica, &until).map_err(|error| pruned("until", error))?);
+            to = to.max(search.period.late_to);
         }
         if let Some(before) = before {
             let start = start(replica, &before).map_err(|error| pruned("before", error))?;

@@ -2,8 +2,10 @@
 
 use super::field::FieldPath;
 use super::filter::Filter;
+use super::period::Period;
 use crate::query::{kind, number};
 use crate::viewer::Viewer;
+use apiserver::coverage::AccessQuestion;
 use apiserver::request::RequestContext;
 use eventstore_disk::Verb;
 use protocol::AccessVerb;
@@ -24,6 +26,9 @@ pub(super) struct Search {
     pub show_secrets: bool,
     /// Whether each item includes the whole object.
     pub objects: bool,
+    pub period: Period,
+    /// On the first page of a search of accesses.
+    pub accesses: Option<AccessQuestion>,
 }
 
 impl Search {
@@ -58,6 +63,8 @@ impl Search {
             follow,
             show_secrets: query.flag("showSecrets"),
             objects: query.flag("objects"),
+            period: Period::default(),
+            accesses: None,
         })
     }
 

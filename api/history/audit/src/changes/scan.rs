@@ -7,8 +7,8 @@ use super::indexed::Entered;
 use super::item::{self, Item};
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
-use crate::mutations;
 use crate::viewer::Viewer;
+use crate::{certificates, mutations};
 use apiserver::catalogs::Catalogs;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
@@ -70,17 +70,7 @@ pub(super) fn page(
 ) -> Result<Page, StatusError> {
     let (store, catalogs) = (call.replica().store(), call.registry().catalogs());
     let catalog = catalogs.current();
-    let (resource, namespace) = (
-        search.filter.resource.as_deref(),
-        search.filter.namespace.as_deref(),
-    );
-    let unseen = crate::unseen::of(
-        call,
-        viewer,
-        resource,
-        namespace.unwrap_or_default(),
-        &(revisions.from..=revisions.to),
-    );
+    let unseen = super::coverage::of_page(call, viewer, search, revisions);
     let mut attempts = 0;
     loop {
         attempts += 1;
@@ -180,10 +170,11 @@ impl Scan<'_> {
             if self.is_full() {
                 return Ok(false);
             }
-            let item = super::access::item(self.store, self.viewer, filter, event, record)?;
+            let item = super::access::item(self.store, self.viewer, self.search, event, record)?;
             self.page.items.extend(item);
-        } else if filter.user.is_none()
-            || filter.matches_actor(&self.viewer.author(event.last, &event.actor))
+        } else if self.search.period.has(event)
+            && (filter.user.is_none()
+                || filter.matches_actor(&self.viewer.author(event.last, &event.actor)))
         {
             let records = event.happened.changes();
             for step in 0..records.len() {
@@ -216,9 +207,11 @@ impl Scan<'_> {
                 if self.is_full() {
                     return Ok(false);
                 }
-                self.page
-                    .items
-                    .push(item::without_object(self.viewer, event, verb));
+                let mut item = item::without_object(self.viewer, event, verb);
+                if let Some(revocation) = certificates::revocation_in(self.store, event)? {
+                    item.event.happened = format!("certificates of {} revoked", revocation.target);
+                }
+                self.page.items.push(item);
             }
         }
         self.advance(event.first, event.last);

@@ -47,10 +47,19 @@ pub fn authors(mirror: &MirrorStatus) -> Vec<String> {
     ]
     .into_iter()
     .filter_map(|(label, counts)| {
-        let it = counts.filter(|it| it.read + it.unreadable > 0)?;
+        let it = counts.filter(|it| it.read + it.unreadable + it.refused > 0)?;
+        let refused = (it.refused > 0).then(|| {
+            format!(
+                " {} calls were refused, so their changes may lack authors.",
+                it.refused
+            )
+        });
         Some(format!(
-            "{label} since the start: {} read, {} matched, {} unreadable.",
-            it.read, it.matched, it.unreadable
+            "{label} since the start: {} read, {} matched, {} unreadable.{}",
+            it.read,
+            it.matched,
+            it.unreadable,
+            refused.unwrap_or_default()
         ))
     })
     .collect()

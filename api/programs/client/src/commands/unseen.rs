@@ -22,6 +22,8 @@ pub fn sentences(unseen: &[Unseen]) -> Vec<String> {
             UnseenReason::Gap => "because of a gap in the recording",
             UnseenReason::Scope => "because the mirror does not record it",
             UnseenReason::Pruned => "because of pruning",
+            UnseenReason::Unrecorded => "because recording was turned off",
+            UnseenReason::Unknown => "unless it was recorded, which is not known",
             UnseenReason::Other(reason) => reason,
         };
         format!(

@@ -30,7 +30,10 @@ fn event(change: &Change) -> Value {
     let actor = &change.event.actor;
     let (verb, subresource) = request(change);
     let (user, impersonated) = users(actor);
-    let time = Time::parse(&change.event.time).map(Time::micro);
+    let period = change.event.source_time.as_ref();
+    let micro = |text: &str| Time::parse(text).map(Time::micro).unwrap_or_default();
+    let first = micro(period.map_or(&change.event.time, |it| &it.earliest));
+    let last = micro(period.map_or(&change.event.time, |it| &it.latest));
     let address = text(&actor.address)
         .parse::<SocketAddr>()
         .map(|it| it.ip())
@@ -38,7 +41,6 @@ fn event(change: &Change) -> Value {
         .ok()
         .filter(|_| !is_guess(actor));
     let is_created = verb == "create" || change.change == Some(ChangeType::Created);
-    let time = time.unwrap_or_default();
     let event = AuditEvent {
         level: match change.object.is_some() {
             true => AuditLevel::RequestResponse,
@@ -54,8 +56,8 @@ fn event(change: &Change) -> Value {
         object_ref: json!(object_reference(change, subresource)),
         response_status: json!({"metadata": {}, "code": if is_created { 201 } else { 200 }}),
         response_object: change.object.clone().unwrap_or_default(),
-        request_received_timestamp: time.clone(),
-        stage_timestamp: time,
+        request_received_timestamp: first,
+        stage_timestamp: last,
         annotations: annotations(change),
         ..AuditEvent::default()
     };

@@ -287,12 +287,16 @@ fn who(item: &Change) -> String {
     }
 }
 
-fn what(item: &Change, is_wide: bool) -> String {
+pub(super) fn what(item: &Change, is_wide: bool) -> String {
     let Some(change) = &item.change else {
-        let single = item.access.as_ref().filter(|access| access.count == 1);
-        return single
-            .map_or(&item.event.happened, |access| &access.detail)
-            .clone();
+        return match &item.access {
+            Some(access) if access.count == 1 => access.detail.clone(),
+            // The column of times has the period.
+            Some(access) if access.count > 1 && item.event.source_time.is_some() => {
+                format!("{} ({} times)", access.detail, access.count)
+            }
+            Some(_) | None => item.event.happened.clone(),
+        };
     };
     let diff = item.diff.clone().unwrap_or_default();
     if item.verb.as_deref() == Some("delete") {
