@@ -26,11 +26,14 @@ admissionWebhook:
   # Also send it writes of Secrets, with their values, which it does not keep.
   secrets: false
 
-# Signs users in to the console. Register a public client with the redirect URI https://HOST/console/callback.
+# Signs users in to the console. Register a client with the redirect URI https://HOST/console/callback.
 oidc:
   issuer: ""
   clientId: ""
-  scopes: openid email profile
+  # A Secret whose key client-secret has the client's secret. Empty for a public client.
+  existingSecret: ""
+  # Empty for "openid email profile", and "groups" if the issuer offers it.
+  scopes: ""
   # The issuer's CA as PEM. Empty for the system's.
   certificateAuthority: ""
   # As in an AuthenticationConfiguration. Users have the rights that these names have in the cluster.

@@ -73,7 +73,11 @@ def main() -> None:
             print(f"{len(new) / period:.0f} changes/s: p50 {new[len(new) // 2]:.2f} s, p99 {new[len(new) * 99 // 100]:.2f} s behind; {memory} MB", flush=True)
         list(writers)
         wait_until("every change has arrived", lambda: len(delays) == total)
-        print(f"{total} changes, {len(peer.gaps()) - 1} gaps")
+        # The first gap is the time of the first list.
+        gaps = peer.gaps()[1:]
+        print(f"{total} changes, {len(gaps)} gaps")
+        if gaps:
+            raise SystemExit("\n".join(json.dumps(gap) for gap in gaps))
 
 
 if __name__ == "__main__":

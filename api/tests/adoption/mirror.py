@@ -176,7 +176,7 @@ def lists_equal_the_source_outside_the_gaps(peer: Peer, moments: int) -> None:
         horizon = {"revision": peer.source.get(MAPS)["metadata"]["resourceVersion"]}
         urllib.request.urlopen("http://127.0.0.1:22379/v3/kv/compaction", json.dumps(horizon).encode()).close()
         peer.start_mirror(*FLAGS)
-    shows(peer.mirror, "reckon history configmap/deleted", r"Z\.\.\S+Z +admin by kubectl \(inferred\) +Found after a gap.*may be missing")
+    shows(peer.mirror, "reckon history configmap/deleted", r"Z\.\.\S+Z +admin by kubectl \(inferred\) +Found after a gap.*because of a gap")
     churn.add_moments(moments)
 
     with churn.writing(), peer.apiserver_killed("--audit-webhook-config-file=reckon-mirror/audit-webhook.kubeconfig", "--audit-webhook-batch-max-wait=8s"):

@@ -44,6 +44,12 @@ fn a_mirror_of_0_3_opens_and_goes_on_recording() {
 
 #[test]
 #[ignore = "long"]
+fn full_a_mirror_of_a_quiet_source_has_no_gap() {
+    run("quiet.py", &[], &[]);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_the_trial_page_and_the_chart_work() {
     run("try", &[], &["kubelet", "helm"]);
 }

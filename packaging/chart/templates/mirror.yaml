@@ -4,6 +4,7 @@
 {{- $issuer := (.Values.oidc).issuer }}
 {{- $secrets := dict }}
 {{- if $webhook }}{{ $_ := set $secrets "webhook" (print .Release.Name "-webhook") }}{{ end }}
+{{- with (.Values.oidc).existingSecret }}{{ $_ := set $secrets "oidc-client" . }}{{ end }}
 {{- with .Values.tlsSecret }}{{ $_ := set $secrets "tls" . }}{{ end }}
 apiVersion: v1
 kind: Service
@@ -63,7 +64,12 @@ spec:
             - --authentication-config=/oidc/authentication.json
             - {{ print "--console-oidc-issuer=" $issuer | quote }}
             - {{ print "--console-oidc-client-id=" .Values.oidc.clientId | quote }}
-            - {{ print "--console-oidc-scopes=" .Values.oidc.scopes | quote }}
+            {{- with .Values.oidc.scopes }}
+            - {{ print "--console-oidc-scopes=" . | quote }}
+            {{- end }}
+            {{- if .Values.oidc.existingSecret }}
+            - --console-oidc-client-secret-file=/oidc-client/client-secret
+            {{- end }}
             {{- end }}
             - --tls-san={{ .Release.Name }}.{{ .Release.Namespace }}.svc
           env:

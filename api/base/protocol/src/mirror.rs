@@ -38,6 +38,8 @@ pub struct AuthorRecords {
     pub matched: u64,
     /// Those in no known form.
     pub unreadable: u64,
+    /// The calls of a webhook that the mirror has refused, as for their size or for its load.
+    pub refused: u64,
 }
 
 /// When a mirror's source made a change. The two times are equal if the source has told it, which may be in whole seconds.
@@ -161,9 +163,9 @@ pub struct AdmissionReview {
 
 /// What kube-apiserver sends to an audit webhook.
 #[derive(Debug, Deserialize, JsonSchema)]
-pub struct AuditBatch<T = Value> {
+pub struct AuditBatch {
     /// Events of `audit.k8s.io/v1`.
-    pub items: Vec<T>,
+    pub items: Vec<Value>,
 }
 
 /// The answer to a batch of audit events.

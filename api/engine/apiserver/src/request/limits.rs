@@ -22,12 +22,40 @@ const PLAN_BYTES_MAX: usize = 16 << 20;
 const PLAN_PATH: &str = "/reckon/v1/plan";
 /// A batch of audit events may hold hundreds of objects.
 pub const SOURCE_AUDIT_PATH: &str = "/reckon/v1/source-audit";
+/// An admission review has the object twice. kube-apiserver sends it without credentials, unless it is configured to.
+pub const SOURCE_ADMISSION_PATH: &str = "/reckon/v1/source-admission";
+const REVIEW_BYTES_MAX: usize = 12 << 20;
+/// The largest other body that needs no authentication is a request to join, of a few kilobytes.
+const ANONYMOUS_BYTES_MAX: usize = 32 << 10;
 /// What is read past of a body that is too large.
 const PASSED_BYTES_MAX: usize = 16 << 20;
 /// How long a refusal waits for the rest of its request's body.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a request may take that is no watch and no log (Kubernetes: 60 s), unless its `timeout` says less.
 pub const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// The most bytes of a request's body.
+#[derive(Clone, Copy)]
+pub struct BodyLimit {
+    pub authenticated: usize,
+    /// For a client that has shown no certificate and no valid token.
+    pub anonymous: usize,
+}
+
+impl BodyLimit {
+    pub fn of(path: &str) -> Self {
+        let (authenticated, anonymous) = match path {
+            UPLOAD_PATH | SOURCE_AUDIT_PATH => (UPLOAD_BYTES_MAX, ANONYMOUS_BYTES_MAX),
+            PLAN_PATH => (PLAN_BYTES_MAX, ANONYMOUS_BYTES_MAX),
+            SOURCE_ADMISSION_PATH => (REVIEW_BYTES_MAX, REVIEW_BYTES_MAX),
+            _ => (BODY_BYTES_MAX, ANONYMOUS_BYTES_MAX),
+        };
+        Self {
+            authenticated,
+            anonymous,
+        }
+    }
+}
 
 /// When a request must be answered. `timeout` may only shorten it.
 pub(crate) fn deadline(
@@ -61,11 +89,7 @@ pub(crate) async fn read_body(
     if method == Method::GET || method == Method::HEAD {
         return Ok(Bytes::new());
     }
-    let limit = match path {
-        UPLOAD_PATH | SOURCE_AUDIT_PATH => UPLOAD_BYTES_MAX,
-        PLAN_PATH => PLAN_BYTES_MAX,
-        _ => BODY_BYTES_MAX,
-    };
+    let limit = BodyLimit::of(path).authenticated;
     let reading = async {
         let mut read = BytesMut::new();
         let (mut share, mut refusal, mut passed) = (memory.body_share(), None, 0);

@@ -14,6 +14,10 @@ use types::json::text;
 const WATCH_S: u64 = 240;
 /// The source ends a watch by itself before this.
 const STALL_TIMEOUT: Duration = Duration::from_secs(WATCH_S + 20);
+/// A watch without bookmarks asks for the source's version this long before it ends.
+const RENEWAL_LEAD: Duration = Duration::from_secs(15);
+/// It has then seen everything up to that version, if it stays silent for at least this long.
+const RENEWAL_SILENCE: Duration = Duration::from_secs(5);
 /// A source sends a backlog without a pause, and does not mark its end.
 const BACKLOG_PAUSE: Duration = Duration::from_secs(1);
 /// A watch that takes longer to open again counts as interrupted.
@@ -37,6 +41,12 @@ pub(super) struct Follower {
     /// Bounds the lists that run at once.
     pub lists: Arc<Semaphore>,
     pub messages: mpsc::Sender<Message>,
+}
+
+/// The source's version, after which the watch has delivered nothing.
+struct FreshVersion {
+    version: String,
+    read: Instant,
 }
 
 impl Follower {
@@ -143,17 +153,24 @@ impl Follower {
             WATCH_S,
         );
         let mut events = Box::pin(timeout(REOPEN_TIMEOUT, opening).await.map_err(stalled)??);
+        // kube-apiserver sends no bookmarks for Events, and compacts the version of the last one while the cluster is quiet.
+        let mut renewal = Some(Instant::now() + Duration::from_secs(WATCH_S) - RENEWAL_LEAD);
+        let mut fresh: Option<FreshVersion> = None;
         loop {
             let asked = Instant::now();
-            let next = timeout(
-                if backlog_end.is_some() {
-                    BACKLOG_PAUSE
-                } else {
-                    STALL_TIMEOUT
-                },
-                events.next(),
-            )
-            .await;
+            let patience = match backlog_end {
+                Some(_) => BACKLOG_PAUSE,
+                None => STALL_TIMEOUT,
+            };
+            let next = tokio::select! {
+                biased;
+                next = timeout(patience, events.next()) => next,
+                () = sleep_until(renewal.unwrap_or(asked)), if renewal.is_some() && backlog_end.is_none() => {
+                    renewal = None;
+                    fresh = self.fresh_version().await;
+                    continue;
+                }
+            };
             self.blocked = if backlog_end.is_some() {
                 Duration::ZERO
             } else {
@@ -169,8 +186,16 @@ impl Follower {
             let reached = match next {
                 Err(_) if backlog_end.is_some() => u64::MAX,
                 Err(elapsed) => return Err(stalled(elapsed)),
-                Ok(None) => return Ok(()),
-                Ok(Some(event)) => self.forward(event?).await?,
+                Ok(None) => {
+                    self.end_watch(fresh, is_prompt).await;
+                    return Ok(());
+                }
+                Ok(Some(event)) => {
+                    let event = event?;
+                    fresh = None;
+                    renewal = renewal.filter(|_| event["type"] != "BOOKMARK");
+                    self.forward(event).await?
+                }
             };
             self.blocked += answered.elapsed();
             if is_prompt {
@@ -180,6 +205,30 @@ impl Follower {
                 self.send(String::new(), Step::CaughtUp).await;
             }
         }
+    }
+
+    /// After a failure the next watch starts at the last item's version, which usually works too.
+    async fn fresh_version(&self) -> Option<FreshVersion> {
+        let asked = timeout(REOPEN_TIMEOUT, self.resource.current_version(&self.source));
+        Some(FreshVersion {
+            version: asked.await.ok()?.ok()?,
+            read: Instant::now(),
+        })
+    }
+
+    /// A watch that ends normally has covered the time up to its end.
+    async fn end_watch(&mut self, fresh: Option<FreshVersion>, is_prompt: bool) {
+        let Some(fresh) = fresh.filter(|it| is_prompt && it.read.elapsed() >= RENEWAL_SILENCE)
+        else {
+            return;
+        };
+        let number = |version: &str| version.parse::<u64>().ok();
+        // A lower version is from a restored etcd, which the next watch must not hide.
+        if number(&fresh.version) > self.version.as_deref().and_then(number) {
+            self.send(fresh.version.clone(), Step::Bookmark).await;
+            self.version = Some(fresh.version);
+        }
+        self.heard = now();
     }
 
     /// Returns the event's version, or 0 if that is no number.

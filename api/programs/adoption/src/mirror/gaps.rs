@@ -3,12 +3,14 @@
 use apiserver::registry::mirror::{CLOSED_GAPS, Gap, OPEN_GAPS};
 use eventstore::{Change, Key, Time, View};
 use replica::membership::stored;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 /// A gap takes in further resources for this long.
 const JOIN_MS: i64 = 15_000;
 /// Beyond this, the two oldest become one.
 const MAX_CLOSED: usize = 1_000;
+/// A merged gap with more parts covers all.
+const MAX_MERGED_PARTS: usize = 200;
 /// A resource that has failed this often no longer keeps the others' gap open.
 const STUCK_FAILURES: u32 = 3;
 const KIND: &str = "MirrorGap";
@@ -174,10 +176,17 @@ impl Gaps {
                 first.from.0.min(second.from.0),
                 first.from.1.min(second.from.1),
             );
+            let mut resources = &first.resources | &second.resources;
+            if first.resources.is_empty()
+                || second.resources.is_empty()
+                || resources.len() > MAX_MERGED_PARTS
+            {
+                resources.clear();
+            }
             let merged = Gap {
                 from,
-                resources: BTreeSet::new(),
-                is_lossy: true,
+                resources,
+                is_lossy: first.is_lossy || second.is_lossy,
                 reason: "several old gaps".to_owned(),
                 ..second
             };

@@ -5,10 +5,20 @@
 
 use std::io::{self, BufRead, Read};
 
+use encoding::weight;
+use serde::Deserialize;
+use serde::de::{Deserializer, SeqAccess, Visitor};
+use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use types::json::text;
 
-const MAX_DOCUMENT_BYTES: usize = 64 << 20;
+use super::request::HIDES_CREATION;
+
+pub const MAX_DOCUMENT_BYTES: usize = 64 << 20;
+/// Of what is decoded at once. A record can have an object twice.
+pub const MAX_WEIGHT: usize = 2 * weight::MAX;
+/// The lists and envelopes around a record, in a document that is too heavy to be decoded whole.
+const MAX_NESTING: usize = 8;
 /// Where an envelope has its records, as a list or as text.
 const CONTENTS: [&str; 7] = [
     "/events",
@@ -78,7 +88,7 @@ impl Documents {
 }
 
 /// `aws logs tail` and an export to S3 put a time before the JSON.
-fn values(document: &[u8]) -> impl Iterator<Item = serde_json::Result<Value>> {
+fn values(document: &[u8]) -> impl Iterator<Item = serde_json::Result<&RawValue>> {
     let start = document
         .iter()
         .position(|it| matches!(it, b'{' | b'['))
@@ -94,10 +104,58 @@ pub fn read(document: &[u8], visit: Visit) -> bool {
             visit(None);
             return false;
         };
-        is_native &= is_event(&value);
-        unwrap(&value, visit);
+        is_native &= read_value(value.get(), MAX_NESTING, visit);
     }
     is_native
+}
+
+/// The fields of `CONTENTS` that hold lists.
+#[derive(Deserialize)]
+struct Envelope<'a> {
+    #[serde(borrow, alias = "logEvents", alias = "records", alias = "items")]
+    events: &'a RawValue,
+}
+
+struct EachItem<'a> {
+    nesting: usize,
+    visit: Visit<'a>,
+}
+
+impl<'de> Visitor<'de> for EachItem<'_> {
+    type Value = ();
+
+    fn expecting(&self, formatter: &mut std::fmt::Formatter) -> std::fmt::Result {
+        formatter.write_str("a list of records")
+    }
+
+    fn visit_seq<List: SeqAccess<'de>>(self, mut list: List) -> Result<(), List::Error> {
+        while let Some(item) = list.next_element::<&RawValue>()? {
+            read_value(item.get(), self.nesting, self.visit);
+        }
+        Ok(())
+    }
+}
+
+/// True if the value is itself an audit event.
+fn read_value(json: &str, nesting: usize, visit: Visit) -> bool {
+    if weight::of_json(json.as_bytes()) <= MAX_WEIGHT {
+        let value = serde_json::from_str(json).unwrap_or_default();
+        unwrap(&value, visit);
+        return is_event(&value);
+    }
+    // serde would also take a list of one item for the envelope.
+    let envelope = json
+        .starts_with('{')
+        .then(|| serde_json::from_str::<Envelope>(json).ok());
+    let list = envelope.flatten().map_or(json, |it| it.events.get());
+    let is_read = nesting.checked_sub(1).is_some_and(|nesting| {
+        let mut items = serde_json::Deserializer::from_str(list);
+        items.deserialize_seq(EachItem { nesting, visit }).is_ok()
+    });
+    if !is_read {
+        visit(None);
+    }
+    false
 }
 
 fn is_event(value: &Value) -> bool {
@@ -109,7 +167,9 @@ fn is_event(value: &Value) -> bool {
 fn unwrap(value: &Value, visit: Visit) {
     match value {
         Value::Array(records) => records.iter().for_each(|it| unwrap(it, visit)),
-        Value::String(json) => unwrap(&serde_json::from_str(json).unwrap_or_default(), visit),
+        Value::String(json) => {
+            read_value(json, 0, visit);
+        }
         _ if is_event(value) => visit(Some(value)),
         _ if value["protoPayload"]["serviceName"] == "k8s.io" => {
             visit(Some(&of_gke(value)).filter(|it| is_event(it)))
@@ -153,7 +213,9 @@ fn of_gke(entry: &Value) -> Value {
     } else {
         400
     };
+    let is_dry_run = entry["labels"]["command.gke.io/dryRun"].is_string();
     json!({
+        HIDES_CREATION: true, "requestURI": if is_dry_run { "?dryRun=All" } else { "" },
         "auditID": entry["insertId"], "stage": "ResponseComplete", "verb": text(&payload["methodName"]).rsplit('.').next(),
         "user": {"username": payload["authenticationInfo"]["principalEmail"]},
         "userAgent": caller["callerSuppliedUserAgent"], "sourceIPs": [caller["callerIp"]],
@@ -166,6 +228,37 @@ fn of_gke(entry: &Value) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_heavy_document_is_read_record_by_record() {
+        let event =
+            r#"{"stage":"ResponseComplete","verb":"get","stageTimestamp":"2026-01-01T00:00:00Z"}"#;
+        let zeros = "0,".repeat(MAX_WEIGHT / weight::ITEM);
+        let heavy = format!(r#"{{"stage":"ResponseComplete","requestObject":[{zeros}0]}}"#);
+        let mut found = String::new();
+        let document = format!(r#"{{"kind":"EventList","items":[[{event},{heavy},{event}]]}}"#);
+        read(document.as_bytes(), &mut |event| {
+            found.push(event.map_or('?', |_| 'e'))
+        });
+        assert_eq!(found, "e?e");
+    }
+
+    #[test]
+    fn gke_hides_a_creation_by_a_patch_and_labels_a_dry_run() {
+        let entry = |labels: Value| {
+            let payload = json!({"methodName": "io.k8s.core.v1.pods.patch", "resourceName": "core/v1/namespaces/shop/pods/a"});
+            of_gke(
+                &json!({"timestamp": "2026-01-01T00:00:00Z", "labels": labels, "protoPayload": payload}),
+            )
+        };
+        let (_, apply) = super::super::request::parse(&entry(json!({}))).unwrap();
+        assert!(
+            apply.may_cause(super::super::Action::Create)
+                && apply.may_cause(super::super::Action::Update)
+        );
+        let dry_run = entry(json!({"command.gke.io/dryRun": "All"}));
+        assert!(super::super::request::parse(&dry_run).is_none());
+    }
 
     #[test]
     fn each_form_gives_the_same_write() {

@@ -10,6 +10,9 @@ use super::observation::{Action, Explanation};
 const MAX_TEXT_BYTES: usize = 512;
 const MAX_GROUPS_BYTES: usize = 4 << 10;
 
+/// Marks an event whose log gives every success the same code.
+pub const HIDES_CREATION: &str = "reckon.dev/hides-creation";
+
 pub struct Request {
     /// With the time of the response.
     pub explanation: Explanation,
@@ -19,6 +22,8 @@ pub struct Request {
     pub removed_uid: Text,
     /// It required another version than the one in the response, so it has made that.
     pub made_version: bool,
+    /// It is an update or a patch that may have created the object, as a server-side apply does.
+    may_create: bool,
     /// It has explained a change.
     pub is_used: bool,
 }
@@ -27,6 +32,7 @@ impl Request {
     pub fn may_cause(&self, action: Action) -> bool {
         match (&*self.explanation.verb, &*self.explanation.subresource) {
             ("create", "") => action == Action::Create,
+            ("update" | "patch", "") if action == Action::Create => self.may_create,
             ("delete" | "deletecollection", _) | (_, "eviction") => {
                 matches!(action, Action::Delete | Action::Finalize)
             }
@@ -87,6 +93,7 @@ pub fn parse(event: &Value) -> Option<(Key, Request)> {
                 .is_some_and(|it| {
                     !matches!(it, "" | "0") && response["metadata"]["resourceVersion"] != it
                 }),
+        may_create: event[HIDES_CREATION] == true,
         is_used: false,
         received: Time::parse(text(&event["requestReceivedTimestamp"]))?,
 

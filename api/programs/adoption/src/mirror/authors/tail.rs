@@ -1,4 +1,5 @@
-//! Reads an audit log across rotations and restarts. A file is known by its first bytes, which also outlast a copy and compression.
+//! Reads an audit log across rotations and restarts. A file is known by its first bytes, which also outlast a copy and compression,
+//! and by the bytes before the cursor, which differ in an export that was made again.
 
 use std::collections::VecDeque;
 use std::fs::File;
@@ -9,10 +10,11 @@ use std::path::{Path, PathBuf};
 use eventstore::{Digest, Time};
 use serde::{Deserialize, Serialize};
 
-use super::forms::Documents;
+use super::forms::{Documents, MAX_DOCUMENT_BYTES};
 use crate::mirror::message::now;
 
 const HEAD_BYTES: usize = 1 << 10;
+const END_BYTES: usize = 256;
 /// How much is read of a file without a cursor.
 const BACKLOG_BYTES: u64 = 64 << 20;
 /// The newest that are searched.
@@ -24,6 +26,8 @@ pub struct Cursor {
     /// The length and the digest of the file's first bytes.
     head: Option<(usize, String)>,
     offset: u64,
+    /// The length and the digest of the last bytes before `offset`.
+    end: Option<(usize, String)>,
     /// When the end of the log was last reached.
     read_at: Time,
     /// No record has been missed since then.
@@ -36,12 +40,15 @@ pub struct Tail {
     files: VecDeque<File>,
     reader: Box<dyn BufRead + Send>,
     documents: Documents,
+    /// The length and the change time of the newest file, when it was opened.
+    opened: (u64, i64, i64),
     pub cursor: Cursor,
 }
 
 impl Tail {
     pub fn open(path: &Path, cursor: Option<Cursor>) -> io::Result<Self> {
         let current = File::open(path)?;
+        let opened = version(&current)?;
         let (mut files, is_resumed) = (VecDeque::new(), cursor.is_some());
         let mut cursor = cursor.unwrap_or(Cursor {
             complete_since: now(),
@@ -49,7 +56,7 @@ impl Tail {
         });
         if is_resumed {
             files = rotated(path)?;
-        } else {
+        } else if is_plain(&current) {
             cursor.offset = current.metadata()?.len().saturating_sub(BACKLOG_BYTES);
         }
         files.push_back(current);
@@ -63,6 +70,7 @@ impl Tail {
                 cursor.complete_since = now();
             }
             cursor.offset = 0;
+            cursor.end = None;
         }
         let mut reader = reader(&files[0], cursor.offset)?;
         if !is_resumed && cursor.offset > 0 {
@@ -73,13 +81,19 @@ impl Tail {
             files,
             reader,
             documents: Documents::default(),
+            opened,
             cursor,
         })
     }
 
     /// Finds its place again if the file was truncated or overwritten.
     pub fn check(&mut self) -> io::Result<()> {
-        if self.cursor.head.is_some() && !is_at(&self.files[0], &self.cursor) {
+        let file = &self.files[0];
+        let is_lost = match is_plain(file) {
+            true => self.cursor.head.is_some() && !is_at(file, &self.cursor),
+            false => self.files.len() == 1 && version(file)? != self.opened,
+        };
+        if is_lost {
             *self = Self::open(&self.path, Some(self.cursor.clone()))?;
         }
         Ok(())
@@ -98,6 +112,7 @@ impl Tail {
             };
             if let Some(document) = document {
                 self.cursor.offset += document.len() as u64;
+                self.cursor.end = Some(mark(&document[document.len().saturating_sub(END_BYTES)..]));
                 if self.cursor.head.as_ref().is_none_or(|it| it.0 < HEAD_BYTES) {
                     self.cursor.head = head(&self.files[0], HEAD_BYTES);
                 }
@@ -110,6 +125,7 @@ impl Tail {
                 }
                 (self.reader, self.cursor.head, self.cursor.offset) =
                     (reader(&self.files[0], 0)?, None, 0);
+                self.cursor.end = None;
             } else if self.path.metadata()?.ino() != self.files[0].metadata()?.ino() {
                 *self = Self::open(&self.path, Some(self.cursor.clone()))?;
             } else {
@@ -148,15 +164,56 @@ fn is_compressed(file: &File) -> bool {
     file.read_exact_at(&mut magic, 0).is_ok() && magic == [0x1f, 0x8b]
 }
 
+fn has_byte_order_mark(file: &File) -> bool {
+    let mut magic = [0; 2];
+    file.read_exact_at(&mut magic, 0).is_ok()
+        && matches!(magic, [0xff, 0xfe] | [0xfe, 0xff] | [0xef, 0xbb])
+}
+
+/// Whether the cursor's offsets are the file's own.
+fn is_plain(file: &File) -> bool {
+    !is_compressed(file) && !has_byte_order_mark(file)
+}
+
+fn version(file: &File) -> io::Result<(u64, i64, i64)> {
+    let metadata = file.metadata()?;
+    Ok((metadata.len(), metadata.mtime(), metadata.mtime_nsec()))
+}
+
 fn reader(file: &File, offset: u64) -> io::Result<Box<dyn BufRead + Send>> {
     let mut file = file.try_clone()?;
-    if !is_compressed(&file) {
+    if is_plain(&file) {
         file.seek(SeekFrom::Start(offset))?;
         return Ok(Box::new(BufReader::new(file)));
     }
-    let mut plain = flate2::read::MultiGzDecoder::new(file);
+    file.rewind()?;
+    let mut plain: Box<dyn Read + Send> = if is_compressed(&file) {
+        Box::new(flate2::read::MultiGzDecoder::new(file))
+    } else {
+        // PowerShell writes UTF-16.
+        let mut bytes = Vec::new();
+        file.take(2 * MAX_DOCUMENT_BYTES as u64)
+            .read_to_end(&mut bytes)?;
+        let text = encoding::yaml::decode_text(&bytes).map_err(io::Error::other)?;
+        Box::new(io::Cursor::new(text.into_owned()))
+    };
     io::copy(&mut plain.by_ref().take(offset), &mut io::sink())?;
     Ok(Box::new(BufReader::new(plain)))
+}
+
+fn mark(bytes: &[u8]) -> (usize, String) {
+    (bytes.len(), Digest::of(&[bytes]).to_string())
+}
+
+/// Unless the file is plain, this moves its position.
+fn bytes_before(file: &File, offset: u64, length: usize) -> io::Result<Vec<u8>> {
+    let start = offset.saturating_sub(length as u64);
+    let mut bytes = vec![0; length];
+    match is_plain(file) {
+        true => file.read_exact_at(&mut bytes, start)?,
+        false => reader(file, start)?.read_exact(&mut bytes)?,
+    }
+    Ok(bytes)
 }
 
 /// It does not move the file's position.
@@ -169,7 +226,7 @@ fn head(file: &File, length: usize) -> Option<(usize, String)> {
         Box::new(&stored[..read])
     };
     content.take(length as u64).read_to_end(&mut plain).ok()?;
-    Some((plain.len(), Digest::of(&[&plain]).to_string()))
+    Some(mark(&plain))
 }
 
 fn is_at(file: &File, cursor: &Cursor) -> bool {
@@ -177,7 +234,12 @@ fn is_at(file: &File, cursor: &Cursor) -> bool {
         .head
         .as_ref()
         .is_some_and(|it| head(file, it.0) == cursor.head)
-        && (is_compressed(file) || file.metadata().is_ok_and(|it| it.len() >= cursor.offset))
+        && match &cursor.end {
+            // A rotated file that is still being compressed cannot be read that far.
+            Some(end) => bytes_before(file, cursor.offset, end.0)
+                .map_or(is_compressed(file), |bytes| mark(&bytes) == *end),
+            None => !is_plain(file) || file.metadata().is_ok_and(|it| it.len() >= cursor.offset),
+        }
 }
 
 #[cfg(test)]
@@ -195,6 +257,38 @@ mod tests {
             String::from_utf8(lines).unwrap(),
             std::mem::take(&mut tail.cursor.complete_since) == Time::default(),
         )
+    }
+
+    #[test]
+    fn an_export_that_is_made_again_is_read_from_its_start() {
+        let export = |count: usize| {
+            let events = vec!["x".repeat(2 * HEAD_BYTES); count];
+            format!("{:#}\n", serde_json::json!({"events": events}))
+        };
+        let utf16 = |text: &str| {
+            let units = [0xfeff].into_iter().chain(text.encode_utf16());
+            Vec::from_iter(units.flat_map(u16::to_le_bytes))
+        };
+        let gzip = |text: &str| {
+            let mut encoder = flate2::write::GzEncoder::new(Vec::new(), Default::default());
+            encoder.write_all(text.as_bytes()).unwrap();
+            encoder.finish().unwrap()
+        };
+        let plain = |text: &str| Vec::from(text);
+        for encode in [plain, utf16, gzip] {
+            let folder = tempfile::tempdir().unwrap();
+            let path = folder.path().join("export.json");
+            write(&path, encode(&export(1))).unwrap();
+            let mut tail = Tail::open(&path, None).unwrap();
+            assert_eq!(poll(&mut tail).0, export(1));
+
+            write(folder.path().join("new"), encode(&export(2))).unwrap();
+            rename(folder.path().join("new"), &path).unwrap();
+            assert_eq!(poll(&mut tail).0, export(2));
+            write(&path, encode(&export(3))).unwrap();
+            assert_eq!(poll(&mut tail).0, export(3));
+            assert_eq!(poll(&mut tail).0, "");
+        }
     }
 
     #[test]
