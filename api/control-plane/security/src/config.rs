@@ -7,7 +7,9 @@ mod encryption;
 mod signing;
 
 pub use apiserver::service_accounts::TokenSettings;
-pub use authentication::{AuthenticationConfig, FrontProxyConfig, TokenWebhookConfig};
+pub use authentication::{
+    AuthenticationConfig, FrontProxyConfig, SignInConfig, TokenWebhookConfig,
+};
 pub use authorization::AuthorizationConfig;
 pub use encryption::EncryptionConfig;
 pub use signing::SigningConfig;
@@ -26,6 +28,7 @@ pub struct SecurityConfig {
     pub authorization: AuthorizationConfig,
     /// The web console, with the way in which it signs users in. None serves no console.
     pub console: Option<std::sync::Arc<dyn apiserver::console::Pages>>,
+    pub sign_in: Option<SignInConfig>,
     pub service_accounts: TokenSettings,
     pub encryption: EncryptionConfig,
 }

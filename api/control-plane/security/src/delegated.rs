@@ -7,12 +7,12 @@ use apiserver::Security;
 use apiserver::authentication_settings::AuthenticationSettings;
 use apiserver::authorizers::webhook::{ReviewClient, Settings, Webhook};
 use apiserver::authorizers::{Authorizer, Authorizers, Chain};
+use apiserver::request::limits::SOURCE_ADMISSION_PATH;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::AbortHandle;
 use types::access::{Access, Decision, User};
 
-pub const ADMISSION_PATH: &str = "/reckon/v1/source-admission";
 pub const ANONYMOUS: &str = "system:anonymous";
 /// Of the certificate that the source's API servers get.
 pub const SENDERS_GROUP: &str = "system:reckon:audit-senders";
@@ -30,7 +30,7 @@ pub struct Reviewers {
 #[derive(Default)]
 pub struct Delegation {
     pub reviewers: Option<Reviewers>,
-    /// Anonymous callers may post to [`ADMISSION_PATH`].
+    /// Anonymous callers may post to [`SOURCE_ADMISSION_PATH`].
     pub takes_admissions: bool,
 }
 
@@ -44,7 +44,7 @@ pub fn security(
         anonymous_paths: Vec::from_iter(
             delegation
                 .takes_admissions
-                .then(|| ADMISSION_PATH.to_owned()),
+                .then(|| SOURCE_ADMISSION_PATH.to_owned()),
         ),
         ..AuthenticationSettings::default()
     });

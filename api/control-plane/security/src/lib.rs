@@ -24,6 +24,8 @@ pub mod service_accounts;
 pub mod signer;
 pub mod tls;
 
+pub use authentication::sign_in;
+
 use crate::config::SecurityConfig;
 use apiserver::Security;
 use apiserver::registry::Registry;

@@ -10,7 +10,7 @@ pub use webhook_users::WebhookUsers;
 
 use crate::https::{self, ClientIdentity};
 use bytes::Bytes;
-use http::{HeaderValue, Method, Request, Response, Uri, header};
+use http::{HeaderMap, HeaderValue, Method, Request, Response, Uri, header};
 use outbound::{Client, proxy};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -169,8 +169,14 @@ impl Remote {
 
     /// The body of a 2xx answer.
     pub async fn get(&self, timeout: Duration, max_bytes: usize) -> Result<Bytes, RemoteError> {
-        self.call(Method::GET, Bytes::new(), timeout, max_bytes)
-            .await
+        self.call(
+            Method::GET,
+            HeaderMap::new(),
+            Bytes::new(),
+            timeout,
+            max_bytes,
+        )
+        .await
     }
 
     /// Posts JSON, and returns the body of a 2xx answer. The service may get the request twice, if a reused connection breaks.
@@ -180,7 +186,20 @@ impl Remote {
         timeout: Duration,
         max_bytes: usize,
     ) -> Result<Bytes, RemoteError> {
-        self.call(Method::POST, body, timeout, max_bytes).await
+        self.post_with_headers(HeaderMap::new(), body, timeout, max_bytes)
+            .await
+    }
+
+    /// Like `post`. `headers` replace the default ones.
+    pub async fn post_with_headers(
+        &self,
+        headers: HeaderMap,
+        body: Bytes,
+        timeout: Duration,
+        max_bytes: usize,
+    ) -> Result<Bytes, RemoteError> {
+        self.call(Method::POST, headers, body, timeout, max_bytes)
+            .await
     }
 
     /// Like `post`, and repeats the call after a transient failure. `timeout` is for all tries together.
@@ -206,15 +225,16 @@ impl Remote {
     async fn call(
         &self,
         method: Method,
+        headers: HeaderMap,
         body: Bytes,
         timeout: Duration,
         max_bytes: usize,
     ) -> Result<Bytes, RemoteError> {
         let exchange = async {
             let _slot = self.slots.acquire().await;
-            self.client()
-                .send(self.request(&method, body)?, max_bytes)
-                .await
+            let mut request = self.request(&method, body)?;
+            request.headers_mut().extend(headers);
+            self.client().send(request, max_bytes).await
         };
         let answer = tokio::time::timeout(timeout, exchange).await;
         let mut location = None;

@@ -107,6 +107,9 @@ async fn serve(
         runtime: Arc::new(ThreadRuntime),
         entropy: Arc::new(SystemEntropy),
     };
+    let sign_in = security::sign_in::SignIn::start(&config.security, &mut background)
+        .map_err(|error| RunError::Configuration(error.to_string()))?;
+    let launched = eventstore::Time::from_ms(seams.clock.wall_ms() as i64);
     let deaths = DeathRecorder::open(&config.data_dir);
     let parts = Parts::start(&config, seams, identity.ca_text(), deaths, None)
         .await
@@ -147,19 +150,22 @@ async fn serve(
         apiserver::control_loop::spawn(&parts.replica, endpoints);
     }
     let audit = &config.security.audit;
-    let access_history = (!audit.no_access_history).then(|| {
-        apiserver::access_log::Writer::start(
-            parts.api.registry().access_log(),
-            &parts.replica,
-            &config.data_dir,
-            audit.exec_arguments,
-        )
-    });
+    let access_history = apiserver::access_log::Writer::start(
+        parts.api.registry().access_log(),
+        &parts.replica,
+        &config.data_dir,
+        apiserver::access_log::Settings {
+            is_off: audit.no_access_history,
+            keeps_arguments: audit.exec_arguments,
+            launched,
+        },
+    );
     let (peers, drain) = (network.service(), Drain::default());
     let services = Services {
         replica: parts.replica.clone(),
         api: parts.api.clone(),
         console: config.security.console.clone(),
+        sign_in,
         hub: parts.hub.clone(),
         log: Log::new(parts.replica.clone()),
         peers,
@@ -183,9 +189,7 @@ async fn serve(
     let result = tokio::select! {
         () = stop => {
             drain.run().await;
-            if let Some(writer) = access_history {
-                writer.stop().await;
-            }
+            access_history.stop().await;
             Ok(())
         }
         fault = parts.replica.failed() => {

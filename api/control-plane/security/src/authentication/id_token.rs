@@ -80,6 +80,10 @@ impl<'a> IdToken<'a> {
         text(&self.claims["iss"])
     }
 
+    pub fn nonce(&self) -> &str {
+        text(&self.claims["nonce"])
+    }
+
     /// The claims, or None if no key fits the signature.
     pub fn verify(&self, keys: &[Key], audiences: &[String]) -> Result<Option<&Value>, String> {
         let (algorithm, id) = (text(&self.header["alg"]), text(&self.header["kid"]));

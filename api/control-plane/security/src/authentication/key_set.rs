@@ -31,6 +31,7 @@ pub(super) struct KeySet {
 #[derive(Clone, Default)]
 struct State {
     keys: Arc<[Key]>,
+    discovery: Arc<Value>,
     fetched: Option<Instant>,
     /// Of the last fetch.
     error: Option<String>,
@@ -84,6 +85,16 @@ impl KeySet {
         }
     }
 
+    /// The discovery document, which is as old as the keys.
+    pub async fn discovery(self: &Arc<Self>) -> Result<Arc<Value>, String> {
+        self.keys(false).await?;
+        Ok(self.state().discovery.clone())
+    }
+
+    pub fn certificate_authority(&self) -> &[u8] {
+        self.issuer.certificate_authority.as_bytes()
+    }
+
     /// Waits for a fetch that is under way, or starts one if the rate limit allows.
     pub async fn refresh(self: Arc<Self>) {
         let mut attempted = self.attempted.clone().lock_owned().await;
@@ -96,12 +107,9 @@ impl KeySet {
             *attempted = Some(Instant::now());
             let mut state = self.state();
             match fetched {
-                Ok(keys) => {
-                    *state = State {
-                        keys,
-                        fetched: *attempted,
-                        error: None,
-                    }
+                Ok(new) => {
+                    *state = new;
+                    state.fetched = *attempted;
                 }
                 Err(error) => {
                     if state.error.as_ref() != Some(&error) {
@@ -115,8 +123,8 @@ impl KeySet {
         drop(fetching.await);
     }
 
-    async fn fetch(&self) -> Result<Arc<[Key]>, String> {
-        let ca = self.issuer.certificate_authority.as_bytes();
+    async fn fetch(&self) -> Result<State, String> {
+        let ca = self.certificate_authority();
         let discovery = document(&self.discovery, ca).await?;
         if discovery["issuer"] != self.issuer.url {
             let named = &discovery["issuer"];
@@ -128,7 +136,11 @@ impl KeySet {
             return Err("jwks_uri does not serve a JSON Web Key Set".to_owned());
         }
         let keys = items(&set["keys"]).iter().filter_map(Key::from_jwk);
-        Ok(keys.take(MAX_KEYS).collect())
+        Ok(State {
+            keys: keys.take(MAX_KEYS).collect(),
+            discovery: Arc::new(discovery),
+            ..State::default()
+        })
     }
 
     fn state(&self) -> MutexGuard<'_, State> {

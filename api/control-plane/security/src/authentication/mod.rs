@@ -4,6 +4,7 @@ mod bootstrap_token;
 mod id_token;
 mod key_set;
 pub(crate) mod oidc;
+pub mod sign_in;
 mod token_upkeep;
 pub(crate) mod token_webhook;
 

@@ -41,6 +41,14 @@ impl Oidc {
         Reloaded::start(path, background, parse).map(Self)
     }
 
+    pub(super) fn keys_of(&self, url: &str) -> Option<Arc<KeySet>> {
+        let url = url.trim_end_matches('/');
+        let loaded = self.0.current();
+        let mut all = loaded.authenticators.iter();
+        let found = all.find(|one| one.issuer.url.trim_end_matches('/') == url);
+        found.map(|one| one.keys.clone())
+    }
+
     pub fn anonymous(&self) -> Option<Anonymous> {
         self.0.current().anonymous.clone()
     }

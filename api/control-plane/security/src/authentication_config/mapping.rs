@@ -8,6 +8,8 @@ use types::names;
 
 /// Users and groups with this prefix have built-in rights.
 const RESERVED_PREFIX: &str = "system:";
+/// The key of the extra value which says that the user has groups that are not known.
+const GROUPS_OMITTED: &str = "reckon.dev/groups-omitted";
 
 #[derive(Debug)]
 pub struct Mapping {
@@ -149,6 +151,14 @@ impl Mapping {
             let id = vec![format!("JTI={id}")];
             user.extra.insert(User::CREDENTIAL_ID.to_owned(), id);
         }
+        // Entra names an endpoint in place of more than 200 groups. The user keeps the rights that are bound to the name.
+        if let Some(Source::Claim { name, .. }) = &self.groups
+            && claims[name].is_null()
+            && !claims["_claim_names"][name].is_null()
+        {
+            let reason = vec!["the groups claim is distributed".to_owned()];
+            user.extra.insert(GROUPS_OMITTED.to_owned(), reason);
+        }
         for (key, expression) in &self.extra {
             let values = expression.strings(claims);
             let values = values.map_err(|why| format!("extra {key}: {why}"))?;
@@ -197,9 +207,6 @@ impl Mapping {
             None => Ok(Vec::new()),
             Some(Source::Expression(expression)) => expression.strings(claims),
             Some(Source::Claim { name, prefix }) => match &claims[name] {
-                Value::Null if !claims["_claim_names"][name].is_null() => {
-                    Err("distributed claims are not supported".to_owned())
-                }
                 Value::Null => Ok(Vec::new()),
                 value => string_or_list(value)
                     .map(|groups| groups.iter().map(|one| format!("{prefix}{one}")).collect())

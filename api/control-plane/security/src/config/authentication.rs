@@ -14,6 +14,15 @@ pub struct AuthenticationConfig {
     pub proxy_client: Option<(PathBuf, PathBuf)>,
 }
 
+/// The console's registration at one of the issuers in `AuthenticationConfig::file`.
+#[derive(Clone, Debug)]
+pub struct SignInConfig {
+    pub issuer: String,
+    pub client_id: String,
+    /// None for a public client.
+    pub client_secret_file: Option<PathBuf>,
+}
+
 #[derive(Clone, Debug)]
 pub struct TokenWebhookConfig {
     pub kubeconfig: PathBuf,

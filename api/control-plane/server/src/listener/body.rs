@@ -2,7 +2,9 @@
 
 use super::activity::InFlight;
 use super::allowance::Pass;
+use apiserver::request::limits::BodyLimit;
 use bytes::Bytes;
+use http::Request;
 use http_body::{Body, Frame, SizeHint};
 use hyper::body::Incoming;
 use std::io;
@@ -14,12 +16,10 @@ use tokio::time::{Sleep, sleep};
 use tokio_util::sync::WaitForCancellationFutureOwned;
 use tokio_util::task::task_tracker::TaskTrackerToken;
 
-/// The largest body that needs no authentication is a request to join, of a few kilobytes.
-const ANONYMOUS_BYTES_MAX: usize = 32 << 10;
-
 pub(super) struct RequestBody {
     body: Incoming,
     bytes_read: usize,
+    anonymous_limit: usize,
     /// Set if the client has no certificate.
     pass: Option<Arc<Pass>>,
     timeout: Option<Duration>,
@@ -28,14 +28,20 @@ pub(super) struct RequestBody {
 }
 
 impl RequestBody {
-    pub fn new(body: Incoming, pass: Option<Arc<Pass>>, timeout: Option<Duration>) -> Self {
-        Self {
+    pub fn around(
+        request: Request<Incoming>,
+        pass: Option<Arc<Pass>>,
+        timeout: Option<Duration>,
+    ) -> Request<Self> {
+        let anonymous_limit = BodyLimit::of(request.uri().path()).anonymous;
+        request.map(|body| Self {
             body,
             bytes_read: 0,
+            anonymous_limit,
             pass,
             timeout,
             timer: None,
-        }
+        })
     }
 }
 
@@ -60,7 +66,7 @@ impl Body for RequestBody {
             let bytes = frame.data_ref().map_or(0, Bytes::len);
             self.bytes_read = self.bytes_read.saturating_add(bytes);
             let is_anonymous = |pass: &Pass| !pass.is_authenticated();
-            if self.bytes_read > ANONYMOUS_BYTES_MAX
+            if self.bytes_read > self.anonymous_limit
                 && self.pass.as_deref().is_some_and(is_anonymous)
             {
                 let error = "the request body is too large for an anonymous client";

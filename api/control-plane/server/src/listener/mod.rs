@@ -13,6 +13,7 @@ mod limits;
 mod peer;
 mod revoked;
 mod route;
+mod sign_in;
 mod slots;
 mod warnings;
 

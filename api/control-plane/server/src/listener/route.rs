@@ -3,7 +3,7 @@
 use super::allowance::Pass;
 use super::body::RequestBody;
 use super::connection::Client;
-use super::{Drain, Listener, browser};
+use super::{Drain, Listener, browser, sign_in};
 use crate::log::{self, Log};
 use apiserver::Api;
 use apiserver::console::Pages;
@@ -17,6 +17,7 @@ use raft_grpc::{PEER_PATH_PREFIX, PeerService};
 use replica::Replica;
 use security::authority::SERVERS_GROUP;
 use security::revocation::Connections;
+use security::sign_in::SignIn;
 use std::convert::Infallible;
 use std::sync::Arc;
 use tower::ServiceExt;
@@ -28,6 +29,7 @@ pub(crate) struct Services {
     pub replica: Replica,
     pub api: Api,
     pub console: Option<Arc<dyn Pages>>,
+    pub sign_in: Option<Arc<SignIn>>,
     pub hub: Hub,
     pub log: Log,
     pub peers: PeerService,
@@ -45,8 +47,13 @@ pub(super) fn route(
     let (services, caller) = (&listener.services, &client.caller);
     let bounded = |request: Request<Incoming>, is_timed: bool| {
         let timeout = is_timed.then_some(listener.limits.body_timeout);
-        request.map(|body| RequestBody::new(body, pass, timeout))
+        RequestBody::around(request, pass, timeout)
     };
+    if let Some(provider) = &services.sign_in
+        && request.uri().path() == sign_in::PATH
+    {
+        return Box::pin(sign_in::respond(provider.clone(), bounded(request, true)));
+    }
     if let Some(response) = browser::respond(services.console.as_deref(), caller, &request) {
         return Box::pin(std::future::ready(response));
     }

@@ -43,6 +43,7 @@ impl SecurityArgs {
             authentication: self.authentication.config(),
             authorization: self.authorization.config(),
             console: Some(self.console.pages()),
+            sign_in: self.console.sign_in(),
             signing: self.signing.config(),
             kubelet_ca: self.kubelets.kubelet_certificate_authority.clone(),
             kubelet_client: self.kubelets.client(),

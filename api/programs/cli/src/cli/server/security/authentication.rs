@@ -55,7 +55,7 @@ pub struct AuthenticationArgs {
 }
 
 /// `reckon up` starts its servers in another directory.
-fn absolute(text: &str) -> std::io::Result<PathBuf> {
+pub(super) fn absolute(text: &str) -> std::io::Result<PathBuf> {
     std::path::absolute(text)
 }
 
