@@ -13,7 +13,7 @@ export default defineConfig({
     actionTimeout: 20_000,
     // The browser does not know the test cluster's CA.
     ignoreHTTPSErrors: true,
-    viewport: { width: 1440, height: 860 },
+    viewport: { width: 1366, height: 860 },
     screenshot: "only-on-failure",
     launchOptions: { executablePath: process.env.RECKON_CHROMIUM, args: ["--disable-gpu", "--disable-quic"] },
   },

@@ -25,6 +25,7 @@ pub use history::past::Version;
 pub use history::prune::Pruned;
 pub use history::times::TimeBound;
 pub use read_budget::{Account, OverBudget, ReadBudget};
+pub use store::deleted::Deletions;
 pub use store::outcomes::{OutcomeWaiter, ProposalResult};
 pub use store::past::Page;
 pub use store::scan::EventBatch;

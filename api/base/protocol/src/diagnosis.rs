@@ -322,6 +322,9 @@ pub struct HealthSpan {
     pub state: HealthState,
     /// At the end of the period.
     pub symptom: String,
+    /// In a band: the workload was starting, growing or rolling out, and that neither failed nor was replaced, nor took ten minutes.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub rollout: bool,
     /// Its start.
     pub from: Point,
     /// The start of the next period. Null if it lasts.

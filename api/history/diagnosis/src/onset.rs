@@ -375,6 +375,7 @@ pub fn last_outage(scene: Scene, object: &Decoded) -> Option<HealthSpan> {
                     health,
                     state: status::state(object.resource(), &object),
                     symptom,
+                    rollout: false,
                     from,
                     to,
                 })

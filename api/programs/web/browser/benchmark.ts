@@ -20,7 +20,7 @@ const WRITERS = 64;
 /** One write in so many changes a Deployment, which rolls out its pods again. */
 const ROLLOUT_EVERY = 20_000;
 const [LOADS, MOVES] = [5, 20];
-const VIEWS = ["overview", "health", "timeline", "workloads", "nodes", "resources", "history"];
+const VIEWS = ["overview", "timeline", "workloads", "nodes", "resources", "history"];
 
 test.use({ upFlags: `--servers 3 --agents 0 --simulated-nodes ${Math.ceil(PODS / 80)}` });
 

@@ -1,4 +1,5 @@
-// An OpenID Connect provider that signs everyone in as carol, and checks PKCE.
+// An OpenID Connect provider that signs everyone in as carol, and checks PKCE. It has the habits of real ones: no CORS, as at Google;
+// a scope that it lists and refuses, as in Keycloak; and a public client that must send its origin, as in Entra.
 
 import { execFileSync } from "node:child_process";
 import { createHash, generateKeyPairSync, randomUUID, sign } from "node:crypto";
@@ -52,7 +53,7 @@ export class Issuer {
     const { pathname, searchParams } = new URL(request.url ?? "", this.url);
     const send = (code: number, body: unknown) =>
       response
-        .writeHead(code, { "Content-Type": "application/json", "Access-Control-Allow-Origin": "*" })
+        .writeHead(code, { "Content-Type": "application/json" })
         .end(JSON.stringify(body));
     if (pathname === "/.well-known/openid-configuration") {
       const { url } = this;
@@ -61,14 +62,16 @@ export class Issuer {
         jwks_uri: `${url}/keys`,
         authorization_endpoint: `${url}/authorize`,
         token_endpoint: `${url}/token`,
+        scopes_supported: ["openid", "email", "profile", "groups"],
       });
     } else if (pathname === "/keys") {
       send(200, { keys: [{ ...this.keys.publicKey.export({ format: "jwk" }), kid: "1", alg: "RS256", use: "sig" }] });
     } else if (pathname === "/authorize") {
       const code = randomUUID();
       this.codes.set(code, searchParams);
+      const answer = searchParams.get("scope")?.includes("groups") ? "error=invalid_scope" : `code=${code}`;
       response
-        .writeHead(302, { Location: `${searchParams.get("redirect_uri")}?code=${code}&state=${searchParams.get("state")}` })
+        .writeHead(302, { Location: `${searchParams.get("redirect_uri")}?${answer}&state=${searchParams.get("state")}` })
         .end();
     } else {
       const form = new URLSearchParams(await text(request));
@@ -77,6 +80,7 @@ export class Issuer {
         .update(form.get("code_verifier") ?? "")
         .digest("base64url");
       if (asked?.get("code_challenge") !== challenge) send(400, { error: "invalid_grant" });
+      else if (!request.headers.origin) send(400, { error: "invalid_request" });
       else send(200, { token_type: "Bearer", access_token: "unused", id_token: this.idToken(asked.get("nonce")) });
     }
   }

@@ -12,14 +12,15 @@ import { enter, openView, test } from "./fixtures";
 import { deployment, namespace } from "./objects";
 
 const [MIRROR, ISSUER] = ["https://localhost:6490", "https://localhost:6491"];
+const SECRET = "a~b:c+d";
 const SELF_SIGNED = `req -x509 -newkey rsa:2048 -nodes -keyout tls/tls.key -out tls/tls.crt -days 1 -subj /CN=our-own
   -addext subjectAltName=DNS:localhost -addext basicConstraints=critical,CA:FALSE`;
 
 async function startProvider(key: string, cert: string) {
   const provider = new Provider(ISSUER, {
-    clients: [{ client_id: "console", token_endpoint_auth_method: "none", redirect_uris: [`${MIRROR}/console/callback`] }],
-    clientBasedCORS: (_, origin) => origin === MIRROR,
-    claims: { email: ["email", "email_verified"], profile: ["groups"] },
+    clients: [{ client_id: "console", client_secret: SECRET, redirect_uris: [`${MIRROR}/console/callback`] }],
+    // As in Dex, only the scope `groups` gives that claim.
+    claims: { email: ["email", "email_verified"], profile: ["name"], groups: ["groups"] },
     conformIdTokenClaims: false,
     findAccount: (_, sub) => ({
       accountId: sub,
@@ -42,7 +43,7 @@ function renderChart(folder: string, certificateAuthority: string): string[] {
     image: "none",
     tlsSecret: "own",
     ingress: { host: "localhost" },
-    oidc: { issuer: ISSUER, clientId: "console", certificateAuthority },
+    oidc: { issuer: ISSUER, clientId: "console", existingSecret: "own-client", certificateAuthority },
   };
   const rendered = execFileSync("helm", ["template", "mirror", "../../../packaging/chart", "-f", "-"], {
     input: JSON.stringify(values),
@@ -61,7 +62,8 @@ function renderChart(folder: string, certificateAuthority: string): string[] {
 
 test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster }) => {
   const { folder } = cluster;
-  for (const name of ["tls", "oidc"]) mkdirSync(join(folder, name));
+  for (const name of ["tls", "oidc", "oidc-client"]) mkdirSync(join(folder, name));
+  writeFileSync(join(folder, "oidc-client/client-secret"), `${SECRET}\n`);
   execFileSync("openssl", SELF_SIGNED.split(/\s+/), { cwd: folder, stdio: "pipe" });
   const [key = "", cert = ""] = ["key", "crt"].map((it) => readFileSync(join(folder, `tls/tls.${it}`), "utf8"));
   const provider = await startProvider(key, cert);
@@ -81,10 +83,15 @@ test("a team signs in to a mirror, and sees its gaps", async ({ page, cluster })
   await page.getByRole("button", { name: "Continue" }).click();
   await expect(page.getByTitle("Signed in as ann@example.test")).toBeVisible();
   const main = page.getByRole("main");
-  for (const view of ["Health", "Timeline", "History", "Workloads"]) {
+  for (const view of ["Timeline", "History", "Workloads"]) {
     await openView(page, view);
     await expect(main).toContainText("shown");
-    if (/Health|Timeline/.test(view)) await expect(main.getByRole("img", { name: /Not recorded from/ }).last()).toBeVisible();
+    if (view === "Timeline") {
+      await expect(main.getByRole("img", { name: /Not recorded from/ }).last()).toBeVisible();
+      await expect(main.getByRole("button", { name: /Found after a gap/ }).first()).toBeVisible();
+      await expect(main.getByRole("button", { name: /Found in the source/ })).toHaveCount(0);
+      await expect(main.getByRole("listitem", { name: /^RoleBinding/ })).toHaveCount(0);
+    }
     expect(await main.innerHTML()).not.toContain("\u202e");
   }
   await expect(main).toContainText("a\\u202eb");

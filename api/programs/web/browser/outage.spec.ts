@@ -17,13 +17,16 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   cluster.kubectl(`-n mill ${as("bob")} scale deployment cart --replicas 2`);
   await page.goto((await cluster.console()).url("health?ns=mill"));
   await expect(page.getByTitle("Cluster", { exact: true })).toHaveText("harbour");
-  const bands = page.getByRole("region", { name: "store in mill" }).getByRole("listitem");
-  await expect(bands).toHaveCount(2);
-  const outage = bands
-    .filter({ hasText: "web" })
-    .getByRole("button", { name: /^degraded \d+s from/ })
-    .last();
-  await outage.click();
+  await expect(page).toHaveURL(/timeline\?ns=mill/);
+  const lanes = page.getByRole("listitem").filter({ hasText: "of store in mill" });
+  await expect(lanes).toHaveCount(2);
+  // Its start and its growth are no outages.
+  const cart = page.getByRole("listitem", { name: "Deployment cart" });
+  await expect(cart.locator(".period").first()).toHaveClass(/rollout/);
+  await expect(cart.locator(".period.degraded, .period.down")).toHaveCount(0);
+  const web = page.getByRole("listitem", { name: "Deployment web" });
+  const outage = web.getByRole("button", { name: /^degraded \d+m?s from/ });
+  await outage.press("Enter");
   const diagnosis = page.getByRole("complementary", { name: "Diagnosis" });
   await expect(diagnosis).toContainText(/2 of 4 pods are available.*Insufficient cpu.*carol.*500m → 500/);
   await expect(diagnosis.getByRole("region", { name: "Cause" })).toContainText("carol");
@@ -34,14 +37,23 @@ test("an outage is found, explained and undone", async ({ page, cluster }) => {
   await expect(page.getByText("Undone:", { exact: true })).toBeVisible();
   cluster.kubectl("-n mill rollout status deployment/web");
 
-  await openView(page, "Health");
-  await expect(bands.filter({ hasText: "web" }).locator(".period").last()).toHaveClass(/healthy/);
-  await outage.click();
+  await openView(page, "Timeline");
+  await expect(web.locator(".period").last()).toHaveClass(/healthy/);
+  await page.getByLabel("Only with outages").check();
+  await expect(lanes).toHaveCount(1);
+  await web.locator(".period.degraded").last().click();
   await diagnosis.getByRole("heading").getByRole("link").click();
   await openTab(page, "Why");
   await expect(page.getByRole("region", { name: "Cause" })).toContainText("carol");
   await page.goto(page.url().replace(/\bat=[^&]*/, ""));
   await expect(page.getByRole("region", { name: "Diagnosis" })).toContainText("No symptom");
+});
+
+test("a link to the health of an object opens its diagnosis", async ({ page, cluster }) => {
+  cluster.apply([namespace("links"), deployment("links", "old", 1)]);
+  await page.goto((await cluster.console()).url("health?ns=links&resource=apps/deployments&namespace=links&name=old"));
+  await expect(page.getByRole("complementary", { name: "Diagnosis" })).toContainText("deployments/old");
+  await expect(page.getByRole("heading", { level: 1 })).toHaveText("Timeline");
 });
 
 test("the overview opens on the path from a symptom to its change", async ({ page, cluster }) => {

@@ -54,7 +54,8 @@ withArchive("an incident", async ({ page, cluster }) => {
   const views = {
     timeline: `timeline?${range}&change=${bad}&at=${bad}`,
     "timeline-nodes": `timeline?${range}&lanes=node`,
-    health: `health?${range}&resource=apps/deployments&namespace=shop&name=web`,
+    search: "search?text=mailer",
+    health: `timeline?${range}&of=apps/deployments&namespace=shop&name=web`,
     pod: pod("-l app=payments"),
     overview: "overview",
     workloads: "workloads?ns=shop&open=deployments/shop/web",

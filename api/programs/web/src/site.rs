@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use url::Url;
 
 pub(crate) const ROOT: &str = "/console/";
-/// Only the bundle runs, and it cannot turn a string into markup or code. `connect-src` comes last, so that an origin can be added.
+/// Only the bundle runs, and it cannot turn a string into markup or code.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; base-uri 'none'; form-action 'none'; \
 frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types 'none'; connect-src 'self'";
 const HEADERS: [(&str, &str); 5] = [
@@ -30,19 +30,18 @@ struct Asset {
 /// Empty in a build without the console.
 static ASSETS: &[Asset] = include!(concat!(env!("OUT_DIR"), "/assets.rs"));
 
-/// An OpenID Connect provider at which the console is registered as a public client.
+/// An OpenID Connect provider at which the console is registered.
 pub struct Provider {
     pub issuer: Url,
     pub client_id: String,
-    /// Separated by spaces.
-    pub scopes: String,
+    /// Separated by spaces. None leaves them to the page.
+    pub scopes: Option<String>,
 }
 
 #[derive(Debug)]
 pub struct Site {
     /// `settings.json`, which tells the page how to sign in.
     settings: Bytes,
-    policy: HeaderValue,
 }
 
 impl Site {
@@ -51,22 +50,17 @@ impl Site {
         let oidc = provider.map(|provider| {
             json!({"issuer": provider.issuer.as_str(), "clientId": provider.client_id, "scopes": provider.scopes})
         });
-        let policy = provider.and_then(|provider| {
-            let origin = provider.issuer.origin().ascii_serialization();
-            HeaderValue::try_from(format!("{POLICY} {origin}")).ok()
-        });
-        Self::new(&json!({"proxy": false, "oidc": oidc}), policy)
+        Self::new(&json!({"proxy": false, "oidc": oidc}))
     }
 
     /// For `reckon console`. The page begins in `namespace`.
     pub fn of_proxy(namespace: Option<&str>) -> Self {
-        Self::new(&json!({"proxy": true, "namespace": namespace}), None)
+        Self::new(&json!({"proxy": true, "namespace": namespace}))
     }
 
-    fn new(settings: &Value, policy: Option<HeaderValue>) -> Self {
+    fn new(settings: &Value) -> Self {
         Self {
             settings: settings.to_string().into(),
-            policy: policy.unwrap_or(HeaderValue::from_static(POLICY)),
         }
     }
 
@@ -100,7 +94,10 @@ impl Site {
             None => text(StatusCode::NOT_FOUND, "the console has no such file"),
         };
         let own = response.headers_mut();
-        own.insert(header::CONTENT_SECURITY_POLICY, self.policy.clone());
+        own.insert(
+            header::CONTENT_SECURITY_POLICY,
+            HeaderValue::from_static(POLICY),
+        );
         for (name, value) in HEADERS {
             own.insert(name, HeaderValue::from_static(value));
         }
@@ -211,16 +208,16 @@ mod tests {
     }
 
     #[test]
-    fn the_page_may_connect_to_its_identity_provider() {
+    fn the_page_learns_of_its_identity_provider_and_cannot_call_it() {
         let provider = Provider {
             issuer: "https://id.example.com/realms/a".parse().unwrap(),
             client_id: "reckon".into(),
-            scopes: "openid".into(),
+            scopes: Some("openid".into()),
         };
         let site = Site::of_server(Some(&provider));
         let response = get(&site, "/console/settings.json", &HeaderMap::new());
         let policy = header_text(response.headers(), header::CONTENT_SECURITY_POLICY);
-        assert!(policy.ends_with("; connect-src 'self' https://id.example.com"));
+        assert!(policy.ends_with("; connect-src 'self'"));
         let settings: Value = serde_json::from_slice(response.body()).unwrap();
         let oidc = json!({"issuer": "https://id.example.com/realms/a", "clientId": "reckon", "scopes": "openid"});
         assert_eq!(settings, json!({"proxy": false, "oidc": oidc}));

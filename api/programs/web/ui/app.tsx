@@ -17,13 +17,13 @@ import { setParams, useParams, useView } from "./state/location";
 import { applyTheme, savedTheme, THEMES } from "./state/theme";
 import { Causes } from "./views/causes";
 import { Diff } from "./views/diff";
-import { HealthView } from "./views/health";
 import { History } from "./views/history";
 import { Nodes } from "./views/nodes";
 import { ObjectView } from "./views/object/view";
 import { Overview } from "./views/overview";
 import { Resources } from "./views/resources";
 import { Restore } from "./views/restore";
+import { SearchField, SearchView } from "./views/search";
 import { SignIn } from "./views/sign-in";
 import { Timeline } from "./views/timeline/view";
 import { Undo } from "./views/undo";
@@ -31,7 +31,6 @@ import { Workloads } from "./views/workloads";
 
 const MENU: [string, ComponentType][] = [
   ["Overview", Overview],
-  ["Health", HealthView],
   ["Timeline", Timeline],
   ["Workloads", Workloads],
   ["Nodes", Nodes],
@@ -40,7 +39,7 @@ const MENU: [string, ComponentType][] = [
   ["Diff", Diff],
   ["Restore", Restore],
 ];
-const VIEWS: [string, ComponentType][] = [...MENU, ["Object", ObjectView], ["Causes", Causes], ["Undo", Undo]];
+const VIEWS: [string, ComponentType][] = [...MENU, ["Object", ObjectView], ["Causes", Causes], ["Undo", Undo], ["Search", SearchView]];
 
 async function whoAmI(): Promise<string> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };
@@ -96,6 +95,7 @@ function Console({ user, canSignOut }: { user: string; canSignOut: boolean }) {
             </Link>
           ))}
         </nav>
+        <SearchField />
         <NamespaceField />
         <ThemeSelect />
         <span className="actor person" title={`Signed in as ${visible(user)}`}>
@@ -124,7 +124,7 @@ function NamespaceField() {
   const names = data?.rows?.map(({ cells }) => String(cells[0])) ?? [];
   // A link to a diff or a restore may name an object's own namespace, which this field then replaces.
   const clears = useView() === "object" ? [] : ["namespace"];
-  return <TextField label="Namespace" name="ns" placeholder="all" suggestions={names} clears={clears} />;
+  return <TextField label="Namespace" name="ns" placeholder="All namespaces" suggestions={names} clears={clears} />;
 }
 
 function ClusterName() {

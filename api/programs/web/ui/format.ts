@@ -29,18 +29,6 @@ export function duration(ms: number): string {
   return `${Math.round(ms / size)}${unit}`;
 }
 
-/** A revision, a time or an age such as `10m`, as the API takes it. A time without a zone is in UTC. */
-export function parseMoment(input: string, now: number): string | undefined {
-  const text = input.trim();
-  if (/^\d+$/.test(text)) return text;
-  const age = /^(\d{1,6})(ms|[smhd])$/.exec(text);
-  const unit = UNITS.find(([name]) => name === age?.[2]);
-  if (age && unit) return iso(Math.max(0, now - Number(age[1]) * unit[1]));
-  const parts = /^(\d{4}-\d\d-\d\d)(?:[T ](\d\d:\d\d(?::\d\d(?:\.\d+)?)?))? ?(Z|[+-]\d\d:\d\d)?$/.exec(text);
-  const time = parts ? Date.parse(`${parts[1]}T${parts[2] ?? "00:00"}${parts[3] ?? "Z"}`) : Number.NaN;
-  return Number.isNaN(time) ? undefined : iso(time);
-}
-
 export const isRevision = (moment: string) => /^\d+$/.test(moment);
 
 export function momentText(moment: string): string {

@@ -3,7 +3,7 @@
 //! No reader waits for a disk write. Apply holds `writer` through its write, and readers never take it. `state` is held while one entry
 //! is folded or one outcome is looked up, and `published` while a pointer is copied. Only what has been written is published.
 
-mod deleted;
+pub(crate) mod deleted;
 pub(crate) mod open;
 pub(crate) mod outcomes;
 pub(crate) mod past;

@@ -1,7 +1,9 @@
 //! The health of one version of an object, by its status.
 
+mod spans;
 mod state;
 
+pub use spans::Spans;
 pub use state::state;
 
 use protocol::Health;

@@ -84,7 +84,7 @@ fn any_kind(object: &Value, has_symptom: bool) -> HealthState {
     }
 }
 
-fn is_rolling_out(resource: &str, object: &Value) -> bool {
+pub(super) fn is_rolling_out(resource: &str, object: &Value) -> bool {
     let spec = &object["spec"];
     let status = &object["status"];
     let partition = number(&spec["updateStrategy"]["rollingUpdate"]["partition"]);

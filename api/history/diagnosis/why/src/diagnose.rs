@@ -104,8 +104,7 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
     faults
         .unseen
         .retain(|it| it.reason != protocol::UnseenReason::Scope);
-    faults.unseen.extend(unseen::of_scope(view, scope));
-    faults.unseen.extend(unseen::gaps(
+    faults.unseen.extend(unseen::unrecorded(
         view,
         scope,
         &(faults.revision..=faults.revision),
@@ -151,11 +150,10 @@ impl Inquiry<'_> {
         } = *self;
         let [own, root] = case.runs().map(|run| log::of(call, run, moment));
         let logs = join(own, root).await.into();
-        case.add_unseen(unseen::gaps(
-            &call.replica().view(),
-            case.key(),
-            &(case.searched_from()..=moment.revision()),
-        ));
+        let searched = case.searched_from()..=moment.revision();
+        let mut gaps = unseen::unrecorded(&call.replica().view(), case.key(), &searched);
+        gaps.retain(|it| it.reason == protocol::UnseenReason::Gap);
+        case.add_unseen(gaps);
         blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))
     }
 

@@ -74,7 +74,7 @@ export const isPerson = ({ kind, name, impersonator }: Actor) =>
 export function markOf(change: Change): Mark | undefined {
   const { key, object, actor } = change;
   const kind = change.kind ?? key?.resource ?? "";
-  if (!key || NOISE.test(kind)) return undefined;
+  if (!key || change.baseline || NOISE.test(kind)) return undefined;
   let subject = { kind, namespace: key.namespace, name: key.name };
   if (kind === "Event") {
     if (object?.type !== "Warning" || change.change === "deleted") return undefined;
@@ -107,7 +107,7 @@ export function markOf(change: Change): Mark | undefined {
   };
 }
 
-const idOf = ({ kind, namespace, name }: Subject) => `${namespace}/${name}/${kind}`;
+export const idOf = ({ kind, namespace, name }: Subject) => `${namespace}/${name}/${kind}`;
 
 /** Lanes with failures come first, and then workloads. */
 export function lanesOf(marks: Mark[], by: "workload" | "node"): Lane[] {

@@ -1,11 +1,12 @@
-// Signs in with OpenID Connect's authorization code flow and PKCE. The ID token is then the API's bearer token.
+// Signs in with OpenID Connect's authorization code flow and PKCE. The server redeems the code, and the ID token is then the API's bearer token.
 
 import * as oauth from "oauth4webapi";
 
 export interface Provider {
   issuer: string;
   clientId: string;
-  scopes: string;
+  /** Null unless the server was given some. */
+  scopes: string | null;
 }
 
 interface Attempt {
@@ -13,19 +14,25 @@ interface Attempt {
   state: string;
   nonce: string;
   returnTo: string;
+  /** The scope `groups` was asked for only because the provider offers it. */
+  triesGroups: boolean;
 }
 
 const ATTEMPT = "reckon.signIn";
+const DEFAULT_SCOPES = "openid email profile";
 const redirectUri = () => `${location.origin}/console/callback`;
 
-async function discover(provider: Provider) {
-  const issuer = new URL(provider.issuer);
-  return oauth.processDiscoveryResponse(issuer, await oauth.discoveryRequest(issuer));
+async function askServer<T>(body?: unknown): Promise<T> {
+  const post = { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) };
+  const response = await fetch("/console/sign-in.json", body ? post : {});
+  const answer = await response.json().catch(() => ({}));
+  if (!response.ok) throw new Error(answer.message ?? `the server answered ${response.status}`);
+  return answer;
 }
 
 /** Leaves for the provider's page. */
 export async function beginSignIn(provider: Provider) {
-  const server = await discover(provider);
+  const server = await askServer<oauth.AuthorizationServer>();
   const url = new URL(server.authorization_endpoint ?? "");
   if (url.protocol !== "https:") throw new Error("the provider's authorization endpoint does not use https");
   const attempt: Attempt = {
@@ -33,13 +40,15 @@ export async function beginSignIn(provider: Provider) {
     state: oauth.generateRandomState(),
     nonce: oauth.generateRandomNonce(),
     returnTo: location.pathname + location.search,
+    // Dex sends groups only for this scope, and Google refuses it.
+    triesGroups: !provider.scopes && !!server.scopes_supported?.includes("groups"),
   };
   sessionStorage.setItem(ATTEMPT, JSON.stringify(attempt));
   const parameters = {
     client_id: provider.clientId,
     redirect_uri: redirectUri(),
     response_type: "code",
-    scope: provider.scopes,
+    scope: provider.scopes ?? (attempt.triesGroups ? `${DEFAULT_SCOPES} groups` : DEFAULT_SCOPES),
     state: attempt.state,
     nonce: attempt.nonce,
     code_challenge: await oauth.calculatePKCECodeChallenge(attempt.verifier),
@@ -49,19 +58,22 @@ export async function beginSignIn(provider: Provider) {
   location.assign(url);
 }
 
-/** Returns the ID token, and goes back to the URL at which the sign-in began. */
-export async function finishSignIn(provider: Provider): Promise<string> {
+/** Returns the ID token, and goes back to the URL at which the sign-in began. Null if the sign-in has begun again. */
+export async function finishSignIn(provider: Provider): Promise<string | null> {
   const attempt: Attempt | null = JSON.parse(sessionStorage.getItem(ATTEMPT) ?? "null");
   sessionStorage.removeItem(ATTEMPT);
   const answer = new URL(location.href);
   history.replaceState(null, "", attempt?.returnTo ?? "/console/");
   if (!attempt) throw new Error("this tab did not begin a sign-in");
+  // Keycloak offers every scope of its realm, also one that this client may not ask for.
+  if (attempt.triesGroups && answer.searchParams.get("error") === "invalid_scope") {
+    await beginSignIn({ ...provider, scopes: DEFAULT_SCOPES });
+    return null;
+  }
   const refusal = answer.searchParams.get("error_description") ?? answer.searchParams.get("error");
   if (refusal) throw new Error(`the identity provider answered: ${refusal}`);
-  const [server, client] = [await discover(provider), { client_id: provider.clientId }];
-  const code = oauth.validateAuthResponse(server, client, answer, attempt.state);
-  const response = await oauth.authorizationCodeGrantRequest(server, client, oauth.None(), code, redirectUri(), attempt.verifier);
-  const tokens = await oauth.processAuthorizationCodeResponse(server, client, response, { expectedNonce: attempt.nonce });
-  if (!tokens.id_token) throw new Error("the identity provider sent no ID token");
-  return tokens.id_token;
+  const server = await askServer<oauth.AuthorizationServer>();
+  const code = oauth.validateAuthResponse(server, { client_id: provider.clientId }, answer, attempt.state).get("code");
+  const grant = { code, verifier: attempt.verifier, nonce: attempt.nonce, redirectUri: redirectUri() };
+  return (await askServer<{ idToken: string }>(grant)).idToken;
 }

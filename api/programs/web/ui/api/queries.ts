@@ -31,15 +31,18 @@ export const caching = (live: boolean) => ({
 interface Options {
   accept?: string;
   enabled?: boolean;
+  /** A read of the present that is too costly to repeat at each revision. It is repeated when its view opens. */
+  isFresh?: boolean;
 }
 
-export function useGet<T>(path: string, query: Query, live: boolean, { accept, enabled }: Options = {}) {
+export function useGet<T>(path: string, query: Query, live: boolean, { accept, enabled, isFresh }: Options = {}) {
   const url = withQuery(path, query);
   return useQuery<T>({
     queryKey: [url, accept],
     queryFn: ({ signal }) => json<T>(url, { signal, accept }),
     enabled,
     ...caching(live),
+    ...(isFresh && { staleTime: 0 }),
   });
 }
 
@@ -52,6 +55,7 @@ export function useAt<T>(path: string, query: Query = {}, options?: Options) {
 export const changePage = (query: Query, signal?: AbortSignal): Promise<ChangePage> =>
   json<ChangePage>(withQuery("/reckon/v1/changes", query), { signal }).catch((error): Promise<ChangePage> => {
     // `reckon console` may talk to an earlier release.
+    if (query.happened && codeOf(error) === 400) return changePage({ ...query, happened: false }, signal);
     if (query.summarize && codeOf(error) === 400) return changePage({ ...query, summarize: false }, signal);
     throw error;
   });

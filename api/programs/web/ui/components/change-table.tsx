@@ -9,6 +9,9 @@ import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
 import { type Column, DataTable } from "./table";
 
+/** Of one row. Its panel has all. */
+const FIELDS_MAX = 3;
+
 function summary({ change, diff, happened, access }: Change): string {
   if (access?.count === 1) return visible(access.detail);
   const lines = (diff ?? []).filter(
@@ -16,7 +19,9 @@ function summary({ change, diff, happened, access }: Change): string {
   );
   // The row is narrow, and the values matter most.
   const short = lines.map((line) => fieldText({ ...line, path: line.path.replace(/^spec\.template\.spec\./, "…") }));
-  return change === "updated" && lines.length > 0 ? short.join("; ") : visible(change ?? happened);
+  const others = short.length > FIELDS_MAX ? [`and ${count(short.length - FIELDS_MAX, "more field")}`] : [];
+  const text = [...short.slice(0, FIELDS_MAX), ...others].join("; ");
+  return change === "updated" && lines.length > 0 ? text : visible(change ?? happened);
 }
 
 type Row = Change & { others: number };
@@ -71,7 +76,7 @@ const COLUMNS: Column<Row>[] = [
     cell: ({ key }) => (key?.name ? <ObjectLink of={key} /> : key?.resource),
   },
   { title: "Action", value: (change) => visible(helmText(change) ?? change.intentText) },
-  { title: "Change", value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : "") },
+  { title: "Change", className: "changes", value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : "") },
 ];
 
 export function ChangeTable({ changes, empty }: { changes: Change[]; empty: string }) {

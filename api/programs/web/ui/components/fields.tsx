@@ -1,9 +1,9 @@
 // Inputs that are bound to a parameter of the URL. A text takes effect on Enter, or when it loses the focus.
 
 import { useId, useState } from "react";
+import { json, withQuery } from "../api/client";
 import { resourceOf, useKinds } from "../api/kinds";
-import { parseMoment } from "../format";
-import { serverNow } from "../state/live";
+import type { Revision } from "../api/types";
 import { setParams, useParams } from "../state/location";
 
 interface TextProps {
@@ -17,17 +17,28 @@ interface TextProps {
   clears?: string[];
 }
 
+/** The server has the one parser of moments. An earlier release gives no `parsed`, and reads only revisions and RFC 3339. */
+async function parseMoment(text: string): Promise<string> {
+  const { parsed } = await json<Revision>(withQuery("/reckon/v1/revision", { parse: text }));
+  return parsed ?? text;
+}
+
 export function TextField({ label, name, placeholder, suggestions, isMoment, clears = [] }: TextProps) {
   const value = useParams()[name] ?? "";
   const [draft, setDraft] = useState<string>();
   const list = useId();
-  const commit = (input: HTMLInputElement) => {
+  const commit = async (input: HTMLInputElement) => {
     const text = input.value.trim();
-    const parsed = isMoment && text ? parseMoment(text, serverNow()) : text;
-    if (parsed === undefined) {
-      input.setCustomValidity("Enter a revision (1207), a time (2026-11-21 08:00) or an age (10m).");
-      if (input === document.activeElement) input.reportValidity();
-      return;
+    let parsed = text;
+    if (isMoment && text && text !== value) {
+      try {
+        parsed = await parseMoment(text);
+      } catch (error) {
+        input.setCustomValidity(error instanceof Error ? error.message : String(error));
+        if (input === document.activeElement) input.reportValidity();
+        return;
+      }
+      if (input.value.trim() !== text) return;
     }
     setDraft(undefined);
     if (parsed !== value) setParams({ ...Object.fromEntries(clears.map((name) => [name, ""])), [name]: parsed });

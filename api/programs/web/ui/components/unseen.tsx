@@ -9,6 +9,8 @@ const REASONS: Record<string, string> = {
   gap: "because of a gap in the recording",
   scope: "because the mirror does not record it",
   pruned: "because of pruning",
+  unrecorded: "because it was not recorded",
+  unknown: "because its recording is unknown",
 };
 
 export function NotSeen({ of = [] }: { of?: Unseen[] }) {

@@ -39,7 +39,7 @@ export function History() {
 
 export function Search({ filter }: { filter: Query }) {
   const { at = "", unfold } = useParams();
-  const search = { ...filter, until: at, unfold: !!unfold, summarize: !unfold };
+  const search = { ...filter, until: at, unfold: !!unfold, summarize: !unfold, happened: true };
   const query = useInfiniteQuery({
     queryKey: ["history", search],
     queryFn: ({ signal, pageParam }) => searchChanges({ ...search, continue: pageParam }, PAGE, signal),

@@ -9,10 +9,10 @@ use audit::compare::{moment_or_now, start_of_range};
 use audit::event_json;
 use audit::query::number;
 use audit::viewer::Viewer;
-use diagnosis::status;
+use diagnosis::status::Spans;
 use eventstore::{Key, Object};
 use eventstore_disk::{Origin, ReadError, Store};
-use protocol::{Health, HealthBand, HealthPage, HealthSpan, Point};
+use protocol::{HealthBand, HealthPage, Point};
 use serde_json::Value;
 use types::error::StatusError;
 
@@ -90,6 +90,9 @@ fn band(
         ..HealthBand::default()
     };
     let (mut versions, mut end) = (Versions::new(store, viewer, key, to), None::<Point>);
+    let last_event = store.recorded_at(to)?;
+    let end_time = last_event.map_or_else(|| store.view().time(), |it| it.envelope.time);
+    let mut spans = Spans::new(&key.resource, end_time);
     while end.as_ref().is_none_or(|end| end.revision > from)
         && let Some(step) = versions.older()?
     {
@@ -101,9 +104,7 @@ fn band(
                 .push(event_json::of_envelope(viewer, &step.event));
         }
         let later = end.replace(step.point());
-        if !step.object.is_null() {
-            prepend(&mut band.spans, step.point(), later, key, &step.object);
-        }
+        spans.prepend(&step.object, step.event.time, step.point(), later);
     }
     if end.as_ref().is_none_or(|end| end.revision > from) {
         band.truncated = versions.is_spent();
@@ -115,36 +116,13 @@ fn band(
             && let Some(first) = store.object_at(key, event.envelope.last)?
         {
             let start = Point::of(&event.envelope);
-            prepend(&mut band.spans, start, end, key, &first.to_value());
+            spans.prepend(&first.to_value(), event.envelope.time, start, end);
         }
     }
     *bytes += versions.bytes;
-    band.spans.reverse();
+    band.spans = spans.finish();
     band.changes.reverse();
     Ok(band)
-}
-
-/// `spans` are newest first.
-fn prepend(spans: &mut Vec<HealthSpan>, from: Point, to: Option<Point>, key: &Key, object: &Value) {
-    let symptom = status::symptom(&key.resource, object);
-    let (health, symptom) = symptom.unwrap_or((Health::Healthy, String::new()));
-    match spans.last_mut() {
-        Some(next)
-            if next.health == health
-                && to
-                    .as_ref()
-                    .is_some_and(|to| to.revision == next.from.revision) =>
-        {
-            next.from = from
-        }
-        _ => spans.push(HealthSpan {
-            health,
-            state: status::state(&key.resource, object),
-            symptom,
-            from,
-            to,
-        }),
-    }
 }
 
 fn application(metadata: &Value) -> Option<&str> {

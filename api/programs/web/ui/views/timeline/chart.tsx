@@ -1,11 +1,12 @@
-// The timeline's lanes. People's acts are diamonds above a lane's line, and controllers' changes are dots on it.
+// The timeline's lanes. Each has people's acts as diamonds, below them controllers' changes as dots, and below those its health.
 
 import { useVirtualizer } from "@tanstack/react-virtual";
 import { scaleUtc } from "d3-scale";
 import { select } from "d3-selection";
 import { type D3ZoomEvent, zoom, zoomIdentity } from "d3-zoom";
 import { type KeyboardEvent, type RefObject, useEffect, useEffectEvent, useRef, useState } from "react";
-import { type Lane, MARK_TYPES, type Mark } from "../../api/marks";
+import type { BandedLane } from "../../api/bands";
+import { MARK_TYPES, type Mark } from "../../api/marks";
 import { Axis } from "../../components/axis";
 import { Gaps } from "../../components/gaps";
 import { ObjectLink } from "../../components/link";
@@ -14,10 +15,11 @@ import { visible } from "../../format";
 import { useParams } from "../../state/location";
 import { type Range, setRange } from "../../state/range";
 import { useThrottle } from "../../state/throttle";
+import { Band } from "./band";
 
-const LANE_HEIGHT = 48;
-/** Marks that fall into one of so many columns are drawn as one. */
-const COLUMNS = 100;
+const LANE_HEIGHT = 64;
+/** The least size of a target in WCAG 2.2. Marks that are closer are drawn as one. */
+const MARK_PIXELS = 25;
 
 type Span = [start: number, end: number];
 
@@ -55,8 +57,23 @@ function useGestures(area: RefObject<HTMLElement | null>, ruler: RefObject<HTMLE
   return moved ?? [range.start, range.end];
 }
 
+function useWidth(element: RefObject<HTMLElement | null>): number {
+  const [width, setWidth] = useState(1);
+  useEffect(() => {
+    const observer = new ResizeObserver(() => setWidth(element.current?.offsetWidth || 1));
+    if (element.current) observer.observe(element.current);
+    return () => observer.disconnect();
+  }, [element]);
+  return width;
+}
+
+function place({ kind, namespace, name, band }: BandedLane): string {
+  const application = band && band.application !== name ? ` of ${band.application}` : "";
+  return visible(`${kind}${application}${namespace && ` in ${namespace}`}`);
+}
+
 interface Props {
-  lanes: Lane[];
+  lanes: BandedLane[];
   range: Range;
   /** Before this time, not all changes were loaded. */
   partialBefore?: number;
@@ -67,9 +84,10 @@ export function Chart({ lanes: all, range, partialBefore, onSelect }: Props) {
   const [area, ruler, scroller] = [useRef<HTMLElement>(null), useRef<HTMLDivElement>(null), useRef<HTMLDivElement>(null)];
   const [start, end] = useGestures(area, ruler, range);
   const percent = scaleUtc([start, end], [0, 100]).clamp(true);
+  const width = useWidth(ruler);
   // The present is polled, so a new mark may be a little later than the range's end.
   const isShown = ({ time }: Mark) => time >= start && (time <= end || (range.follows && end === range.end));
-  const lanes = all.filter((lane) => lane.marks.some(isShown));
+  const lanes = all.filter((lane) => lane.periods.length > 0 || lane.marks.some(isShown));
   const virtualizer = useVirtualizer({
     count: lanes.length,
     getScrollElement: () => scroller.current,
@@ -95,12 +113,13 @@ export function Chart({ lanes: all, range, partialBefore, onSelect }: Props) {
               <li key={lane.id} style={{ top, height: LANE_HEIGHT }} aria-label={visible(`${lane.kind} ${lane.name}`)}>
                 <div className="name">
                   {lane.key ? <ObjectLink of={lane.key}>{lane.name}</ObjectLink> : <span>{visible(lane.name)}</span>}
-                  <small>{lane.namespace ? `${lane.kind} in ${lane.namespace}` : lane.kind}</small>
+                  <small>{place(lane)}</small>
                 </div>
+                {lane.band && <Band band={lane.band} periods={lane.periods} percent={percent} follows={range.follows} />}
                 <Marks
                   marks={lane.marks.filter(isShown)}
                   percent={percent}
-                  column={(end - start) / COLUMNS}
+                  distance={(100 * MARK_PIXELS) / width}
                   onSelect={onSelect}
                 />
               </li>
@@ -122,23 +141,40 @@ function moveFocus(event: KeyboardEvent<HTMLElement>) {
 interface MarksProps extends Pick<Props, "onSelect"> {
   marks: Mark[];
   percent: (time: number) => number;
-  /** In milliseconds. */
-  column: number;
+  /** Between two marks of a row, in percent. */
+  distance: number;
 }
 
-function Marks({ marks, percent, column, onSelect }: MarksProps) {
-  const selected = Number(useParams().change);
-  const groups = new Map<string, Mark[]>();
+interface Group {
+  /** In percent. */
+  left: number;
+  marks: Mark[];
+}
+
+function grouped({ marks, percent, distance }: MarksProps): Group[] {
+  const groups: Group[] = [];
+  const lastInRow = new Map<boolean, Group>();
   for (const mark of marks.toSorted((a, b) => a.revision - b.revision)) {
-    const id = `${Math.floor(mark.time / column)} ${mark.byPerson}`;
-    const group = groups.get(id) ?? [];
-    groups.set(id, group);
-    group.push(mark);
+    const left = percent(mark.time);
+    const last = lastInRow.get(mark.byPerson);
+    if (last && left - last.left < distance) {
+      last.marks.push(mark);
+    } else {
+      const group = { left, marks: [mark] };
+      groups.push(group);
+      lastInRow.set(mark.byPerson, group);
+    }
   }
+  return groups;
+}
+
+function Marks(props: MarksProps) {
+  const selected = Number(useParams().change);
+  const groups = grouped(props);
   return (
     <div className="marks">
-      {[...groups.values()].map((group, index) => {
-        const [mark] = group.sort((a, b) => MARK_TYPES.indexOf(a.type) - MARK_TYPES.indexOf(b.type));
+      {groups.map(({ left, marks: group }, index) => {
+        const [mark] = group.sort((a, b) => MARK_TYPES.indexOf(a.type) - MARK_TYPES.indexOf(b.type) || b.revision - a.revision);
         if (!mark) return null;
         const others = group.length > 1 ? `, and ${group.length - 1} more` : "";
         const label = visible(`${mark.type} by ${mark.actor} at ${mark.when}: ${mark.text}${others}`);
@@ -146,15 +182,17 @@ function Marks({ marks, percent, column, onSelect }: MarksProps) {
           <button
             type="button"
             key={mark.revision}
-            className={`mark ${mark.type}${mark.byPerson ? " person" : ""}`}
-            style={{ left: `${percent(mark.time)}%` }}
+            className={mark.byPerson ? "person" : undefined}
+            style={{ left: `${left}%` }}
             title={label}
             aria-label={label}
             aria-current={group.some(({ revision }) => revision === selected)}
-            tabIndex={index === groups.size - 1 ? 0 : -1}
+            tabIndex={index === groups.length - 1 ? 0 : -1}
             onKeyDown={moveFocus}
-            onClick={() => onSelect(group)}
-          />
+            onClick={() => props.onSelect(group)}
+          >
+            <i className={`mark ${mark.type}${mark.byPerson ? " person" : ""}`} />
+          </button>
         );
       })}
     </div>

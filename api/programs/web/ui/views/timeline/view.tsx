@@ -1,16 +1,19 @@
-// The timeline: its filters, its marks, and the selected change.
+// The timeline: its filters, its marks and bands, and the selected change or period.
 
 import { useMemo, useState } from "react";
+import { isOutage, PERIOD_TYPES, useBands, withBands } from "../../api/bands";
 import { keyText } from "../../api/kinds";
 import { lanesOf, MARK_TYPES, type Mark } from "../../api/marks";
 import { useMarks } from "../../api/timeline";
 import { ChangePanel } from "../../components/change-panel";
-import { KindField, SelectField, TextField } from "../../components/fields";
+import { CheckField, KindField, SelectField, TextField } from "../../components/fields";
 import { ACTS_MAX } from "../../components/slider";
 import { Failure, Loaded } from "../../components/states";
+import { NotSeen } from "../../components/unseen";
 import { clock, count, visible } from "../../format";
 import { setParams, useParams } from "../../state/location";
 import { useRange, zoom } from "../../state/range";
+import { Explanation } from "./band";
 import { Chart } from "./chart";
 
 /** Controllers' changes that are read before the user is asked. */
@@ -22,7 +25,7 @@ const LANES: [string, string][] = [
 ];
 
 export function Timeline() {
-  const { ns, resource, user, labels, lanes: by, change } = useParams();
+  const { ns, resource, user, labels, lanes: by, change, unwell, of, namespace = "", name } = useParams();
   const range = useRange();
   const [steps, setSteps] = useState(1);
   const [neighbours, setNeighbours] = useState<Mark[]>([]);
@@ -31,10 +34,17 @@ export function Timeline() {
   const acts = useMarks(filter, range, steps * ACTS_MAX);
   const details = useMarks({ ...filter, unfold: true, objects: true }, range, steps * DETAILS_STEP);
   const [actMarks, detailMarks] = [acts.query.data?.marks, details.query.data?.marks];
-  const lanes = useMemo(() => {
+  const marked = useMemo(() => {
     const unique = new Map([...(actMarks ?? []), ...(detailMarks ?? [])].map((mark) => [mark.revision, mark]));
     return lanesOf([...unique.values()], by === "node" ? "node" : "workload");
   }, [actMarks, detailMarks, by]);
+  const health = useBands(range);
+  const bands = health.data?.pages.flatMap((page) => page.items) ?? [];
+  const all = withBands(marked, bands, range, ({ key }) => {
+    const isOfKind = (!resource || key.resource === resource) && (by !== "node" || key.resource === "nodes");
+    return isOfKind && !user && !labels;
+  });
+  const lanes = unwell ? all.filter(({ periods }) => periods.some(isOutage)) : all;
   const [actsFrom, detailsFrom] = [acts, details].map(({ query: { data } }) => {
     const from = data?.rest ? (data.reachedBack ?? range.end) : undefined;
     return from && from > range.start ? from : undefined;
@@ -52,6 +62,7 @@ export function Timeline() {
         <KindField />
         <TextField label="User" name="user" />
         <TextField label="Labels" name="labels" placeholder="app=web" />
+        <CheckField label="Only with outages" name="unwell" />
         <div className="actions">
           <button type="button" onClick={() => zoom(range, 1 / 3)}>
             Zoom in
@@ -67,7 +78,17 @@ export function Timeline() {
             <>
               <Chart lanes={lanes} range={range} partialBefore={detailsFrom} onSelect={select} />
               {acts.query.error && <Failure error={acts.query.error} />}
+              {health.error && <Failure error={health.error} />}
+              <NotSeen of={health.data?.pages[0]?.unseen} />
               <Legend />
+              {health.hasNextPage && (
+                <p className="more">
+                  The health of {count(bands.length, "object")} is shown.
+                  <button type="button" disabled={health.isFetchingNextPage} onClick={() => health.fetchNextPage()}>
+                    Load more
+                  </button>
+                </p>
+              )}
               {(detailsFrom || actsFrom) && (
                 <p className="more" role="status">
                   {isLoading && "Loading earlier changes…"}
@@ -82,11 +103,15 @@ export function Timeline() {
             </>
           )}
         </Loaded>
-        <ChangePanel>
-          {neighbours.length > 1 && neighbours.some(({ revision }) => String(revision) === change) && (
-            <Neighbours marks={neighbours} />
-          )}
-        </ChangePanel>
+        {!change && of && name ? (
+          <Explanation key={`${of}/${namespace}/${name}`} of={{ resource: of, namespace, name }} />
+        ) : (
+          <ChangePanel>
+            {neighbours.length > 1 && neighbours.some(({ revision }) => String(revision) === change) && (
+              <Neighbours marks={neighbours} />
+            )}
+          </ChangePanel>
+        )}
       </div>
     </>
   );
@@ -106,7 +131,12 @@ function Legend() {
           <i className={`mark ${type}`} /> {type}
         </span>
       ))}
-      <span className="aside">Drag to pan. Ctrl and the wheel zoom.</span>
+      {PERIOD_TYPES.map((type) => (
+        <span key={type}>
+          <i className={`period ${type}`} /> {type === "rollout" ? "rolling out" : type}
+        </span>
+      ))}
+      <span className="aside">Click a period for its cause. Drag to pan.</span>
     </p>
   );
 }

@@ -30,7 +30,7 @@ pub async fn run(
     let mut config = crate::kubeconfig::read(&[kubeconfig.to_owned()])?;
     transport::apply_proxy_variables(&mut config);
     let source = Client::new(&config, None)?;
-    let must_ask = !flags.yes && !request.dry_run && confirm::is_interactive();
+    let must_ask = !flags.yes && !request.dry_run && crate::input::consent::is_interactive();
     let mut answer = match must_ask {
         true => confirm::answered(mirror, &mut request).await?,
         false => {
@@ -66,7 +66,7 @@ pub async fn run(
             .iter()
             .for_each(|it| eprint_line(&escape(&format!("  {it}"))));
         ensure!(
-            confirm::ask(&format!("Make these changes in {}?", server.url())).await?,
+            crate::input::consent::ask(&format!("Make these changes in {}?", server.url())).await?,
             "cancelled: nothing was changed"
         );
     }
