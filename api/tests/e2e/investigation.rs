@@ -11,6 +11,21 @@ fn eleven_questions_have_an_answer_in_one_command() {
 
 #[test]
 #[ignore = "system"]
+fn an_auditor_gets_true_evidence() {
+    passes("investigation/evidence.py", &[reckon()]);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_a_thousand_searches_equal_an_independent_record() {
+    passes(
+        "investigation/drawn_searches.py",
+        &[reckon(), "1", "300", "1000"],
+    );
+}
+
+#[test]
+#[ignore = "system"]
 fn why_names_the_change_behind_ten_incidents() {
     passes("investigation/incidents", &[reckon()]);
 }

@@ -1,7 +1,7 @@
 //! Who accessed something, and which rights a user has.
 
 use crate::open_enum::open_enum;
-use crate::{Key, LogEvent};
+use crate::{Change, Key, LogEvent, Unseen};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
@@ -59,6 +59,62 @@ pub struct Rights {
     pub items: Vec<Grant>,
     /// What the list may lack, for people.
     pub notes: Vec<String>,
+    /// The revocations of the user's certificates up to the moment, oldest first.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub revocations: Vec<RevocationNote>,
+    /// The newest tokens and certificates that the user has issued up to the moment. They outlast the user's own rights.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub issued: Vec<Change>,
+}
+
+/// Who revoked a certificate, and when.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct RevocationNote {
+    /// Such as `user/ann` or `serial/1f`.
+    pub target: String,
+    /// In RFC 3339.
+    pub time: String,
+    /// The user's name.
+    pub by: String,
+    /// As that user gave it.
+    pub reason: String,
+}
+
+/// Who held a role or a right in a period.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Holders {
+    /// The revision at the period's start.
+    pub from: u64,
+    /// The revision at its end.
+    pub to: u64,
+    /// By subject, and then in the order of their grants.
+    pub items: Vec<Holding>,
+    /// What the answer leaves out.
+    pub unseen: Vec<Unseen>,
+}
+
+/// One subject's unbroken time with the role or the right, through one binding or certificate.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Holding {
+    /// `User`, `Group` or `ServiceAccount`.
+    pub subject_kind: String,
+    /// A service account's is `NAMESPACE/NAME`.
+    pub subject_name: String,
+    /// Null for a certificate.
+    pub binding: Option<Key>,
+    /// The binding's role.
+    pub role: Option<Key>,
+    /// The certificate that puts the user into a group that holds it, for people.
+    pub certificate: Option<String>,
+    /// The event that gave it. Null if that has been pruned.
+    pub granted: Option<LogEvent>,
+    /// When it ended, in RFC 3339. Null if it lasted to the period's end.
+    pub ended: Option<String>,
+    /// The user or the controller that ended it. Null also if a certificate expired.
+    pub ended_by: Option<String>,
 }
 
 /// A binding or a certificate that gives a user rights.
@@ -77,4 +133,7 @@ pub struct Grant {
     pub granted: Option<LogEvent>,
     /// The last change of the role's rules, if it came later.
     pub rules_changed: Option<LogEvent>,
+    /// Present if it is a certificate that had been revoked, and so gave no rights.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub revoked: Option<RevocationNote>,
 }

@@ -137,7 +137,7 @@ pub struct LogEvent {
     /// In a mirror: the `resourceVersion` of the change in the source.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_version: Option<String>,
-    /// In a mirror, if the change was recorded late: when the source made it.
+    /// When it happened, for an access, and in a mirror for a change that was recorded late.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub source_time: Option<crate::SourceTime>,
     /// The kubectl command that made the request.

@@ -34,6 +34,9 @@ pub struct Change {
     /// What happened to the object.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub change: Option<ChangeType>,
+    /// In a search: a mirror or an import found the object when it began. Nobody changed it then.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub baseline: bool,
     /// The fields that an update changed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub diff: Option<Vec<FieldChange>>,
@@ -226,6 +229,9 @@ pub struct Revision {
     /// With `cluster`, in a mirror: its gaps, without their reasons and without those of single objects.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub gaps: Option<Vec<crate::MirrorGap>>,
+    /// With `parse`: that moment as a revision or an RFC 3339 time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parsed: Option<String>,
 }
 
 /// A resource that is or was served.

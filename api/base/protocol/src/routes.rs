@@ -23,6 +23,9 @@ pub const ROUTES: &[Route] = &[
         optional("id", Text, "A request's Audit-Id, instead of an object."),
     ]),
     route("GET", "changes", "Search history", &[Json(of::<ChangePage>), Lines(of::<FollowLine>)]).query(SEARCH),
+    route("GET", "objects", "Find objects of any kind by name, deleted ones included", &[Json(of::<FoundObjects>)]).query(&[
+        required("text", Text, "A part of the name."), NAMESPACE,
+    ]),
     route("GET", "why", "Explain an object", &[Json(of::<Chain>)]).query(&[
         required("resource", Text, "The object's resource."),
         NAMESPACE,
@@ -46,6 +49,15 @@ pub const ROUTES: &[Route] = &[
     ]),
     route("GET", "rights", "List a user's rights, and who granted them", &[Json(of::<Rights>)]).query(&[
         required("user", Text, "The user's name."), optional("group", Text, "A group of the user. It may be repeated."), NAMESPACE, AT,
+    ]),
+    route("GET", "holders", "List who held a role or a right in a period", &[Json(of::<Holders>)]).query(&[
+        optional("role", Text, "The name of a Role or a ClusterRole."),
+        optional("verb", Text, "With `resource`: the right. Without a role or a right, the administrators are listed."),
+        optional("resource", Text, "The resource of the right, such as `secrets` or `apps/deployments`."),
+        optional("subresource", Text, "The subresource of the right, such as `exec`."),
+        NAMESPACE,
+        optional("since", Text, "The period's first revision or RFC 3339 time. The default is `until`."),
+        optional("until", Text, "Its last revision or time. The default is now."),
     ]),
     route("POST", "plan", "Show what a change would do", &[Json(of::<Plan>)]).body(of::<PlanRequest>).query(&[
         NAMESPACE,
@@ -96,7 +108,10 @@ pub const ROUTES: &[Route] = &[
         required("resource", Text, "A plural, kind or short name."),
         NAMESPACE,
     ]),
-    route("GET", "revision", "Get the cluster's revision", &[Json(of::<Revision>)]).query(&[optional("cluster", Flag, "Adds the cluster's name.")]),
+    route("GET", "revision", "Get the cluster's revision", &[Json(of::<Revision>)]).query(&[
+        optional("cluster", Flag, "Adds the cluster's name."),
+        optional("parse", Text, "A moment as people type it. A time without an offset is in UTC."),
+    ]),
     route("GET", "openapi.json", "Get this document", &[Json(of::<Value>)]),
     route("POST", "apply", "Apply manifests as one event", &[Json(of::<ApplyResult>)]).body(of::<ApplyRequest>).query(&[
         NAMESPACE,
@@ -180,6 +195,7 @@ pub const SEARCH: &[Parameter] = &[
     SHOW_SECRETS,
     optional("summarize", Flag, "Also folds programs' routine writes, and names Helm's operations."),
     optional("access", Flag, "Also lists accesses, as a verb of access does."),
+    optional("happened", Flag, "Compares `since` and `until` with the time at which each record happened, and not with the time of its writing."),
     optional("objects", Flag, "Adds the whole object to each change."),
     optional("order", Text, "`newest` or `oldest` first."),
     LIMIT,

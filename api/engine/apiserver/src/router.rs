@@ -350,6 +350,9 @@ impl Api {
         };
         let mut response = match admission.await {
             Err(error) => {
+                if let Some(routes) = routes::find(&self.0.routes, &info.path) {
+                    routes.note_refusal(&info.path);
+                }
                 // Reading the body would tell a client that waits for `100 Continue` to send it.
                 if parts.version < Version::HTTP_2
                     && (parts.headers.contains_key(header::EXPECT) || !drain(body).await)

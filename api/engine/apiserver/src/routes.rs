@@ -10,6 +10,9 @@ pub trait Routes: Send + Sync {
     fn paths(&self) -> &'static [&'static str];
 
     fn serve<'a>(&'a self, call: &'a RequestContext) -> BoxFuture<'a, Result<Reply, StatusError>>;
+
+    /// A request for `path` was refused before it reached [`Self::serve`], as for its size or for the server's load.
+    fn note_refusal(&self, _path: &str) {}
 }
 
 /// The routes that serve `path`.

@@ -3,15 +3,17 @@
 //! A request that reaches before the horizon (the oldest retained revision) is refused, never answered from partial data.
 
 pub mod blame;
+mod certificates;
 pub mod changes;
 pub mod compare;
-
 pub mod effects;
 pub mod event_json;
 pub mod history;
+pub mod holders;
 pub mod holds;
 pub mod last_change;
 pub mod mutations;
+pub mod objects;
 pub mod policy_check;
 pub mod query;
 pub mod resource;

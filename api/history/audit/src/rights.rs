@@ -1,26 +1,28 @@
 //! `GET /reckon/v1/rights`: the bindings and certificates that give a user rights at a moment, each with the event that granted it.
 
+use super::certificates::{Certificate, Revocation};
+use super::changes::{Filter, all};
 use super::compare::moment_or_now;
 use super::viewer::Viewer;
 use super::{event_json, last_change};
 use admission::rbac::{self, CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS};
-use apiserver::access_log::UserCertificate;
+use apiserver::access_log::{UserCertificate, flush};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
-use eventstore::{Key, Time};
-use protocol::{Grant, LogEvent, Rights};
-use replica::membership::stored;
+use eventstore::Key;
+use protocol::{AccessVerb, Change, Grant, LogEvent, Rights};
+use seams::Order;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::access::{Rule, User};
 use types::error::StatusError;
 
 const MAX_GRANTS: usize = 1_000;
-const MAX_CERTIFICATES: usize = 200;
+const MAX_ISSUED: usize = 200;
 /// Of all rules in an answer, because many bindings may name one large role.
 const MAX_RULE_BYTES: usize = 8 << 20;
-const MASTERS: &str = "system:masters";
+pub(crate) const MASTERS: &str = "system:masters";
 
 struct Search<'a> {
     call: &'a RequestContext,
@@ -35,6 +37,10 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
         return Err(StatusError::bad_request("user is required"));
     }
     viewer.require_collection(ROLE_BINDINGS, namespace).await?;
+    if viewer.sees_everything() {
+        // A token's record may still wait in a server's memory.
+        flush::all(call.registry().access_log(), call.replica()).await;
+    }
     let moment = moment_or_now(call, call.query.text("at")).await?;
     let rights = Rights {
         revision: moment.revision(),
@@ -60,6 +66,7 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
             ..User::default()
         };
         search.bindings(&user, namespace)?;
+        search.issued(name)?;
         if user.is_in(MASTERS) {
             search.note("The group system:masters may do everything, whatever the bindings say.");
         }
@@ -87,10 +94,10 @@ impl Search<'_> {
         self.rights.notes.push(note.to_owned());
     }
 
-    /// Adds the certificates that had not expired, and returns their groups.
+    /// Adds the certificates that had not expired and the revocations, and returns the groups of the valid certificates.
     fn certificates(&mut self, name: &str) -> Result<Vec<String>, StatusError> {
-        let (replica, key, mut groups) =
-            (self.call.replica(), UserCertificate::key(name), Vec::new());
+        let replica = self.call.replica();
+        let mut groups = Vec::new();
         if !self.viewer.sees_everything() {
             self.note(
                 "Certificates, and the bindings and roles that you may not read, are left out.",
@@ -98,34 +105,61 @@ impl Search<'_> {
             return Ok(groups);
         }
         let now = self.moment.time()?.unwrap_or(replica.now());
-        let versions = replica
-            .store()
-            .history(&key, Some(self.moment.revision() + 1), MAX_CERTIFICATES)
-            .map_err(past_error)?;
-        let pruned = match versions.last() {
-            Some(oldest) => oldest.before.clone(),
-            None => self.moment.get(&key)?,
-        };
-        let known = versions
-            .iter()
-            .map(|version| (version.after.clone(), Some(&version.event.envelope)));
-        for (object, event) in known.chain([(pruned, None)]) {
-            let certificate = object.and_then(|object| stored::spec::<UserCertificate>(&object));
-            if let Some(certificate) = certificate.filter(|it| Time::parse(&it.expires) > Some(now))
-            {
-                let granted = event.map(|event| event_json::of_envelope(self.viewer, event));
-                self.rights.items.push(Grant {
-                    subject: certificate.describe(),
-                    granted,
-                    ..Grant::default()
-                });
-                groups.extend(certificate.groups);
+        let mut revocations = Revocation::all(&replica.view());
+        if matches!(self.moment, Moment::Past { .. }) {
+            revocations.retain(|it| it.time() <= now);
+        }
+        let key = UserCertificate::key(name);
+        let certificates = Certificate::all(replica.store(), &key, self.moment.revision());
+        let certificates = certificates.map_err(past_error)?;
+        revocations
+            .retain(|it| it.names_user(name) || certificates.iter().any(|own| it.covers(own)));
+        for certificate in certificates.iter().filter(|it| it.expires() > now) {
+            let revoked = revocations.iter().find(|it| it.covers(certificate));
+            let issued = certificate.issued.as_ref();
+            self.rights.items.push(Grant {
+                subject: certificate.record.describe(),
+                granted: issued.map(|event| event_json::of_envelope(self.viewer, event)),
+                revoked: revoked.map(Revocation::note),
+                ..Grant::default()
+            });
+            if revoked.is_none() {
+                groups.extend(certificate.record.groups.iter().cloned());
             }
         }
-        if !self.rights.items.is_empty() {
-            self.note("A certificate counts until it expires, also if it was revoked.");
-        }
+        self.rights.revocations = revocations.iter().map(Revocation::note).collect();
         Ok(groups)
+    }
+
+    /// Adds the credentials that the user has issued, which may still work after the user has left.
+    fn issued(&mut self, name: &str) -> Result<(), StatusError> {
+        if !self.viewer.sees_everything() {
+            return Ok(());
+        }
+        let filter = Filter {
+            user: Some(name.into()),
+            access: vec![AccessVerb::Issue],
+            ..Filter::default()
+        };
+        let revisions = 0..=self.moment.revision();
+        let found = all::find(
+            self.call,
+            self.viewer,
+            filter,
+            revisions,
+            Order::Descending,
+            MAX_ISSUED,
+        )?;
+        if found.is_cut {
+            self.note("Only the newest of the issued credentials are listed; see 'reckon history -A --verb issue --user NAME'.");
+        }
+        let is_issue = |item: &Change| {
+            item.access
+                .as_ref()
+                .is_some_and(|it| it.verb == AccessVerb::Issue)
+        };
+        self.rights.issued = found.items.into_iter().filter(is_issue).collect();
+        Ok(())
     }
 
     fn bindings(&mut self, user: &User, namespace: &str) -> Result<(), StatusError> {
@@ -175,6 +209,7 @@ impl Search<'_> {
                         .is_none_or(|granted| granted.revision < changed.revision)
                 }),
                 granted,
+                revoked: None,
             });
         }
         Ok(())

@@ -108,11 +108,13 @@ async fn read(
     match path {
         "history" => history::serve(call, viewer).await,
         "changes" => changes::serve(call, viewer).await,
+        "objects" => audit::objects::serve(call, viewer),
         "events" => history::events(call, viewer).await,
         "why" => why::serve(call, viewer, worlds).await,
         "faults" => why::diagnose::faults(call, viewer, worlds).await,
         "health" => why::health::bands::serve(call, viewer).await,
         "rights" => audit::rights::serve(call, viewer).await,
+        "holders" => audit::holders::serve(call, viewer).await,
         "effects" => effects::serve(call, viewer).await,
         "diff" => compare::serve(call, viewer).await,
         "blame" => blame::serve(call, viewer).await,

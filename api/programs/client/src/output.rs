@@ -89,6 +89,31 @@ pub fn table(header: &[&str], rows: Vec<Vec<String>>) -> String {
         .collect()
 }
 
+/// RFC 4180. A cell that a spreadsheet would run as a formula gets an apostrophe in front.
+pub fn csv<const COLUMNS: usize>(
+    header: [&str; COLUMNS],
+    rows: impl Iterator<Item = [String; COLUMNS]>,
+) -> Result<String> {
+    // Spreadsheets in many locales split at semicolons, unless the cell is quoted.
+    let mut writer = csv::WriterBuilder::new()
+        .quote_style(csv::QuoteStyle::Always)
+        .from_writer(Vec::new());
+    writer.write_record(header)?;
+    for row in rows {
+        writer.write_record(row.map(|cell| {
+            let cell = escape(&cell);
+            match cell
+                .trim_start()
+                .starts_with(['=', '+', '-', '@', '＝', '＋', '－', '＠'])
+            {
+                true => format!("'{cell}"),
+                false => cell,
+            }
+        }))?;
+    }
+    Ok(String::from_utf8(writer.into_inner()?)?)
+}
+
 /// A table's cell for a value that may be missing.
 pub fn cell(value: &Option<impl ToString>) -> String {
     value.as_ref().map_or("-".to_owned(), ToString::to_string)
@@ -121,6 +146,21 @@ pub use protocol::shell_quote;
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn no_cell_of_csv_is_a_formula() {
+        for (cell, expected) in [
+            ("ann", r#""ann""#),
+            ("=1+1", r#""'=1+1""#),
+            (" @SUM(A1)", r#""' @SUM(A1)""#),
+            ("-2+3", r#""'-2+3""#),
+            ("\t=1", r#""\t=1""#),
+            ("a\",=1;=2\n=3", r#""a"",=1;=2\n=3""#),
+        ] {
+            let text = csv(["user"], [[cell.to_owned()]].into_iter()).unwrap();
+            assert_eq!(text, format!("\"user\"\n{expected}\n"));
+        }
+    }
 
     #[test]
     fn control_and_bidirectional_characters_are_escaped() {

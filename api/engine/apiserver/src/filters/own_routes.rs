@@ -51,10 +51,13 @@ use Needs::{Administrator, Cluster, Discovery, Namespaced, Path};
 pub const ROUTES: &[Route] = &[
     route("GET", "history", Namespaced("get", HISTORY)),
     route("GET", "changes", Namespaced("get", HISTORY)),
+    route("GET", "objects", Namespaced("get", HISTORY)),
     route("GET", "why", Namespaced("get", HISTORY)),
     route("GET", "faults", Namespaced("get", HISTORY)),
     route("GET", "health", Namespaced("get", HISTORY)),
     route("GET", "rights", Namespaced("get", HISTORY)),
+    // It names the bindings of every namespace, and every certificate.
+    route("GET", "holders", Cluster("get", ALL_HISTORY)),
     route("POST", "plan", Namespaced("create", "plans")),
     route("GET", "effects", Namespaced("get", HISTORY)),
     route("GET", "diff", Namespaced("get", HISTORY)),

@@ -1,11 +1,13 @@
-//! `reckon access`: a user's rights at a moment, each with who granted it and when.
+//! `reckon access`: a user's rights at a moment, each with who granted it and when. Without a user, `holders` answers.
+
+mod holders;
 
 use super::event_text::{actor, key};
 use super::resource::escape;
 use crate::connection::Connection;
 use crate::{input, output};
 use anyhow::Result;
-use protocol::{ActorKind, Grant, LogEvent, Received, Rights};
+use protocol::{ActorKind, Change, Grant, LogEvent, Received, Rights};
 use std::process::ExitCode;
 
 const SHOWN_RULES: usize = 8;
@@ -16,16 +18,21 @@ Examples:
   reckon access alice
   reckon access alice --group developers --at yesterday
   reckon access system:serviceaccount:shop:operator -n shop
+  reckon access --since 2026-10-01 --until 2027-01-01     who was an administrator
+  reckon access --can 'get secrets' -n shop --since 3mo --csv
 
-The groups of service accounts, and of certificates from 'reckon kubeconfig', are known. Name any other with --group. To see what the \
+Without a user, it lists who held a role or a right, who granted it, and when it ended. The groups of service accounts, and of certificates from 'reckon kubeconfig', are known. Name any other with --group. To see what the \
 user has accessed, run 'reckon history -A --access --user NAME'.")]
 pub struct Args {
-    /// The user's name
-    #[arg(value_name = "USER")]
-    name: String,
+    /// The user's name [default: list the holders of a role or a right]
+    #[arg(value_name = "USER", conflicts_with_all = ["role", "can", "since", "until"])]
+    name: Option<String>,
+
+    #[command(flatten)]
+    holders: holders::Args,
 
     /// A group that the user is in; may be repeated
-    #[arg(long)]
+    #[arg(long, requires = "name")]
     group: Vec<String>,
 
     /// Only the rights that apply in this namespace [default: all]
@@ -36,8 +43,12 @@ pub struct Args {
     #[arg(long, conflicts_with = "output")]
     wide: bool,
 
+    /// Write CSV; the same as -o csv
+    #[arg(long, conflicts_with_all = ["output", "wide"])]
+    csv: bool,
+
     /// The revision or time (10m, yesterday, 2026-11-21T08:00:00Z) [default: now]
-    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true)]
+    #[arg(long, value_name = "REVISION|TIME", allow_hyphen_values = true, conflicts_with_all = ["since", "until"])]
     at: Option<String>,
 
     #[command(flatten)]
@@ -46,10 +57,17 @@ pub struct Args {
 
 pub async fn run(args: Args) -> Result<ExitCode> {
     let client = args.connection.client()?;
-    let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(&client)).await?;
+    let Some(name) = &args.name else {
+        return holders::run(&client, &args).await;
+    };
+    let at = match args.at.as_deref().unwrap_or("now") {
+        // A revision would leave out the records that the request itself has the servers write.
+        "now" => String::new(),
+        at => input::time::for_reading(at, Some(&client)).await?,
+    };
     let mut path = format!(
         "/reckon/v1/rights?user={}&at={}&namespace={}",
-        escape(&args.name),
+        escape(name),
         escape(&at),
         escape(args.namespace.as_deref().unwrap_or_default())
     );
@@ -61,6 +79,14 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let Some(rights) = client.read_optional::<Received<Rights>>(&path).await? else {
         anyhow::bail!("this server cannot list rights; upgrade it")
     };
+    if args.csv {
+        output::write(&csv(&rights)?)?;
+        rights
+            .notes
+            .iter()
+            .for_each(|it| output::eprint_line(&output::escape(it)));
+        return Ok(ExitCode::SUCCESS);
+    }
     output::print(args.connection.output, &rights, || {
         let (defaults, own): (Vec<&Grant>, _) = rights
             .items
@@ -69,7 +95,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         let mut lines = vec![
             format!(
                 "{} at revision {}, in the groups {}",
-                args.name,
+                name,
                 rights.revision,
                 rights.groups.join(", ")
             ),
@@ -80,6 +106,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 describe(grant, if args.wide { usize::MAX } else { SHOWN_RULES })
             }),
         );
+        lines.extend(revocations_and_credentials(&rights));
         lines.extend((!defaults.is_empty()).then(|| {
             format!(
                 "{} default bindings, which every user has, are not shown (see --wide).",
@@ -93,6 +120,81 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             .collect()
     })?;
     Ok(ExitCode::SUCCESS)
+}
+
+fn revocations_and_credentials(rights: &Rights) -> Vec<String> {
+    let mut lines = Vec::from_iter(rights.revocations.iter().map(|it| {
+        let reason = Some(&it.reason).filter(|it| !it.is_empty());
+        let reason = reason.map(|it| format!(": {it}")).unwrap_or_default();
+        format!(
+            "{} was revoked at {} by {}{reason}",
+            it.target, it.time, it.by
+        )
+    }));
+    if !rights.issued.is_empty() {
+        lines.push(
+            "Credentials that this user issued, which a revocation of the user does not end:"
+                .to_owned(),
+        );
+    }
+    let issued = rights.issued.iter();
+    lines.extend(issued.map(|it| format!("    at {}: {}", it.event.when(), credential(it))));
+    lines.extend((!lines.is_empty()).then(String::new));
+    lines
+}
+
+fn credential(issued: &Change) -> String {
+    let detail = issued.access.as_ref().map_or("", |it| &it.detail);
+    match &issued.key {
+        Some(object) => format!("{}: {detail}", key(object)),
+        None => detail.to_owned(),
+    }
+}
+
+fn csv(rights: &Rights) -> Result<String> {
+    let header = ["type", "subject", "binding", "role", "time", "by", "detail"];
+    let grants = rights.items.iter().map(|grant| {
+        let granted = grant.granted.as_ref();
+        let sort = match (&grant.binding, &grant.revoked) {
+            (Some(_), _) => "binding",
+            (None, Some(_)) => "revoked certificate",
+            (None, None) => "certificate",
+        };
+        [
+            sort.to_owned(),
+            grant.subject.clone(),
+            grant.binding.as_ref().map(key).unwrap_or_default(),
+            grant.role.as_ref().map(key).unwrap_or_default(),
+            granted.map(LogEvent::when).unwrap_or_default(),
+            granted.map(|it| it.actor.name.clone()).unwrap_or_default(),
+            grant.rules.join("; "),
+        ]
+    });
+    let revocations = rights.revocations.iter().map(|it| {
+        [
+            "revocation",
+            &it.target,
+            "",
+            "",
+            &it.time,
+            &it.by,
+            &it.reason,
+        ]
+        .map(str::to_owned)
+    });
+    let issued = rights.issued.iter().map(|it| {
+        [
+            "issued",
+            "",
+            "",
+            "",
+            &it.event.when(),
+            &it.event.actor.name,
+            &credential(it),
+        ]
+        .map(str::to_owned)
+    });
+    output::csv(header, grants.chain(revocations).chain(issued))
 }
 
 fn is_default(grant: &Grant) -> bool {
@@ -132,6 +234,8 @@ fn describe(grant: &Grant, shown_rules: usize) -> Vec<String> {
             .as_ref()
             .map_or("before the retained history".to_owned(), by)
     ));
+    let revoked = grant.revoked.as_ref();
+    lines.extend(revoked.map(|it| format!("    REVOKED at {} by {}", it.time, it.by)));
     lines.extend(
         grant
             .rules_changed

@@ -1,5 +1,6 @@
 //! `reckon history`: lists the changes of an object, a kind, a namespace or the cluster, or the outcome of one request.
 
+mod csv;
 mod cursor;
 mod object;
 mod table;
@@ -61,6 +62,9 @@ pub struct Args {
     /// Show every changed field with its whole values; the same as -o wide
     #[arg(long, conflicts_with = "output")]
     wide: bool,
+    /// Write CSV, with one row for each change; the same as -o csv
+    #[arg(long, conflicts_with_all = ["output", "wide", "follow", "id"])]
+    csv: bool,
     /// Show the outcome of one request, by the Audit-Id header of the request or its response
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
         "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "limit", "before", "follow", "unfold",
@@ -96,9 +100,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let namespace = client.namespace.as_deref().unwrap_or("default");
     let mut search = args.search.resolve(&client, Some(namespace)).await?;
     search.set("unfold", &args.unfold.to_string());
-    // JSON and YAML keep the rows that programs rely on.
-    if format.is_none() && !args.unfold {
-        search.summarize().await;
+    // A follower must get each record once, so it selects by the time of writing.
+    if !args.follow {
+        search.set_if_known("happened").await;
+    }
+    // JSON, YAML and CSV keep the rows that programs rely on.
+    if format.is_none() && !args.csv && !args.unfold {
+        search.set_if_known("summarize").await;
     }
     if let Some(before) = args.before {
         search.set_range("before", &before.to_string());
@@ -108,7 +116,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         None if args.follow && args.search.since.is_none() => FOLLOW_BACKLOG,
         None => DEFAULT_LIMIT,
     };
-    let is_plain = !args.search.has_filter() && !args.follow;
+    let is_plain = !args.search.has_filter() && !args.follow && !args.csv;
     if let Some(target) = search.object.as_ref().filter(|_| is_plain) {
         return object_history(&args, &client, &search, target, limit).await;
     }
@@ -123,6 +131,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         return follow(&args, &search, table, limit).await;
     }
     let listing = newest(&search, limit).await?;
+    if args.csv {
+        output::write(&csv::text(&listing.items)?)?;
+        let folded = table.folded(listing.folded);
+        folded.lines().for_each(output::eprint_line);
+        note_older(&args, &listing, limit);
+        return Ok(ExitCode::SUCCESS);
+    }
     let value = json!({"items": listing.items, "before": listing.older, "folded": listing.folded});
     let value = unseen::into_json(value, &listing.unseen);
     output::print(format, &value, || {

@@ -81,7 +81,7 @@ pub async fn run(
     if let Some(kubeconfig) = &flags.apply_to {
         return source::run(client, request, kubeconfig, flags, home, format).await;
     }
-    let must_ask = !flags.yes && !request.dry_run && confirm::is_interactive();
+    let must_ask = !flags.yes && !request.dry_run && crate::input::consent::is_interactive();
     let mut stop = std::pin::pin!(shutdown_signal()?);
     if must_ask {
         let (is_confirmed, code) = tokio::select! {

@@ -151,15 +151,25 @@ impl<'a> Search<'a> {
         }
     }
 
-    /// Asks to fold programs' routine writes and to name Helm's operations, unless the server's release would refuse that.
-    pub async fn summarize(&mut self) {
+    /// Sets a flag, unless the server's release would refuse it.
+    pub async fn set_if_known(&mut self, flag: &str) {
         let probe = format!(
-            "/reckon/v1/changes?summarize=true&continue=1-0{}",
+            "/reckon/v1/changes?{flag}=true&continue=1-0{}",
             self.filters
         );
         if self.client.read::<ChangePage>(&probe).await.is_ok() {
-            self.set("summarize", "true");
+            self.set(flag, "true");
         }
+    }
+
+    /// The time of the first retained change at or after a revision. None if the caller cannot read one.
+    pub async fn time_at(mut self, revision: u64) -> Option<String> {
+        self.set("unfold", "true");
+        if revision > 0 {
+            self.set_range("since", &revision.to_string());
+        }
+        let page: ChangePage = self.page("oldest", 1, None).await.ok()?;
+        Some(page.items.into_iter().next()?.event.when())
     }
 
     /// Adds a query parameter.

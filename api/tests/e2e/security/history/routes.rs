@@ -121,6 +121,11 @@ fn requests(teams: &Teams, route: &str) -> Vec<(String, Value)> {
             &["user=ann", "user=auditor", "user=admin"],
             "namespace=shop",
         ),
+        "objects" => ["text=e", "text=a", "text=d"]
+            .iter()
+            .flat_map(|text| with(&scopes[..2], text))
+            .collect(),
+        "holders" => with(&scopes[..2], &format!("since={start}")),
         "plan" => {
             let delete = |resource, namespace, name| json!({"delete": [{"resource": resource, "namespace": namespace, "name": name}]});
             let bodies = [

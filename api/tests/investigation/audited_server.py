@@ -1,0 +1,67 @@
+"""One server that a test stops, kills and starts again, with the kubeconfigs of its users."""
+
+import contextlib
+import datetime
+import os
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterator
+from pathlib import Path
+
+sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
+from peer import Api, wait_until
+
+SECRETS = "/api/v1/namespaces/default/secrets"
+
+
+def now() -> str:
+    return datetime.datetime.now(datetime.UTC).isoformat(timespec="milliseconds").replace("+00:00", "Z")
+
+
+def quiet_moment() -> str:
+    """A time that is clear of the requests before and after it, although the log's clock is not exactly this one."""
+    time.sleep(0.15)
+    moment = now()
+    time.sleep(0.15)
+    return moment
+
+
+class Server:
+    def __init__(self) -> None:
+        self.process: subprocess.Popen[bytes] | None = None
+
+    def start(self, *flags: str) -> None:
+        with open("server.log", "ab") as log:
+            self.process = subprocess.Popen(["reckon", "server", "--init", "--name=one", "--listen=127.0.0.1:26443", "--data-dir=data", *flags], stdout=log, stderr=log)
+        wait_until("the kubeconfig exists", Path("data/admin.kubeconfig").exists)
+        self.admin = Api(Path("data/admin.kubeconfig").resolve())
+        wait_until("the server is ready", lambda: self.admin.get("/api/v1/namespaces/default/serviceaccounts/default"))
+
+    def stop(self, number: int = signal.SIGTERM) -> None:
+        if self.process:
+            self.process.send_signal(number)
+            self.process.wait()
+
+    def user(self, name: str, *groups: str) -> Api:
+        self.admin.run(f"reckon kubeconfig --user {name} {' '.join(f'--group {it}' for it in groups)} >{name}.conf")
+        return Api(Path(f"{name}.conf").resolve())
+
+
+@contextlib.contextmanager
+def server(program: str) -> Iterator[Server]:
+    """Changes to a temporary directory."""
+    os.environ["PATH"] = f"{Path(program).resolve().parent}:{os.environ['PATH']}"
+    os.environ["RECKON_DISK_RESERVE"] = "100Mi"
+    with tempfile.TemporaryDirectory() as folder:
+        os.chdir(folder)
+        own = Server()
+        try:
+            yield own
+        except BaseException:
+            print(Path("server.log").read_text()[-3000:])
+            raise
+        finally:
+            own.stop(signal.SIGKILL)
