@@ -93,14 +93,15 @@ fn terminating_owners(delta: &Delta, world: &World) -> Vec<Key> {
         .collect()
 }
 
-/// The dependents of an object that was removed or has just become terminating.
+/// The dependents of an object that was removed, has just become terminating, or has begun to wait for them.
 fn dependents_of_deleted(delta: &Delta, world: &World) -> Vec<Key> {
     let deleted = match (&delta.before, &delta.after) {
         (Some(before), None) => before,
         (Some(before), Some(after))
             if after.object.is_terminating()
                 && (!before.object.is_terminating()
-                    || before.object.uid() != after.object.uid()) =>
+                    || before.object.uid() != after.object.uid()
+                    || waits_for_dependents(before) != waits_for_dependents(after)) =>
         {
             after
         }

@@ -70,6 +70,11 @@ pub fn repeat(current_s: i64, asked_s: Option<i64>, held: bool) -> Outcome {
     }
 }
 
+/// Whether a later deletion leaves a running grace period as it is. It then does not change the propagation policy either.
+pub fn keeps_grace(current_s: i64, asked_s: Option<i64>) -> bool {
+    current_s > 0 && asked_s.is_none_or(|asked| not_negative(asked) >= current_s)
+}
+
 /// Whether nothing holds a terminating object any more. The update that removes its last finalizer then removes the object.
 pub fn is_complete(grace_s: i64, held: bool) -> bool {
     grace_s <= 0 && !held
@@ -108,11 +113,15 @@ pub fn set_propagation(object: &mut Value, asked: Option<Propagation>, default: 
         None if has(FOREGROUND) => Propagation::Foreground,
         None => default,
     };
-    finalizers.retain(|finalizer| finalizer != ORPHAN && finalizer != FOREGROUND);
-    match propagation {
-        Propagation::Background => {}
-        Propagation::Orphan => finalizers.push(json!(ORPHAN)),
-        Propagation::Foreground => finalizers.push(json!(FOREGROUND)),
+    for (name, policy) in [
+        (ORPHAN, Propagation::Orphan),
+        (FOREGROUND, Propagation::Foreground),
+    ] {
+        if policy != propagation {
+            finalizers.retain(|finalizer| finalizer != name);
+        } else if !finalizers.iter().any(|finalizer| finalizer == name) {
+            finalizers.push(json!(name));
+        }
     }
     if finalizers.is_empty() {
         metadata.shift_remove("finalizers");
@@ -184,6 +193,7 @@ mod tests {
         for (before, asked, after) in [
             (json!(null), None, json!(null)),
             (json!([ORPHAN]), None, json!([ORPHAN])),
+            (json!([ORPHAN, "a/b"]), None, json!([ORPHAN, "a/b"])),
             (json!([ORPHAN]), Some(Propagation::Background), json!(null)),
             (
                 json!(["a/b", ORPHAN]),

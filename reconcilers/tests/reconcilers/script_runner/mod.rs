@@ -159,6 +159,8 @@ fn play(script: &str) -> (String, Bed) {
             commands::run(&mut bed, &command, &mut printed);
         }
     }
+    // This ends with a resync, which fails if it writes something that no trigger had woken.
+    bed.settle();
     out.truncate(out.trim_end().len());
     out.push('\n');
     (out, bed)

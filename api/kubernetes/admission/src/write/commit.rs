@@ -104,31 +104,34 @@ impl Pending {
     fn delete(&mut self, env: &Environment, stored: &Stored, options: &DeleteOptions) -> Effect {
         // A namespace waits for its contents, and so has neither a grace period nor a propagation policy.
         let is_container = self.kind.has(Subresource::Finalize);
-        let outcome = if let Some(deletion) = stored.object.stamps.deletion {
-            deletion::repeat(deletion.grace_s, options.grace_s, self.is_held())
-        } else if (self.kind.strategy).hold_for_contents(&mut self.object, &env.now.to_string()) {
+        let earlier_s = stored.object.stamps.deletion.map(|it| it.grace_s);
+        let strategy = &self.kind.strategy;
+        if earlier_s.is_none() && strategy.hold_for_contents(&mut self.object, &env.now.to_string())
+        {
             return Effect::Marked {
                 grace_s: Deletion::WITHOUT_GRACE,
             };
-        } else {
-            let grace_s = self
-                .kind
-                .strategy
-                .delete_grace(&self.object, options.grace_s);
-            if !is_container {
-                deletion::set_propagation(
-                    &mut self.object,
-                    options.propagation,
-                    self.kind.default_propagation,
-                );
+        }
+        let finalizers = self.object["metadata"]["finalizers"].clone();
+        if !is_container && !earlier_s.is_some_and(|it| deletion::keeps_grace(it, options.grace_s))
+        {
+            let default = self.kind.default_propagation;
+            deletion::set_propagation(&mut self.object, options.propagation, default);
+        }
+        let outcome = match earlier_s {
+            Some(earlier_s) => deletion::repeat(earlier_s, options.grace_s, self.is_held()),
+            None => {
+                let grace_s = strategy.delete_grace(&self.object, options.grace_s);
+                deletion::begin(grace_s, self.is_held())
             }
-            let outcome = deletion::begin(grace_s, self.is_held());
-            if outcome != (Outcome::Remove { graceful: false }) {
-                strategy::begin_delete(&self.kind, &mut self.object);
-            }
-            outcome
         };
+        if earlier_s.is_none() && outcome != (Outcome::Remove { graceful: false }) {
+            strategy::begin_delete(&self.kind, &mut self.object);
+        }
         match outcome {
+            Outcome::Unchanged if self.object["metadata"]["finalizers"] != finalizers => {
+                Effect::Stored
+            }
             Outcome::Unchanged => Effect::Unchanged,
             Outcome::Mark { .. } if is_container => Effect::Marked {
                 grace_s: Deletion::WITHOUT_GRACE,
