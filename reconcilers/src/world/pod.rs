@@ -217,10 +217,16 @@ fn protocol(port: &ContainerPort) -> Text {
     non_empty(&port.protocol).unwrap_or_else(|| "TCP".into())
 }
 
+/// The ports of the containers that keep running, which an ordinary init container does not.
+fn served_ports(spec: &PodSpec) -> impl Iterator<Item = &ContainerPort> {
+    let sidecars = spec.init_containers.iter().filter(|init| init.is_sidecar());
+    let containers = spec.containers.iter().chain(sidecars);
+    containers.flat_map(|container| &container.ports)
+}
+
 fn named_ports(spec: &PodSpec) -> BTreeMap<(Text, Text), i64> {
     let mut named = BTreeMap::new();
-    let containers = spec.containers.iter().chain(&spec.init_containers);
-    for port in containers.flat_map(|container| &container.ports) {
+    for port in served_ports(spec) {
         if let Some(name) = non_empty(&port.name) {
             named
                 .entry((name, protocol(port)))
@@ -231,13 +237,7 @@ fn named_ports(spec: &PodSpec) -> BTreeMap<(Text, Text), i64> {
 }
 
 fn host_ports(spec: &PodSpec) -> Vec<HostPort> {
-    let sidecars = spec.init_containers.iter().filter(|init| init.is_sidecar());
-    let ports = spec
-        .containers
-        .iter()
-        .chain(sidecars)
-        .flat_map(|container| &container.ports);
-    let ports = ports.filter_map(|port| {
+    let ports = served_ports(spec).filter_map(|port| {
         let number = match port.host_port {
             ..=0 if spec.host_network => port.container_port,
             number => number,
@@ -255,6 +255,16 @@ fn host_ports(spec: &PodSpec) -> Vec<HostPort> {
 mod tests {
     use super::*;
     use serde_json::json;
+
+    #[test]
+    fn only_a_container_that_keeps_running_has_named_ports() {
+        let container = |name: &str, policy: Option<&str>| json!({"name": name, "restartPolicy": policy, "ports": [{"name": name, "containerPort": 1}]});
+        let inits = [container("init", None), container("side", Some("Always"))];
+        let spec = json!({"containers": [container("main", None)], "initContainers": inits});
+        let ports = named_ports(&serde_json::from_value(spec).unwrap());
+        let names = Vec::from_iter(ports.keys().map(|(name, _)| &**name));
+        assert_eq!(names, ["main", "side"]);
+    }
 
     #[test]
     fn summarizes_a_pod_with_a_malformed_field_of_the_agent() {

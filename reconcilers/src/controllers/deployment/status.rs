@@ -89,6 +89,15 @@ pub fn made(rollout: &mut Rollout, name: &str) {
     }
 }
 
+/// An earlier ReplicaSet gets the newest revision. One step may swap all pods, so the counts need not ever show that a rollout began.
+pub fn rolled_back(rollout: &mut Rollout, name: &str) {
+    if rollout.progress_deadline_s().is_some() && !rollout.paused() {
+        let current = progressing(&rollout.object).cloned();
+        let message = format!("ReplicaSet \"{name}\" is progressing.");
+        progress(rollout, current.as_ref(), message);
+    }
+}
+
 /// The numbers, and whether enough is available.
 pub fn count(rollout: &mut Rollout) {
     let sum = |of: fn(&Version) -> i64| rollout.all().map(of).sum::<i64>();

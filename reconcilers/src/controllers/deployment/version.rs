@@ -170,6 +170,7 @@ pub fn adopt_revision(rollout: &mut Rollout) {
         .unwrap_or(0);
     let min_ready_s = rollout.min_ready_s();
     let Some(new) = &mut rollout.new else { return };
+    let is_rollback = (1..next).contains(&new.revision);
     describe(new, rollout.cached, next);
     if new.min_ready_s != min_ready_s {
         set_min_ready(new.written.change(), min_ready_s);
@@ -178,6 +179,9 @@ pub fn adopt_revision(rollout: &mut Rollout) {
     let name = new.key.name.clone();
     annotate(&mut rollout.object, REVISION, &revision.to_string());
     status::found(rollout, &name);
+    if is_rollback {
+        status::rolled_back(rollout, &name);
+    }
 }
 
 /// The version of the template, made if there is none: with size 0, for its growth is decided apart.
