@@ -7,7 +7,7 @@ use eventstore::{Actor, Key};
 use kinds::kind::{Checked, Context, Kind};
 use kinds::resources::certificates::request;
 use kinds::resources::core::{namespace, pod};
-use kinds::resources::{metadata, strategy, strict_pods};
+use kinds::resources::{client_rules, metadata, strategy};
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::{items, take_from, text};
@@ -57,7 +57,7 @@ impl Pending {
             now: env.now.to_string(),
             user: user_name(&env.actor),
             suffix: String::new(),
-            client_rules: (env.origin == Origin::Client).then_some(strict_pods::validate),
+            client_rules: (env.origin == Origin::Client).then_some(client_rules::validate),
         };
         let Some(old) = self.stored.as_ref().map(|stored| &stored.value) else {
             context.suffix = self.free_suffix(env, cluster);

@@ -14,6 +14,7 @@ pub mod cases;
 pub mod certificates;
 pub mod checks;
 pub mod client_config;
+pub mod client_rules;
 pub mod conditions;
 pub mod coordination;
 pub mod core;
@@ -40,7 +41,6 @@ pub mod status;
 pub mod storage;
 pub mod storagemigration;
 pub mod strategy;
-pub mod strict_pods;
 
 use crate::kind::KindRow;
 

@@ -34,7 +34,7 @@ fn pod(spec: Value) -> Value {
 /// The pure steps of the write path after decoding. Returns the object and whether it is valid.
 fn admit(old: Option<&Value>, mut new: Value) -> (Value, bool) {
     let context = Context {
-        client_rules: Some(kinds::resources::strict_pods::validate),
+        client_rules: Some(kinds::resources::client_rules::validate),
         now: NOW.to_owned(),
         user: String::new(),
         suffix: String::new(),

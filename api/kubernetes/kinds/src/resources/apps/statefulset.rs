@@ -114,6 +114,7 @@ fn default_strategy(strategy: &mut Map<String, Value>) {
         && let Some(Value::Object(rolling)) = strategy.get_mut("rollingUpdate")
     {
         set_default(rolling, "partition", 0);
+        set_default(rolling, "maxUnavailable", 1);
     }
 }
 
@@ -283,6 +284,8 @@ mod tests {
 
     #[test]
     fn defaults_warnings_and_cells() {
+        let rolling = &cases().created("{}")["spec"]["updateStrategy"]["rollingUpdate"];
+        assert_eq!(*rolling, json!({"partition": 0, "maxUnavailable": 1}));
         let set = cases()
             .created(r#"{"spec": {"updateStrategy": {"rollingUpdate": {"maxUnavailable": 2}}}}"#);
         assert_eq!(

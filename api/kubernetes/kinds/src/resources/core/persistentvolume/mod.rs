@@ -1,6 +1,6 @@
 //! PersistentVolume: a piece of storage, which a PersistentVolumeClaim binds.
 
-mod source;
+pub(crate) mod source;
 #[cfg(test)]
 mod tests;
 pub mod validation;

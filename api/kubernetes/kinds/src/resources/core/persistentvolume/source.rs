@@ -70,6 +70,59 @@ pub(super) fn validate(spec: &Value, path: &str, found: &mut Findings) {
     }
 }
 
+/// Checks the sources that a pod's volume shares with a PersistentVolume, and that have no rules of their own there.
+pub(crate) fn validate_in_pod(volume: &Value, path: &str, found: &mut Findings) {
+    for (key, required) in SOURCES {
+        let source = &volume[*key];
+        if source.is_null() || matches!(*key, "hostPath" | "nfs" | "csi") {
+            continue;
+        }
+        let at = format!("{path}.{key}");
+        found.requires_fields(&at, source, required);
+        match *key {
+            // A pod's reference has no namespace.
+            "cinder" | "storageos" if !source["secretRef"].is_null() => {
+                found.requires_fields(&format!("{at}.secretRef"), &source["secretRef"], &["name"]);
+            }
+            "iscsi" if source["secretRef"].is_object() => iscsi_target(source, &at, found),
+            _ => validate_source(key, source, &at, found),
+        }
+        validate_names(key, source, &at, found);
+    }
+}
+
+/// The rules that earlier releases did not apply to a PersistentVolume.
+pub(crate) fn validate_names_in(spec: &Value, path: &str, found: &mut Findings) {
+    for (key, _) in SOURCES {
+        validate_names(key, &spec[*key], &format!("{path}.{key}"), found);
+    }
+}
+
+fn validate_names(key: &str, source: &Value, path: &str, found: &mut Findings) {
+    match key {
+        "storageos" => {
+            for field in ["volumeName", "volumeNamespace"] {
+                found.format_unless_empty(format!("{path}.{field}"), &source[field], names::label);
+            }
+        }
+        "quobyte" => {
+            let registry = text(&source["registry"]);
+            if !registry.is_empty() && !registry.split(',').all(|pair| pair.contains(':')) {
+                let why = "must be HOST:PORT, or several of them with commas between";
+                found.invalid(format!("{path}.registry"), registry, why);
+            }
+        }
+        "flocker" => {
+            let name = text(&source["datasetName"]);
+            if name.contains('/') || !(name.is_empty() || source["datasetUUID"].is_null()) {
+                let why = "must not contain a slash, or be given beside datasetUUID";
+                found.invalid(format!("{path}.datasetName"), name, why);
+            }
+        }
+        _ => {}
+    }
+}
+
 fn validate_source(key: &str, source: &Value, path: &str, found: &mut Findings) {
     let at = |field: &str| format!("{path}.{field}");
     match key {
@@ -152,7 +205,7 @@ fn unit(number: &Value, path: String, first: i64, found: &mut Findings) {
     }
 }
 
-fn iscsi(source: &Value, path: &str, found: &mut Findings) {
+fn iscsi_target(source: &Value, path: &str, found: &mut Findings) {
     for (key, shown) in [("iqn", "iqn"), ("initiatorName", "initiatorname")] {
         let name = text(&source[key]);
         if !name.is_empty() && !ISCSI_NAME.is_match(name) {
@@ -160,6 +213,10 @@ fn iscsi(source: &Value, path: &str, found: &mut Findings) {
         }
     }
     unit(&source["lun"], format!("{path}.lun"), 0, found);
+}
+
+fn iscsi(source: &Value, path: &str, found: &mut Findings) {
+    iscsi_target(source, path, found);
     if !source["secretRef"].is_null() {
         found.requires_fields(
             &format!("{path}.secretRef"),

@@ -9,7 +9,7 @@ pub(crate) mod volume;
 
 pub use container::resources;
 pub use scheduling::{node_selector, toleration};
-pub use volume::{host_path, no_way_up};
+pub use volume::{descending, host_path, no_way_up};
 
 use crate::resources::checks::{Findings, range};
 use crate::resources::metadata;

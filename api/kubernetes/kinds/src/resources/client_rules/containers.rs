@@ -4,10 +4,12 @@ use super::{app_armor, each};
 use crate::resources::checks::Findings;
 use serde_json::Value;
 use std::collections::BTreeSet;
-use types::json::text;
+use types::json::{items, text};
 use types::names;
 use types::quantity::Quantity;
 
+const RESTART_RULES_MAX: usize = 20;
+const EXIT_CODES_MAX: usize = 255;
 const CPU_DIVISORS: &[&str] = &["1m", "1"];
 const BYTE_DIVISORS: &[&str] = &[
     "1", "1k", "1M", "1G", "1T", "1P", "1E", "1Ki", "1Mi", "1Gi", "1Ti", "1Pi", "1Ei",
@@ -19,6 +21,7 @@ pub(super) fn validate(spec: &Value, path: &str, found: &mut Findings) {
             app_armor(container, &at, found);
             environment(container, &at, found);
             resize_policy(container, &at, found);
+            restart_rules(container, &at, found);
             sleeps(container, spec, &at, found);
         }
     }
@@ -102,6 +105,41 @@ fn resize_policy(container: &Value, path: &str, found: &mut Findings) {
             ("restartPolicy", ["NotRequired", "RestartContainer"]),
         ] {
             found.one_of(format!("{path}.resizePolicy"), &policy[key], &supported);
+        }
+    }
+}
+
+fn restart_rules(container: &Value, path: &str, found: &mut Findings) {
+    let count = items(&container["restartPolicyRules"]).len();
+    if count > 0 && container["restartPolicy"].is_null() {
+        found.required(
+            format!("{path}.restartPolicy"),
+            "restartPolicyRules need it",
+        );
+    }
+    if count > RESTART_RULES_MAX {
+        found.too_many(
+            format!("{path}.restartPolicyRules"),
+            count,
+            RESTART_RULES_MAX,
+        );
+    }
+    for (rule, at) in each(container, path, "restartPolicyRules") {
+        let actions = ["Restart", "RestartAllContainers"];
+        found.one_of(format!("{at}.action"), &rule["action"], &actions);
+        let codes = &rule["exitCodes"];
+        if codes.is_null() {
+            found.required(format!("{at}.exitCodes"), "");
+            continue;
+        }
+        found.one_of(
+            format!("{at}.exitCodes.operator"),
+            &codes["operator"],
+            &["In", "NotIn"],
+        );
+        let count = items(&codes["values"]).len();
+        if count > EXIT_CODES_MAX {
+            found.too_many(format!("{at}.exitCodes.values"), count, EXIT_CODES_MAX);
         }
     }
 }

@@ -1,12 +1,14 @@
-//! Kubernetes' rules for a pod spec that apply only to what a client adds or changes.
+//! Kubernetes' rules for pod specs, Services and volumes that apply only to what a client adds or changes.
 //!
 //! Released versions stored specs that break them. Controllers must still make pods from those, and a restore must bring them back.
 
 mod certificates;
 mod containers;
+mod resource_claims;
 mod volumes;
 
 use super::checks::Findings;
+use super::core::persistentvolume::source::validate_names_in;
 use super::core::pod::workload::template_path;
 use crate::kind::Kind;
 use serde_json::Value;
@@ -18,21 +20,36 @@ const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
 const IPC_SYSCTLS: [&str; 4] = ["kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue."];
 
-/// Finds nothing in a kind that has no pod spec.
+/// Finds nothing in a kind that has no such rules.
 pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
     let resource = kind.resource();
+    let mut found = Findings::new();
+    match &*resource {
+        "services" => of_service(&object["spec"], &mut found),
+        "persistentvolumes" => validate_names_in(&object["spec"], "spec", &mut found),
+        _ => {}
+    }
     let Some(holder) = template_path(&resource).or((resource == "pods").then_some("")) else {
-        return Vec::new();
+        return found.0;
     };
-    let (pointer, mut found) = (format!("{holder}/spec"), Findings::new());
+    let pointer = format!("{holder}/spec");
     if let Some(spec) = object.pointer(&pointer) {
         let path = pointer[1..].replace('/', ".");
         of_pod(spec, &path, &mut found);
         scheduling(spec, &path, &mut found);
         containers::validate(spec, &path, &mut found);
+        resource_claims::validate(spec, &path, &mut found);
         volumes::validate(spec, &path, &mut found);
     }
     found.0
+}
+
+fn of_service(spec: &Value, found: &mut Findings) {
+    found.supported_if_set(
+        "spec.trafficDistribution",
+        &spec["trafficDistribution"],
+        &["PreferClose", "PreferSameZone", "PreferSameNode"],
+    );
 }
 
 /// The items of the list `holder[key]`, with their paths.
@@ -142,6 +159,28 @@ mod tests {
     use crate::kind::Context;
     use crate::resources::{recorded, strategy};
     use serde_json::json;
+
+    #[test]
+    #[rustfmt::skip]
+    fn a_misspelt_setting_is_named() {
+        let rule = "{containers: [{restartPolicy: Never, restartPolicyRules: [{action: restart, exitCodes: {operator: in}}]}]}";
+        for (resource, spec, expected) in [
+            ("services", "{trafficDistribution: PreferSameZone}", ""),
+            ("services", "{trafficDistribution: PreferSamezone}", "spec.trafficDistribution"),
+            ("pods", rule, "spec.containers[0].restartPolicyRules[0].action spec.containers[0].restartPolicyRules[0].exitCodes.operator"),
+            ("pods", "{containers: [{resources: {claims: [{name: gpu}]}}]}", "spec.containers[0].resources.claims[0]"),
+            ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu, request: b}]}}]}", ""),
+            ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu}]}}]}", "spec.containers[0].resources.claims[1]"),
+            ("pods", "{resourceClaims: [{name: gpu}]}", "spec.resourceClaims[0]"),
+            ("pods", "{volumes: [{name: a, cinder: {volumeID: a, secretRef: {name: a}}}]}", ""),
+            ("pods", "{volumes: [{name: a, awsElasticBlockStore: {partition: -1}}]}", "spec.volumes[0].awsElasticBlockStore.volumeID spec.volumes[0].awsElasticBlockStore.partition"),
+        ] {
+            let object = json!({"spec": encoding::yaml::parse(spec.as_bytes()).unwrap().0});
+            let errors = validate(&crate::testing::example::builtin(resource), &object);
+            let fields = Vec::from_iter(errors.iter().map(|error| error.field.to_string()));
+            assert_eq!(fields.join(" "), expected, "{spec}");
+        }
+    }
 
     #[test]
     fn only_a_fault_that_a_client_adds_is_refused() {

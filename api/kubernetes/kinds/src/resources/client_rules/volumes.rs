@@ -3,7 +3,9 @@
 use super::containers::downward;
 use super::each;
 use crate::resources::checks::Findings;
+use crate::resources::core::persistentvolume::source::validate_in_pod;
 use crate::resources::core::persistentvolumeclaim::validate_spec;
+use crate::resources::core::pod::validation::descending;
 use crate::resources::metadata;
 use serde_json::Value;
 use std::collections::BTreeSet;
@@ -33,6 +35,20 @@ pub(super) fn validate(spec: &Value, path: &str, found: &mut Findings) {
             );
             validate_spec(&claim["spec"], &format!("{at}.spec"), found);
         }
+        if let Some(source) = volume.get("gitRepo") {
+            found.requires_fields(&format!("{at}.gitRepo"), source, &["repository"]);
+            descending(
+                text(&source["directory"]),
+                &format!("{at}.gitRepo.directory"),
+                found,
+            );
+        }
+        found.supported_if_set(
+            format!("{at}.image.pullPolicy"),
+            &volume["image"]["pullPolicy"],
+            &["Always", "IfNotPresent", "Never"],
+        );
+        validate_in_pod(volume, &at, found);
         downward_files(volume, &at, found);
         projected(&volume["projected"], &format!("{at}.projected"), found);
     }
