@@ -76,6 +76,9 @@ impl Machine {
             "kubernetes.io/hostname": self.name,
             "kubernetes.io/os": "linux",
             "kubernetes.io/arch": architecture(),
+            // Deprecated, but the kubelet sets them and old manifests select by them.
+            "beta.kubernetes.io/os": "linux",
+            "beta.kubernetes.io/arch": architecture(),
         });
         for (key, value) in &self.labels {
             labels[key] = json!(value);

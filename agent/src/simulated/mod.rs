@@ -199,6 +199,8 @@ fn node_object(config: &SimulatedConfig, index: u32, name: &str) -> Value {
                 "kubernetes.io/hostname": name,
                 "kubernetes.io/os": "linux",
                 "kubernetes.io/arch": "amd64",
+                "beta.kubernetes.io/os": "linux",
+                "beta.kubernetes.io/arch": "amd64",
                 "reckon.dev/simulated": "true",
             },
         },
