@@ -97,6 +97,9 @@ pub type PodTokens = BTreeMap<TokenSource, TokenState>;
 /// Sets the states of several files at once. A failure does not replace what was issued.
 type Publish<'a> = &'a (dyn Fn(Vec<(TokenSource, TokenState)>) + Sync);
 
+/// Records a warning about the pod, with this reason and message.
+type Warn<'a> = &'a (dyn Fn(&str, String) + Sync);
+
 /// A node's way to ask for tokens.
 pub struct TokenClient {
     dialer: OnceLock<Arc<dyn Dialer>>,
@@ -151,6 +154,7 @@ impl TokenClient {
         pod: &Pod,
         tokens: &watch::Sender<PodTokens>,
         changed: &(dyn Fn() + Sync),
+        warn: Warn<'_>,
     ) {
         let publish = |states: Vec<(TokenSource, TokenState)>| {
             let is_issued = |state: &TokenState| matches!(state, TokenState::Issued(_));
@@ -177,7 +181,7 @@ impl TokenClient {
         tokio::join!(
             accounts,
             self.keep_trust_bundles(pod, &publish),
-            self.keep_certificates(pod, &publish)
+            self.keep_certificates(pod, &publish, warn)
         );
     }
 

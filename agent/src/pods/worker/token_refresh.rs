@@ -18,7 +18,10 @@ impl Worker {
         let (tokens, handle) = (self.tokens.clone(), self.handle.clone());
         let task = tokio::spawn(tasks::finite("token-refresh", async move {
             let changed = || handle.refresh();
-            context.tokens.keep(&pod, &tokens, &changed).await;
+            let warn = |reason: &str, message: String| {
+                context.event(&pod, "Warning", reason, message, "");
+            };
+            context.tokens.keep(&pod, &tokens, &changed, &warn).await;
         }));
         self.token_refresh = Some(task.abort_handle());
     }

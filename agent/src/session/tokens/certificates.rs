@@ -7,22 +7,57 @@ use std::time::Duration;
 use futures::future::join_all;
 use rcgen::{CertificateParams, DistinguishedName, KeyPair, RsaKeySize};
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, timeout};
 use types::certificates::PATH_FIELDS;
 use types::json::text;
 use types::pod::{Pod, ProjectedSource};
 
 use super::TokenState::{Failed, Issued};
 use super::{
-    CALL_TIMEOUT, Publish, RETRY_FIRST, RETRY_LONGEST, TokenClient, TokenSource, TokenState,
+    CALL_TIMEOUT, Publish, RETRY_FIRST, RETRY_LONGEST, TokenClient, TokenSource, TokenState, Warn,
 };
 use crate::proto::storage_request::Kind;
-use crate::proto::{CertificateOrder, PodVolume, StorageRequest, StorageResponse};
+use crate::proto::{CertificateOrder, PodCertificate, PodVolume, StorageRequest, StorageResponse};
 use crate::session::jitter::Jitter;
 
 const BUNDLE_INTERVAL: Duration = Duration::from_secs(60);
 /// Of one pod.
 const CERTIFICATES_MAX: u32 = 32;
+
+/// How long after its time a refresh counts as overdue, as in the kubelet.
+const OVERDUE_AFTER: Duration = Duration::from_secs(600);
+
+/// Of the certificate that the pod has. Each is warned of once.
+#[derive(Default)]
+struct Deadlines {
+    overdue: Option<Instant>,
+    expiry: Option<Instant>,
+}
+
+impl Deadlines {
+    fn of(issued: &PodCertificate) -> Self {
+        let after = |ms: i64| Instant::now() + Duration::from_millis(ms.max(0).unsigned_abs());
+        Self {
+            overdue: Some(after(issued.refresh_in_ms) + OVERDUE_AFTER),
+            expiry: (issued.expires_in_ms != 0).then(|| after(issued.expires_in_ms)),
+        }
+    }
+
+    fn warn_if_passed(&mut self, error: &str, warn: Warn<'_>) {
+        for (deadline, reason, state) in [
+            (
+                &mut self.overdue,
+                "CertificateOverdueForRefresh",
+                "is overdue for a refresh",
+            ),
+            (&mut self.expiry, "CertificateExpired", "has expired"),
+        ] {
+            if deadline.take_if(|at| *at <= Instant::now()).is_some() {
+                warn(reason, format!("The pod's certificate {state}: {error}"));
+            }
+        }
+    }
+}
 
 impl TokenClient {
     pub(super) async fn keep_trust_bundles(&self, pod: &Pod, publish: Publish<'_>) {
@@ -63,7 +98,7 @@ impl TokenClient {
         }
     }
 
-    pub(super) async fn keep_certificates(&self, pod: &Pod, publish: Publish<'_>) {
+    pub(super) async fn keep_certificates(&self, pod: &Pod, publish: Publish<'_>, warn: Warn<'_>) {
         let all = sources(pod, |it| &it.pod_certificate)
             .into_iter()
             .zip(0..)
@@ -80,7 +115,7 @@ impl TokenClient {
                     )
                 };
                 let Err(why) = self
-                    .keep_certificate(pod, position, text(&source["keyType"]), &set)
+                    .keep_certificate(pod, position, text(&source["keyType"]), &set, warn)
                     .await;
                 set(failed(&why));
             });
@@ -94,6 +129,7 @@ impl TokenClient {
         position: u32,
         key_type: &str,
         set: &(dyn Fn([TokenState; 3]) + Sync),
+        warn: Warn<'_>,
     ) -> Result<std::convert::Infallible, String> {
         if position >= CERTIFICATES_MAX {
             return Err(format!(
@@ -101,6 +137,7 @@ impl TokenClient {
             ));
         }
         let mut jitter = Jitter::of(0, &pod.metadata.uid);
+        let mut deadlines = Deadlines::default();
         loop {
             let (turn, wanted) = (self.key_generation.acquire().await, key_type.to_owned());
             let generated = tokio::task::spawn_blocking(move || generate(&wanted))
@@ -126,6 +163,7 @@ impl TokenClient {
                     Err(error) => error,
                 };
                 set(failed(&error));
+                deadlines.warn_if_passed(&error, warn);
                 if retry == RETRY_LONGEST && error != logged {
                     tracing::warn!(
                         pod = pod.path(),
@@ -137,6 +175,7 @@ impl TokenClient {
                 sleep(jitter.spread(retry)).await;
                 retry = (retry * 2).min(RETRY_LONGEST);
             };
+            deadlines = Deadlines::of(&issued);
             set([format!("{key}{}", issued.chain), key, issued.chain].map(Issued));
             sleep(
                 Duration::from_millis(issued.refresh_in_ms.max(0).unsigned_abs())

@@ -55,6 +55,7 @@ impl Dialer for Server {
                 response.certificate = Some(PodCertificate {
                     chain: key.to_owned(),
                     refresh_in_ms: 1_000_000,
+                    expires_in_ms: 1_700_000,
                 })
             }
             _ => response.trust_bundles.push(TrustFile {
@@ -114,7 +115,7 @@ async fn a_token_is_replaced_in_time_and_kept_while_no_server_answers() {
     };
     tokio::select! {
         () = check => {}
-        () = client.keep(&pod, &tokens, &|| ()) => panic!("the refresh ended"),
+        () = client.keep(&pod, &tokens, &|| (), &|_, _| ()) => panic!("the refresh ended"),
         () = client.follow_keys() => panic!("the check of keys ended"),
     }
 }
@@ -153,8 +154,12 @@ async fn a_certificate_and_its_key_are_replaced_together_and_roots_follow_their_
             assert_eq!(keys.len(), key_count);
         }
     };
+    let warnings = Mutex::new(Vec::new());
+    let warn = |reason: &str, _| warnings.lock().unwrap().push(reason.to_owned());
     tokio::select! {
         () = check => {}
-        () = client.keep(&pod, &tokens, &|| ()) => panic!("the refresh ended"),
+        () = client.keep(&pod, &tokens, &|| (), &warn) => panic!("the refresh ended"),
     }
+    let expected = ["CertificateOverdueForRefresh", "CertificateExpired"];
+    assert_eq!(*warnings.lock().unwrap(), expected);
 }

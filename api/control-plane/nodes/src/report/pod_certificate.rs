@@ -63,6 +63,9 @@ impl Writer {
                 refresh_in_ms: Time::parse(text(&status["beginRefreshAt"]))
                     .unwrap_or(now)
                     .since_ms(now),
+                expires_in_ms: Time::parse(text(&status["notAfter"]))
+                    .unwrap_or(now)
+                    .since_ms(now),
             }),
             "Pending" => Err(ReportError::Later(format!(
                 "the signer {signer} has not answered the PodCertificateRequest {}",

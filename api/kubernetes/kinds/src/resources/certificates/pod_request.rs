@@ -13,6 +13,8 @@ use serde_json::{Value, json};
 use types::error::FieldError;
 use types::json::{entries, items, text};
 use types::names;
+use x509_parser::certificate::X509Certificate;
+use x509_parser::extensions::GeneralName;
 use x509_parser::public_key::PublicKey;
 
 const LIFETIME_MIN_S: i64 = 3_600;
@@ -227,6 +229,11 @@ fn check_issued(spec: &Value, status: &Value) -> Result<(), (&'static str, Strin
             "the lifetime must be between an hour and spec.maxExpirationSeconds",
         ),
         (
+            has_valid_names(&leaf),
+            CHAIN,
+            "a DNS name has an empty label, or an email address is malformed",
+        ),
+        (
             seconds(&status["notBefore"]) == Some(start),
             "notBefore",
             "must be that of the first certificate",
@@ -246,6 +253,20 @@ fn check_issued(spec: &Value, status: &Value) -> Result<(), (&'static str, Strin
         .into_iter()
         .find(|it| !it.0)
         .map_or(Ok(()), |(_, field, why)| Err((field, why.to_owned())))
+}
+
+fn has_valid_names(leaf: &X509Certificate) -> bool {
+    let Ok(extension) = leaf.subject_alternative_name() else {
+        return false;
+    };
+    let mut names = extension.iter().flat_map(|it| &it.value.general_names);
+    names.all(|name| match name {
+        GeneralName::DNSName(name) => !name.split('.').any(str::is_empty),
+        GeneralName::RFC822Name(address) => address
+            .rsplit_once('@')
+            .is_some_and(|(local, domain)| !local.is_empty() && !domain.is_empty()),
+        _ => true,
+    })
 }
 
 fn validate_status_time(old: &Value, new: &Value, context: &Context) -> Option<FieldError> {

@@ -119,8 +119,8 @@ fn a_signer_answers_once_with_a_certificate_that_fits() {
         )
     };
     // In hours of the tests' day, on which it is 03:04.
-    let issue = |key: &KeyPair, [start, refresh, end]: [u64; 3]| {
-        let mut params = CertificateParams::default();
+    let issue_for = |name: &str, key: &KeyPair, [start, refresh, end]: [u64; 3]| {
+        let mut params = CertificateParams::new([name.to_owned()]).unwrap();
         [params.not_before, params.not_after] =
             [start, end].map(|it| date_time_ymd(2026, 1, 2) + Duration::from_hours(it));
         let [start, refresh, end] =
@@ -131,6 +131,7 @@ fn a_signer_answers_once_with_a_certificate_that_fits() {
             params.self_signed(key).unwrap().pem()
         )
     };
+    let issue = |key: &KeyPair, hours| issue_for("web.shop.svc", key, hours);
     let (request, good) = (
         request(&key).with("{spec: {maxExpirationSeconds: 7200}}"),
         issue(&key, [3, 4, 5]),
@@ -148,6 +149,10 @@ fn a_signer_answers_once_with_a_certificate_that_fits() {
         (
             &issue(&key, [3, 5, 5]),
             &["status.beginRefreshAt: 10 minutes"],
+        ),
+        (
+            &issue_for("web..svc", &key, [3, 4, 5]),
+            &["status.certificateChain: empty label"],
         ),
         (&issue(&key, [2, 3, 4]), &["status.notBefore: 5 minutes"]),
         (
