@@ -9,6 +9,7 @@ mod netlink;
 pub mod plan;
 mod wireguard;
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 
@@ -27,6 +28,8 @@ const VXLAN_OVERHEAD_IPV6: u32 = 70;
 /// Over IPv6, to which a peer may move at any time.
 const WIREGUARD_OVERHEAD: u32 = 80;
 const ETHERNET_MTU: u32 = 1500;
+/// Below this MTU, Linux turns IPv6 off on a device.
+const IPV6_MIN_MTU: u32 = 1280;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Backend {
@@ -70,18 +73,24 @@ pub fn gateway(subnet: IpNet) -> IpAddr {
     }
 }
 
+impl PodRoutesConfig {
+    fn overhead(&self) -> u32 {
+        match self.backend {
+            Backend::Vxlan if self.node_ip.is_ipv6() => VXLAN_OVERHEAD_IPV6,
+            Backend::Vxlan => VXLAN_OVERHEAD_IPV4,
+            Backend::WireGuard => WIREGUARD_OVERHEAD,
+            Backend::Routes | Backend::Cloud => 0,
+        }
+    }
+}
+
 impl PodRoutes {
     /// Changes nothing yet.
     pub async fn open(config: PodRoutesConfig) -> io::Result<Self> {
         let netlink = Netlink::connect()?;
         let underlay = netlink.mtu_at(config.node_ip).await?;
         let underlay = underlay.filter(|_| !config.node_ip.is_loopback());
-        let overhead = match config.backend {
-            Backend::Vxlan if config.node_ip.is_ipv6() => VXLAN_OVERHEAD_IPV6,
-            Backend::Vxlan => VXLAN_OVERHEAD_IPV4,
-            Backend::WireGuard => WIREGUARD_OVERHEAD,
-            Backend::Routes | Backend::Cloud => 0,
-        };
+        let overhead = config.overhead();
         let detected = underlay.unwrap_or(ETHERNET_MTU).saturating_sub(overhead);
         Ok(Self {
             mtu: config.mtu.unwrap_or(detected),
@@ -155,7 +164,8 @@ impl PodRoutes {
                 .map(drop)
                 .ok_or_else(|| io::Error::other("WireGuard waits for the list of nodes"));
         };
-        self.netlink.ensure_wireguard(tunnel, self.mtu).await?;
+        let mtu = self.tunnel_mtu(plan).await;
+        self.netlink.ensure_wireguard(tunnel, mtu).await?;
         wireguard::configure(tunnel, key, &plan.peers).await
     }
 
@@ -196,16 +206,32 @@ impl PodRoutes {
         outcome
     }
 
+    /// What fits the narrowest route to another node. A pod with a larger MTU learns of it from this node's ICMP errors.
+    async fn tunnel_mtu(&self, plan: &Plan) -> u32 {
+        let overhead = self.config.overhead();
+        let mut mtu = self.mtu;
+        if self.config.mtu.is_some() || overhead == 0 {
+            return mtu;
+        }
+        for node in BTreeSet::from_iter(plan.remote.values()) {
+            if let Some(path) = self.netlink.mtu_to(*node).await {
+                mtu = mtu.min(path.saturating_sub(overhead).max(IPV6_MIN_MTU));
+            }
+        }
+        mtu
+    }
+
     /// The VXLAN device exists only while there is a remote node, so that a cluster on one machine opens no port.
     async fn set_tunnel(&self, subnets: &[IpNet], plan: &Plan) -> io::Result<Option<u32>> {
         let PodRoutesConfig {
             tunnel, node_ip, ..
         } = &self.config;
+        let mtu = self.tunnel_mtu(plan).await;
         let device = match self.config.backend {
-            Backend::WireGuard => self.netlink.ensure_wireguard(tunnel, self.mtu).await?,
+            Backend::WireGuard => self.netlink.ensure_wireguard(tunnel, mtu).await?,
             Backend::Vxlan if !plan.remote.is_empty() => {
                 self.netlink
-                    .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), self.mtu)
+                    .ensure_vxlan(tunnel, *node_ip, mac(*node_ip), mtu)
                     .await?
             }
             Backend::Vxlan | Backend::Routes | Backend::Cloud => {

@@ -13,7 +13,9 @@ use rtnetlink::packet_route::link::{InfoKind, LinkAttribute, LinkInfo, LinkMessa
 use rtnetlink::packet_route::neighbour::{
     NeighbourAddress, NeighbourAttribute, NeighbourFlags, NeighbourMessage,
 };
-use rtnetlink::packet_route::route::{RouteAddress, RouteAttribute, RouteMessage, RouteProtocol};
+use rtnetlink::packet_route::route::{
+    RouteAddress, RouteAttribute, RouteMessage, RouteMetric, RouteProtocol,
+};
 use rtnetlink::{Handle, LinkBridge, LinkUnspec, LinkVxlan, LinkWireguard, RouteMessageBuilder};
 use tokio_util::task::AbortOnDropHandle;
 
@@ -170,7 +172,35 @@ impl Netlink {
         let Some((_, found)) = addresses.find(|(held, _)| held.addr() == address) else {
             return Ok(None);
         };
-        let request = self.handle.link().get().match_index(found.header.index);
+        self.mtu_of(found.header.index).await
+    }
+
+    /// The MTU of the route to this address. None if there is no route.
+    pub async fn mtu_to(&self, address: IpAddr) -> Option<u32> {
+        let host = IpNet::from(address);
+        let query = RouteMessageBuilder::<IpAddr>::new();
+        let query = query.destination_prefix(address, host.prefix_len()).ok()?;
+        let mut routes = self.handle.route().get(query.build()).execute();
+        let route = routes.try_next().await.ok()??;
+        let mut device = None;
+        for attribute in route.attributes {
+            match attribute {
+                RouteAttribute::Oif(index) => device = Some(index),
+                RouteAttribute::Metrics(metrics) => {
+                    for metric in metrics {
+                        if let RouteMetric::Mtu(mtu) = metric {
+                            return Some(mtu);
+                        }
+                    }
+                }
+                _ => {}
+            }
+        }
+        self.mtu_of(device?).await.ok()?
+    }
+
+    async fn mtu_of(&self, index: u32) -> io::Result<Option<u32>> {
+        let request = self.handle.link().get().match_index(index);
         let link = request.execute().try_next().await.map_err(to_io)?;
         let mut attributes = link.into_iter().flat_map(|link| link.attributes);
         Ok(attributes.find_map(|attribute| match attribute {

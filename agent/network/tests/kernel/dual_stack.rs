@@ -244,3 +244,15 @@ fn a_policy_covers_both_addresses_of_a_pod() {
         (&net.a1, "[fd00:2::11]:8080", "b1 fd00:1::11"),
     ]);
 }
+
+#[test]
+#[ignore = "system"]
+fn the_tunnel_fits_the_route_to_another_node() {
+    let (net, objects) = network(Backend::Vxlan, OVER_IPV4);
+    let tunnel = || net.a.run("ip link show tunnel");
+    assert!(tunnel().contains("mtu 1450"), "{}", tunnel());
+    let peer = OVER_IPV4[1];
+    net.a.ip(&format!("route add {peer} dev eth0 mtu 1400"));
+    route(&net.a, "a", OVER_IPV4[0], Backend::Vxlan, &objects);
+    assert!(tunnel().contains("mtu 1350"), "{}", tunnel());
+}
