@@ -12,41 +12,17 @@ use types::json::{ensure_list, items, text};
 use super::claim::NodeSelector;
 use super::taint_rule::TaintRule;
 use super::{HOLDERS, SLICES, device_id};
-use crate::world::{CachedObject, World};
+use crate::world::{CachedObject, DeviceSlice, World};
 
 /// In CEL's units: what the selectors of one pod may cost, besides what each device adds.
 const BASE_COST: u64 = 1_000_000;
 const COST_PER_DEVICE: u64 = 200;
 
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Slice {
-    pub spec: SliceSpec,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct SliceSpec {
-    pub driver: Text,
-    pub pool: Pool,
-    node_name: Option<Text>,
-    node_selector: Value,
-    pub devices: Vec<Value>,
-}
-
-#[derive(Clone, Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-pub struct Pool {
-    pub name: Text,
-    pub generation: i64,
-    resource_slice_count: usize,
-}
-
 #[derive(Clone, Debug)]
 pub struct Device {
     pub driver: Text,
     pub pool: Text,
-    pub json: Value,
+    pub json: Arc<Value>,
     /// The one node that has it.
     pub node: Option<Text>,
     /// Otherwise the nodes that reach it. Null for all.
@@ -69,17 +45,6 @@ pub struct Inventory {
     matches: BTreeMap<Vec<String>, Result<Matches, String>>,
 }
 
-impl Slice {
-    pub fn read(cached: &CachedObject) -> Option<SliceSpec> {
-        Some(
-            cached
-                .decode::<Self>(|json| serde_json::from_slice(json))
-                .ok()?
-                .spec,
-        )
-    }
-}
-
 impl Device {
     /// `name` has a domain, which the driver may leave out of its own.
     pub fn attribute(&self, name: &str) -> Option<&Value> {
@@ -92,8 +57,8 @@ impl Device {
 
 impl Inventory {
     pub fn of(world: &World) -> Self {
-        let (mut pools, mut inventory) = (BTreeMap::<_, Vec<SliceSpec>>::new(), Self::default());
-        for slice in world.list(SLICES, None).filter_map(|it| Slice::read(it)) {
+        let (mut pools, mut inventory) = (BTreeMap::<_, Vec<&DeviceSlice>>::new(), Self::default());
+        for slice in world.list(SLICES, None).filter_map(|it| it.device_slice()) {
             pools
                 .entry((slice.driver.clone(), slice.pool.name.clone()))
                 .or_default()
@@ -111,11 +76,12 @@ impl Inventory {
                         .iter()
                         .all(|it| names.insert(text(&it["name"])))
             });
-            for mut slice in slices {
-                for mut json in std::mem::take(&mut slice.devices) {
+            for slice in slices {
+                for mut json in slice.devices.iter().cloned() {
                     for rule in &rules {
                         if rule.selects(&slice.driver, &slice.pool.name, text(&json["name"])) {
-                            ensure_list(&mut json["taints"]).push(rule.taint.clone());
+                            ensure_list(&mut Arc::make_mut(&mut json)["taints"])
+                                .push(rule.taint.clone());
                         }
                     }
                     inventory.add(Device {

@@ -17,7 +17,7 @@ use claim::Claim;
 
 pub const CLAIMS: &str = types::quota::RESOURCE_CLAIMS;
 pub const CLASSES: &str = "resource.k8s.io/deviceclasses";
-pub const SLICES: &str = "resource.k8s.io/resourceslices";
+pub const SLICES: &str = crate::world::DeviceSlice::RESOURCE;
 pub const TEMPLATES: &str = "resource.k8s.io/resourceclaimtemplates";
 
 /// By the keys of their claims and templates.

@@ -1,8 +1,8 @@
-//! One object in the world: its stored bytes, its metadata and, for a Pod or a Node, a compact view.
+//! One object in the world: its stored bytes, its metadata and, for a Pod, a Node or a ResourceSlice, a view.
 //!
 //! Other kinds are decoded on demand and are not kept decoded. An object that cannot be decoded is reported, and never causes a panic.
 
-use super::{Meta, Node, Pod, resource};
+use super::{DeviceSlice, Meta, Node, Pod, resource};
 use encoding::scan::Scanner;
 use eventstore::{Object, Text};
 use std::sync::Arc;
@@ -19,9 +19,10 @@ pub struct CachedObject {
 pub enum TypedView {
     Pod(Box<Pod>),
     Node(Box<Node>),
+    DeviceSlice(Box<DeviceSlice>),
     /// Any other kind. See `CachedObject::decode`.
     Other,
-    /// The metadata, or the view of a Pod or a Node, failed to decode for this reason.
+    /// The metadata, or the view, failed to decode for this reason.
     Unreadable(String),
 }
 
@@ -129,6 +130,13 @@ impl CachedObject {
         self.object.key.resource == resource::NAMESPACES
     }
 
+    pub fn device_slice(&self) -> Option<&DeviceSlice> {
+        match &self.view {
+            TypedView::DeviceSlice(slice) => Some(slice),
+            _ => None,
+        }
+    }
+
     /// Everything that blocks its removal: a Namespace's `spec.finalizers`, then `metadata.finalizers`.
     pub fn finalizers(&self) -> impl Iterator<Item = Text> {
         let mut in_spec = Vec::new();
@@ -164,6 +172,9 @@ impl TypedView {
         let view = match &*object.key.resource {
             resource::PODS => decode(object, Pod::decode).map(|pod| Self::Pod(Box::new(pod))),
             resource::NODES => decode(object, Node::decode).map(|node| Self::Node(Box::new(node))),
+            DeviceSlice::RESOURCE => {
+                decode(object, DeviceSlice::decode).map(|it| Self::DeviceSlice(Box::new(it)))
+            }
             _ => Ok(Self::Other),
         };
         view.unwrap_or_else(Self::Unreadable)

@@ -5,6 +5,7 @@
 
 mod cached_object;
 mod delta;
+mod device_slice;
 mod index;
 mod json;
 mod meta;
@@ -25,6 +26,7 @@ mod topology;
 
 pub use cached_object::{CachedObject, TypedView};
 pub use delta::{Delta, WorldChange};
+pub use device_slice::DeviceSlice;
 pub use index::Index;
 pub use json::rfc3339;
 pub use meta::{Meta, Owner};

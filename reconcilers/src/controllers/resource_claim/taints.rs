@@ -7,7 +7,6 @@ use types::json::{items, text};
 
 use super::is_done;
 use crate::devices::claim::{Allocated, Claim};
-use crate::devices::inventory::Slice;
 use crate::devices::taint_rule::{RULES, TaintRule};
 use crate::devices::{self, CLAIMS, HOLDERS, SLICES, USERS, device_id};
 use crate::runtime::budget::{self, Budget};
@@ -105,11 +104,9 @@ impl Reconciler for DeviceTaints {
 }
 
 fn tainted(cached: &CachedObject) -> Vec<Text> {
-    let has_any = str::from_utf8(&cached.object.bytes).is_ok_and(|it| it.contains(NO_EXECUTE));
-    let slice = has_any
-        .then(|| Slice::read(cached))
-        .flatten()
-        .unwrap_or_default();
+    let Some(slice) = cached.device_slice() else {
+        return Vec::new();
+    };
     let devices = slice.devices.iter().filter(|it| {
         items(&it["taints"])
             .iter()
@@ -187,10 +184,9 @@ fn deadlines(
         }
     };
     for cached in world.lookup(&TAINTED, &id) {
-        let slice = Slice::read(cached).unwrap_or_default();
+        let slice = cached.device_slice().into_iter();
         for taint in slice
-            .devices
-            .iter()
+            .flat_map(|slice| &slice.devices)
             .filter(|it| it["name"] == *result.device)
             .flat_map(|it| items(&it["taints"]))
         {
