@@ -13,7 +13,10 @@ use crate::runtime::{Decision, Draft, Reconciler, RoundState, Triggers, Waiting}
 use crate::world::{CachedObject, Delta, Index, World, resource};
 use eventstore::{Intent, Key, Time};
 use serde_json::json;
-use services::{PORTS_ERROR, is_ours, keeps_traffic_local, needs_reconciling};
+use services::{
+    PORT_CONFLICT, PORTS_ERROR, is_ours, is_served_elsewhere, keeps_traffic_local,
+    needs_reconciling,
+};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -26,8 +29,6 @@ use nodes::IngressNodes;
 use ports::PortConflicts;
 
 pub const NAME: &str = "service-controller";
-
-const PORT_CONFLICT: &str = "PortConflict";
 
 #[derive(Debug)]
 pub struct LoadBalancers {
@@ -82,6 +83,9 @@ impl Reconciler for LoadBalancers {
         };
         if !needs_reconciling(&service) {
             return Decision::nothing();
+        }
+        if is_served_elsewhere(&service) {
+            return remove_conflict(cached);
         }
         if !is_ours(&service) {
             return write_status(world, cached, &BTreeSet::new(), None, now);
@@ -144,6 +148,16 @@ fn claimed_ports(cached: Option<&Arc<CachedObject>>) -> Vec<(String, Option<i32>
             )
         })
         .collect()
+}
+
+fn remove_conflict(cached: &CachedObject) -> Decision {
+    let mut object = cached.object.to_value();
+    conditions::remove(&mut object["status"], PORTS_ERROR);
+    Decision::propose(Draft {
+        intent: Intent::Status,
+        expectations: vec![unchanged(cached)],
+        writes: vec![update_status(cached, object)],
+    })
 }
 
 /// A conflict is reported by an Event when it appears in the condition, and so only once.

@@ -14,6 +14,10 @@ pub const PORTS_ERROR: &str = "LoadBalancerPortsError";
 /// A cloud-controller-manager puts this finalizer on a Service before it creates the load balancer, and owns the status from then on.
 const CLOUD_FINALIZER: &str = "service.kubernetes.io/load-balancer-cleanup";
 
+/// This controller's reason for that condition.
+pub const PORT_CONFLICT: &str = "PortConflict";
+const MANAGED_INGRESS: &str = "/f:status/f:loadBalancer/f:ingress";
+
 pub const INDEXES: [Index; 2] = [SERVICES_BY_ROLE, SLICES_BY_SERVICE];
 
 const RECONCILED: &str = "reconciled";
@@ -58,11 +62,11 @@ pub fn slices_of(world: &World, service: &Key) -> impl Iterator<Item = EndpointS
     slices.filter_map(|slice| slice.decode(decode::endpoint_slice).ok())
 }
 
-/// Its type is LoadBalancer, no `loadBalancerClass` names another implementation, and no cloud provider has taken it.
+/// Its type is LoadBalancer, no `loadBalancerClass` names another implementation, and no other controller has taken it.
 pub fn is_ours(service: &Service) -> bool {
     spec_is(service, |spec| {
         is_load_balancer(spec) && spec.load_balancer_class.is_none()
-    }) && !is_served_by_cloud(service)
+    }) && !is_served_elsewhere(service)
 }
 
 fn is_served_by_cloud(service: &Service) -> bool {
@@ -70,11 +74,28 @@ fn is_served_by_cloud(service: &Service) -> bool {
     finalizers.any(|finalizer| finalizer == CLOUD_FINALIZER)
 }
 
-/// It is served here, or its status has leftovers of an earlier type.
+/// MetalLB and Cilium set neither a class nor a finalizer. But a client that writes an address becomes its field manager, which this
+/// controller never does.
+pub fn is_served_elsewhere(service: &Service) -> bool {
+    let managers = service.metadata.managed_fields.iter().flatten();
+    let mut owned = managers.filter_map(|entry| entry.fields_v1.as_ref());
+    let has_foreign_address = owned.any(|it| it.0.pointer(MANAGED_INGRESS).is_some());
+    is_served_by_cloud(service)
+        || (has_foreign_address && has_ingress(service) && spec_is(service, is_load_balancer))
+}
+
+/// It is served here, or its status has leftovers of the time when it was.
 pub fn needs_reconciling(service: &Service) -> bool {
+    if is_served_elsewhere(service) {
+        let mut conditions = service
+            .status
+            .iter()
+            .flat_map(|it| &it.conditions)
+            .flatten();
+        return conditions.any(|it| it.type_ == PORTS_ERROR && it.reason == PORT_CONFLICT);
+    }
     is_ours(service)
         || (!spec_is(service, is_load_balancer)
-            && !is_served_by_cloud(service)
             && (has_ingress(service) || has_ports_error(service)))
 }
 
