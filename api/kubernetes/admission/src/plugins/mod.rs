@@ -12,6 +12,7 @@ mod device_admin_access;
 mod limit_ranger;
 mod namespace_lifecycle;
 mod node_binds;
+pub mod node_port_range;
 pub mod node_restriction;
 mod param_access;
 pub mod pod_references;
@@ -78,6 +79,7 @@ impl Chain {
             Arc::new(pod_topology_labels::PodTopologyLabels),
             Arc::new(pod_resize::PodResize),
             Arc::new(scheduler_configuration::SchedulerConfiguration),
+            Arc::new(node_port_range::NodePortRangeSetting),
             Arc::new(node_binds::NodeBinds),
             Arc::new(custom_definition::CustomDefinition),
             Arc::new(policy_version::PolicyVersion),

@@ -5,6 +5,7 @@
 
 use super::address_range::{AddressRange, pick};
 use super::{Environment, ip_addresses};
+use crate::plugins::node_port_range::NodePortRange;
 use crate::{Effects, Overlay};
 use eventstore::{Body, Change, Expectation, Expected, Key, Mutation, Object, View};
 use kinds::kind::{Checked, Claim, Kind, Want};
@@ -21,9 +22,7 @@ use types::write::Operation;
 
 const ADDRESSES: &str = eventstore::Hidden::ClusterIps.name();
 const PORTS: &str = eventstore::Hidden::NodePorts.name();
-pub const PORT_MIN: u16 = 30_000;
-pub const PORT_MAX: u16 = 32_767;
-/// The first port that a dry run shows. As in Kubernetes, it is one that is never allocated.
+/// The first port that a dry run shows. As in Kubernetes, it is outside the default range.
 const DRY_RUN_PORT: u16 = 32_769;
 
 /// An IPAddress counts as a claim, because it moves between holders and is restored together with one.
@@ -237,21 +236,20 @@ impl Allocator<'_> {
                 path,
                 fixed: Some(port),
             } => {
-                if !(PORT_MIN..=PORT_MAX).contains(port) {
-                    return Err(invalid(port_out_of_range(
-                        path,
-                        *port,
-                        &format!("{PORT_MIN}-{PORT_MAX}"),
-                    )));
+                let range = NodePortRange::of(self.cluster);
+                // A Service keeps its port when the range changes.
+                if !range.contains(*port) && !held.contains(&Claim::NodePort(*port)) {
+                    return Err(invalid(port_out_of_range(path, *port, &range.to_string())));
                 }
                 let claim = Some(Claim::NodePort(*port)).filter(is_free);
                 claim.ok_or_else(|| invalid(port_taken(path, *port)))
             }
             Want::NodePort { .. } if self.env.dry_run => Ok(Claim::NodePort(dry_run_port(granted))),
             Want::NodePort { .. } => {
-                let at = |offset| if_unused(Claim::NodePort(PORT_MIN + offset as u16));
+                let range = NodePortRange::of(self.cluster);
+                let at = |offset| if_unused(Claim::NodePort(range.first + offset as u16));
                 let full = || StatusError::internal("failed to allocate a nodePort: range is full");
-                pick(0..u64::from(PORT_MAX - PORT_MIN) + 1, draw, at).ok_or_else(full)
+                pick(0..u64::from(range.last - range.first) + 1, draw, at).ok_or_else(full)
             }
         }
     }
@@ -283,7 +281,7 @@ impl Allocator<'_> {
     fn is_in_range(&self, claim: &Claim) -> bool {
         match claim {
             Claim::ServiceAddress(address) => self.ranges().any(|(_, range)| range.holds(*address)),
-            Claim::NodePort(port) => (PORT_MIN..=PORT_MAX).contains(port),
+            Claim::NodePort(port) => NodePortRange::of(self.cluster).contains(*port),
         }
     }
 

@@ -4,6 +4,7 @@ mod addresses;
 mod classes;
 mod evictions;
 mod limit_ranges;
+mod node_ports;
 mod node_restriction;
 mod pod_plugins;
 mod pod_security;

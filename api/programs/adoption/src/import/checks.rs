@@ -2,7 +2,7 @@
 
 use super::report::Report;
 use crate::source::Snapshot;
-use admission::write::claims::{PORT_MAX, PORT_MIN};
+use admission::plugins::node_port_range::NodePortRange;
 use apiserver::service_accounts::keys;
 use eventstore::{LEASES, Object, Time};
 use kinds::catalog::Catalog;
@@ -93,6 +93,7 @@ pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
         "Reckon allocates only whole devices: it has no shared counters or capacity, binding conditions, or extended resources from classes",
         claims.map(|(key, _)| key),
     );
+    let range = NodePortRange::of_namespace(&snapshot.get("namespaces", "", "kube-system"));
     let outside = snapshot.list("services").filter(|(_, service)| {
         let ports = items(&service["spec"]["ports"])
             .iter()
@@ -100,11 +101,11 @@ pub(super) fn objects(snapshot: &Snapshot, report: &mut Report) {
             .chain([&service["spec"]["healthCheckNodePort"]]);
         ports
             .filter_map(Value::as_u64)
-            .any(|port| !(PORT_MIN.into()..=PORT_MAX.into()).contains(&port))
+            .any(|port| !u16::try_from(port).is_ok_and(|port| range.contains(port)))
     });
     report.refuse_for(
         "node-ports",
-        &format!("node ports must be within {PORT_MIN}-{PORT_MAX}"),
+        &format!("node ports must be within {range}"),
         outside.map(|(key, _)| key),
     );
     if !text(&snapshot.get("configmaps", "kube-system", "kubelet-config")["data"]["kubelet"])

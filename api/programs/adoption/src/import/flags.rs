@@ -8,6 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use types::json::{items, text};
 
+use admission::plugins::node_port_range::{ANNOTATION, NodePortRange};
+
+const API_PORT: u16 = 6443;
+
 /// `reckon server` has these under the same names.
 const SAME: &str = "admission-control-config-file api-audiences audit-log-maxage audit-log-maxbackup audit-log-maxsize audit-log-path \
     audit-policy-file audit-webhook-config-file authentication-config authentication-token-webhook-config-file authorization-config \
@@ -20,7 +24,23 @@ const NOT_NEEDED: &str = "advertise-address=* allocate-node-cidrs=* allow-privil
     enable-admission-plugins=NodeRestriction enable-aggregator-routing=* encryption-provider-config-automatic-reload=* etcd-* kube-api-* kubeconfig=* \
     kubelet-client-* kubelet-preferred-address-types=* leader-elect* node-cidr-mask-size=24 profiling=* proxy-client-* requestheader-* root-ca-file=* \
     secure-port=* service-account-key-file=* service-account-private-key-file=* service-account-signing-key-file=* \
-    service-node-port-range=30000-32767 tls-cert-file=* tls-private-key-file=* use-service-account-credentials=* v=*";
+    tls-cert-file=* tls-private-key-file=* use-service-account-credentials=* v=*";
+
+/// The range is an annotation here, which the import copies with its namespace.
+fn check_node_ports(snapshot: &Snapshot, flag: &str, report: &mut Report) {
+    let range = NodePortRange::of_namespace(&snapshot.get("namespaces", "", "kube-system"));
+    let why = match NodePortRange::parse(flag).and_then(|it| it.own_port(&[API_PORT])) {
+        Some((port, user)) => format!("it covers {port}, the port of {user}"),
+        None if NodePortRange::parse(flag) == Some(range) => return,
+        None => format!("first run 'kubectl annotate namespace kube-system {ANNOTATION}={flag}'"),
+    };
+    report.refuse(
+        "service-node-port-range",
+        format!(
+            "kube-apiserver's flag --service-node-port-range={flag} does not carry over: {why}"
+        ),
+    );
+}
 
 pub(super) fn carry_over(snapshot: &Snapshot, settings: &mut Settings, report: &mut Report) {
     let mut unseen = BTreeSet::from([
@@ -43,6 +63,10 @@ pub(super) fn carry_over(snapshot: &Snapshot, settings: &mut Settings, report: &
                 "cluster-cidr" => name,
                 "encryption-provider-config" => {
                     super::encryption::check(&on_host(&pod, value), report);
+                    continue;
+                }
+                "service-node-port-range" => {
+                    check_node_ports(snapshot, value, report);
                     continue;
                 }
                 _ if SAME.split_whitespace().any(|same| same == name) => name,
