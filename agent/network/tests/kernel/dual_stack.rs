@@ -249,7 +249,7 @@ fn a_policy_covers_both_addresses_of_a_pod() {
 #[ignore = "system"]
 fn the_tunnel_fits_the_route_to_another_node() {
     let (net, objects) = network(Backend::Vxlan, OVER_IPV4);
-    let tunnel = || net.a.run("ip link show tunnel");
+    let tunnel = || net.a.ip("link show tunnel");
     assert!(tunnel().contains("mtu 1450"), "{}", tunnel());
     let peer = OVER_IPV4[1];
     net.a.ip(&format!("route add {peer} dev eth0 mtu 1400"));
