@@ -86,6 +86,7 @@ prepare() {
         shift
         key=${key#--}
         case $key in '' | *[!a-z0-9-]*) fail "'--$key' is not a flag" ;; esac
+        case $value in *[[:cntrl:]]*) fail "the value of --$key has a line break or another control character" ;; esac
         case $key:$value in
         token:*) token=$value ;;
         token-file:*) token=$(cat "$value") ;;
