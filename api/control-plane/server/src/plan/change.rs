@@ -132,12 +132,11 @@ async fn act(
 }
 
 async fn lose(call: &RequestContext, sandbox: &mut Sandbox, text: &str) -> Result<(), StatusError> {
-    authorize_confirmed(
-        &call.api,
-        &call.user,
-        &Access::to("patch", "", "nodes", "", ""),
-    )
-    .await?;
+    // Without a name, because a node may patch only itself.
+    for verb in ["patch", "list"] {
+        let access = Access::to(verb, "", "nodes", "", "");
+        authorize_confirmed(&call.api, &call.user, &access).await?;
+    }
     let selector = LabelSelector::parse(text)?;
     let nodes = sandbox
         .world

@@ -121,11 +121,16 @@ impl PlanRoutes {
                 }
             }
         }
+        if request.at.is_some() {
+            // Before a 404 can tell which names existed.
+            let deleted = request.delete.iter().map(|it| deleted_key(call, it));
+            check_past(&viewer, &Vec::from_iter(deleted), revision)?;
+        }
         // What is under way already is no effect of the change.
         let before = blocking(|| sandbox.settle());
         change::make(call, &mut sandbox, &request).await?;
         if request.at.is_some() {
-            check_past(&viewer, &sandbox, revision)?;
+            check_past(&viewer, &sandbox.record.named, revision)?;
         }
         loop {
             let plan = blocking(|| health::of(call, &viewer, revision, &before, &sandbox))?;
@@ -151,17 +156,27 @@ fn namespaces(
     Ok(names)
 }
 
+fn deleted_key(call: &RequestContext, target: &protocol::Key) -> Key {
+    let kind = call.catalog.by_resource(&target.resource);
+    match kind.is_none_or(|kind| kind.namespaced) {
+        true => Key::new(&target.resource, &target.namespace, &target.name),
+        false => Key::new(&target.resource, "", &target.name),
+    }
+}
+
 /// A refusal can quote a past object, and a new policy's message any past Secret.
-fn check_past(viewer: &Viewer, sandbox: &Sandbox, revision: u64) -> Result<(), StatusError> {
+fn check_past<'a>(
+    viewer: &Viewer,
+    named: impl IntoIterator<Item = &'a Key>,
+    revision: u64,
+) -> Result<(), StatusError> {
     let is_allowed = |key: &Key| {
         viewer.sees_at(key, revision)
             && !key.resource.contains("admissionpolic")
             && key.resource != "secrets"
     };
-    match sandbox
-        .record
-        .named
-        .iter()
+    match named
+        .into_iter()
         .find(|key| !viewer.is_administrator() && !is_allowed(key))
     {
         Some(key) => Err(StatusError::forbidden(
