@@ -43,11 +43,12 @@ fn main() -> ExitCode {
 }
 
 fn run() -> Result<ExitCode> {
-    let program = help::grouped(Cli::command());
+    let arguments = Vec::from_iter(std::env::args_os());
+    let program = help::arrange(Cli::command(), &arguments);
     let all = help::GROUPS.iter().flat_map(|(_, names)| names.split(' '));
     let missing = Vec::from_iter(all.filter(|name| program.find_subcommand(name).is_none()));
     let program = program.subcommands(missing.iter().copied().map(unavailable));
-    let arguments = global_flags::arrange(&program, std::env::args_os().collect());
+    let arguments = global_flags::arrange(&program, arguments);
     let matches = program.get_matches_from(arguments);
     match matches.subcommand_name() {
         Some(name) if missing.contains(&name) => Err(full_program::needed(name)),

@@ -102,11 +102,9 @@ enum Command {
 
 /// The process's command line, completed from the file that `--config` names.
 pub fn parse() -> Result<Cli> {
-    let program = help::grouped(Cli::command());
-    let arguments = config_file::expand(
-        &program,
-        global_flags::arrange(&program, std::env::args_os().collect()),
-    )?;
+    let arguments = Vec::from_iter(std::env::args_os());
+    let program = help::arrange(Cli::command(), &arguments);
+    let arguments = config_file::expand(&program, global_flags::arrange(&program, arguments))?;
     Ok(Cli::from_arg_matches(&program.get_matches_from(arguments))?)
 }
 
@@ -228,6 +226,50 @@ mod tests {
             undocumented(&incomplete, ""),
             ["reckon member new", "reckon member new: flag"]
         );
+    }
+
+    /// What `reckon PATH FLAG` prints, for each command without subcommands, and for the program.
+    fn helps(flag: &str) -> Vec<(String, String)> {
+        let program = help::arrange(Cli::command(), &[flag.into()]).term_width(WIDTH);
+        let mut paths = vec![String::new()];
+        for command in program.get_subcommands().filter(|it| !it.is_hide_set()) {
+            let name = command.get_name();
+            let inner = command.get_subcommands();
+            paths.extend(inner.map(|it| format!("{name} {}", it.get_name())));
+            paths.extend((!command.has_subcommands()).then(|| name.to_owned()));
+        }
+        let printed = |path: String| {
+            let line = format!("reckon {path} {flag}");
+            let answer = program
+                .clone()
+                .try_get_matches_from(line.split_whitespace());
+            (path, answer.unwrap_err().to_string())
+        };
+        Vec::from_iter(paths.into_iter().map(printed))
+    }
+
+    #[test]
+    fn the_short_help_fits_a_screen_and_has_an_example() {
+        let mut helps = helps("-h");
+        helps.retain(|(_, text)| text.lines().count() > 36 || !text.contains("Examples:\n  "));
+        assert_eq!(helps, []);
+    }
+
+    #[test]
+    fn the_full_help_has_no_long_list_of_flags() {
+        for (path, text) in helps("--help") {
+            let mut count = 0;
+            for line in text.lines() {
+                let is_flag = line.starts_with("      --") || line.starts_with("  -");
+                let is_heading = line.ends_with(':') && !line.starts_with(' ');
+                count = if is_heading {
+                    0
+                } else {
+                    count + usize::from(is_flag)
+                };
+                assert!(count <= 20, "{path}: give {line:?} a heading");
+            }
+        }
     }
 
     #[test]

@@ -20,7 +20,7 @@ const PRIVILEGED_GROUPS: [&str; 2] = ["system:masters", "system:monitoring"];
 #[derive(clap::Args)]
 #[command(after_help = "\
 Examples:
-  reckon kubeconfig --user alice --group system:masters --ttl 90d > alice.kubeconfig
+  reckon kubeconfig --user alice --group admins --ttl 90d > alice.kubeconfig
   reckon kubeconfig --user prometheus --group system:monitoring --server https://lb.example:6443
 
 The output contains a private key. To take the access away, run 'reckon certificate revoke user/NAME'.")]

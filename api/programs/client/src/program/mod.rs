@@ -44,7 +44,7 @@ pub enum Command {
     Get(get::Args),
     /// Print a container's log, also of a deleted pod or an earlier restart
     Logs(logs::Args),
-    /// Show a user's rights, and who granted each
+    /// Show a user's rights, or who held a role or a right
     Access(access::Args),
     /// List the images that ran in a period
     Images(images::Args),
@@ -64,7 +64,7 @@ pub enum Command {
     Mcp(mcp::Args),
     /// Invert one change, one user's changes or a Helm operation, and keep all others
     Undo(undo::Args),
-    /// Return objects or the cluster to a past state, or create a cluster from a backup
+    /// Return objects or the cluster to a past state
     Restore(restore::Args),
     /// Show how Secrets are encrypted, enable that, and rotate the key
     Secrets(secrets::Args),

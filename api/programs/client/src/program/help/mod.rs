@@ -1,5 +1,10 @@
 //! The help of both programs, with the commands grouped by task. clap itself has only one list of commands.
 
+mod headings;
+mod short;
+
+use std::ffi::OsString;
+
 use clap::Command;
 
 /// The titles of the groups, and all commands of the full program.
@@ -32,8 +37,18 @@ kubectl's global flags work before or after a command:
   --certificate-authority --client-certificate --client-key --tls-server-name
   --insecure-skip-tls-verify --request-timeout";
 
+/// Gives `program` the short help if `arguments` has `-h`, and otherwise the full one.
+pub fn arrange(program: Command, arguments: &[OsString]) -> Command {
+    let is_short = arguments.iter().any(|word| word == "-h");
+    let program = grouped(program, is_short);
+    match is_short {
+        true => short::shorten(program, "", ""),
+        false => headings::add(program),
+    }
+}
+
 /// Leaves out the commands that `program` lacks, and groups without any.
-pub fn grouped(program: Command) -> Command {
+fn grouped(program: Command, is_short: bool) -> Command {
     let (header, mut commands) = (program.get_styles().get_header(), String::new());
     for (title, names) in GROUPS {
         let group = Vec::from_iter(
@@ -42,6 +57,11 @@ pub fn grouped(program: Command) -> Command {
                 .filter_map(|name| program.find_subcommand(name)),
         );
         if group.is_empty() {
+            continue;
+        }
+        if is_short {
+            let names = Vec::from_iter(group.iter().map(|command| command.get_name()));
+            commands += &format!("{header}{title:<28}{header:#}{}\n", names.join(" "));
             continue;
         }
         commands += &format!("{header}{title}:{header:#}\n");
@@ -54,8 +74,11 @@ pub fn grouped(program: Command) -> Command {
         }
         commands.push('\n');
     }
-    let template = format!(
-        "{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{commands}{header}Options:{header:#}\n{{options}}\n\n{GLOBAL_FLAGS}{{after-help}}"
-    );
+    let list = match is_short {
+        true => commands.trim_end().to_owned(),
+        false => format!("{commands}{header}Options:{header:#}\n{{options}}\n\n{GLOBAL_FLAGS}"),
+    };
+    let template =
+        format!("{{about-with-newline}}\n{{usage-heading}} {{usage}}\n\n{list}{{after-help}}");
     program.help_template(template)
 }
