@@ -30,6 +30,15 @@ pub struct Facts {
     pub source_time: Option<(crate::Time, crate::Time)>,
 }
 
+impl Facts {
+    /// `source_time`, where a time in whole seconds stands for all of its second, because Kubernetes drops the fraction.
+    pub fn source_period(&self) -> Option<(crate::Time, crate::Time)> {
+        let (earliest, latest) = self.source_time?;
+        let is_second = earliest == latest && earliest.ms() % 1_000 == 0;
+        Some((earliest, latest.plus_ms(if is_second { 999 } else { 0 })))
+    }
+}
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(tag = "kind", rename_all = "camelCase")]
 pub enum Operation {

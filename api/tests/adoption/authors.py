@@ -117,10 +117,10 @@ def a_gap_keeps_authors_and_times(peer: Peer) -> None:
     time.sleep(3)
     peer.start_mirror("admin.kubeconfig", "--audit-log=audit.log")
     price = changes(peer, "configmap/shared")[-1]
-    assert price["actor"]["name"] == "ann" and began[:19] <= price["sourceTime"]["earliest"] == price["sourceTime"]["latest"] <= ended, price
+    assert price["actor"]["name"] == "ann" and began[:19] <= price["sourceTime"]["earliest"][:19] == price["sourceTime"]["latest"][:19] <= ended, price
     for command in ["history", "blame"]:
-        shows(peer.mirror, f"reckon {command} configmap/shared", price["sourceTime"]["earliest"])
-    shows(peer.mirror, "reckon why configmap/rotates-0", changes(peer, "configmap/rotates-0")[0]["sourceTime"]["earliest"])
+        shows(peer.mirror, f"reckon {command} configmap/shared", price["sourceTime"]["earliest"][:19])
+    shows(peer.mirror, "reckon why configmap/rotates-0", changes(peer, "configmap/rotates-0")[0]["sourceTime"]["earliest"][:19])
     shows(peer.mirror, "reckon history -n kube-public configmap/wrapped", r"as ann.*as bob.*as ann.*Z\.\.\S+Z +admin as bob[^\n]*deleted")
     shows(peer.mirror, f"reckon undo configmap/shared --since {began[:19]}Z --until {ended}", "euro")
     shows(peer.mirror, f"reckon undo -n kube-public --since {ended}", "may be outside the period", code=1)
@@ -131,7 +131,7 @@ def a_gap_keeps_authors_and_times(peer: Peer) -> None:
     ended = now()
     time.sleep(20)
     peer.process.send_signal(signal.SIGCONT)
-    revision(peer, "configmap/shared --field data.asleep", f'.actor.name == "bob" and .sourceTime and .sourceTime.latest <= "{ended}"')
+    revision(peer, "configmap/shared --field data.asleep", f'.actor.name == "bob" and .sourceTime and .sourceTime.latest[:19] <= "{ended}"')
     peer.catch_up()
 
 

@@ -42,7 +42,7 @@ pub struct AuthorRecords {
     pub refused: u64,
 }
 
-/// When a mirror's source made a change. The two times are equal if the source has told it, which may be in whole seconds.
+/// When a mirror's source made a change. The two times are equal if the source has told it exactly.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(default)]
 pub struct SourceTime {
@@ -55,7 +55,7 @@ pub struct SourceTime {
 impl SourceTime {
     /// None unless the event was recorded late.
     pub fn of(event: &eventstore::Envelope) -> Option<Self> {
-        let (earliest, latest) = event.cause.facts.read().source_time?;
+        let (earliest, latest) = event.cause.facts.read().source_period()?;
         Some(Self {
             earliest: earliest.milli(),
             latest: latest.milli(),
@@ -65,6 +65,10 @@ impl SourceTime {
 
 impl std::fmt::Display for SourceTime {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let second = self.earliest.strip_suffix(".000Z");
+        if let Some(second) = second.filter(|_| second == self.latest.strip_suffix(".999Z")) {
+            return write!(f, "{second}Z");
+        }
         match self.earliest == self.latest {
             true => f.write_str(&self.earliest),
             false => write!(f, "{}..{}", self.earliest, self.latest),

@@ -91,7 +91,7 @@ fn is_in_period(
     last: u64,
 ) -> Result<bool, StatusError> {
     let revision = version.event.last;
-    let Some((earliest, latest)) = version.event.cause.facts.read().source_time else {
+    let Some((earliest, latest)) = version.event.cause.facts.read().source_period() else {
         return Ok(revision <= last);
     };
     let holds = |start: Time, end: Time| {

@@ -20,6 +20,8 @@ export const clock = (time: number | string) => new Date(time).toISOString().rep
 
 /** When an event happened. For one that a mirror recorded late, that is the source's time or a range. */
 export function when({ time, sourceTime }: { time: string; sourceTime?: { earliest: string; latest: string } | null }): string {
+  const second = sourceTime?.earliest.replace(/\.000Z$/, "");
+  if (sourceTime && sourceTime.latest === `${second}.999Z`) return clock(sourceTime.earliest).replace(/\.000$/, "");
   return [...new Set(sourceTime ? [sourceTime.earliest, sourceTime.latest] : [time])].map(clock).join(" to ");
 }
 

@@ -78,7 +78,7 @@ impl Period {
     pub fn has(&self, event: &Envelope) -> bool {
         let is_bounded = self.since.is_some() || self.until.is_some();
         let late =
-            (self.has_late_changes && is_bounded).then(|| event.cause.facts.read().source_time);
+            (self.has_late_changes && is_bounded).then(|| event.cause.facts.read().source_period());
         match late.flatten() {
             Some((earliest, latest)) => self.overlaps(earliest, latest),
             None => !self.is_past_end(event.last),
