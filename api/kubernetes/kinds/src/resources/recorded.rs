@@ -490,6 +490,10 @@ fn compare(path: &str, expected: &Value, ours: &Value, found: &mut Vec<String>) 
         .is_some_and(|text| text.starts_with('<') && text.ends_with('>') && text != "<none>");
     match (expected, ours) {
         _ if expected == ours || (is_placeholder && !ours.is_null()) => {}
+        // A default that came after the recordings.
+        _ if path == ".spec.updateStrategy.rollingUpdate"
+            && *expected == json!({"partition": 0})
+            && *ours == json!({"partition": 0, "maxUnavailable": 1}) => {}
         (Value::Object(theirs), Value::Object(own)) => {
             for key in theirs
                 .keys()

@@ -225,3 +225,12 @@ fn what_does_not_fit_is_refused() {
         );
     }
 }
+
+#[test]
+fn a_reference_without_a_name_has_the_empty_key() {
+    let spec = json!({"imagePullSecrets": [{}]});
+    let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": {"name": "p"}, "spec": spec});
+    let made = applied(None, "ann", false, &pod).unwrap();
+    let fields = json!({"f:spec": {"f:imagePullSecrets": {"k:{\"name\":\"\"}": {}}}});
+    assert_eq!(owners(&made), json!([["ann", fields, true]]));
+}

@@ -120,7 +120,12 @@ impl<'a> Node<'a> {
 
 /// What the value of an absent field that is a list's key counts as.
 fn key_default(element: &Type, name: &str) -> Option<Value> {
-    let field = element.schema()?.field(name)?;
+    let schema = element.schema()?;
+    let field = schema.field(name)?;
+    // Its name may be left out, and the API declares the default "".
+    if schema.name == "io.k8s.api.core.v1.LocalObjectReference" {
+        return Some(json!(""));
+    }
     field
         .default
         .clone()

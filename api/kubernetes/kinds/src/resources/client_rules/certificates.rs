@@ -4,11 +4,11 @@ use crate::resources::certificates::pod_request::validate_options;
 use crate::resources::certificates::request::validate_signer;
 use crate::resources::checks::Findings;
 use crate::resources::core::pod::validation::volume::not_reserved;
-use crate::resources::formats::path_segment;
 use crate::resources::selector::label_selector;
 use serde_json::Value;
 use types::certificates::PATH_FIELDS;
 use types::json::text;
+use types::names;
 
 const KEY_TYPES: &[&str] = &[
     "RSA3072",
@@ -25,7 +25,7 @@ pub(super) fn validate<'a>(source: &'a Value, path: &str, found: &mut Findings) 
         let at = format!("{path}.clusterTrustBundle");
         match ["name", "signerName", "labelSelector"].map(|it| bundle.get(it)) {
             [Some(name), None, None] => {
-                found.requires_format(format!("{at}.name"), name, path_segment)
+                found.requires_format(format!("{at}.name"), name, bundle_name)
             }
             [Some(_), ..] => {
                 found.invalid_without_value(&at, "name excludes signerName and labelSelector")
@@ -51,6 +51,11 @@ pub(super) fn validate<'a>(source: &'a Value, path: &str, found: &mut Findings) 
     }
 }
 
+/// A signer's bundles have its name and a colon in front.
+fn bundle_name(name: &str) -> Vec<String> {
+    names::subdomain(name.rsplit(':').next().unwrap_or_default())
+}
+
 fn files<'a>(source: &'a Value, fields: &[&str], at: &str, found: &mut Findings) -> Vec<&'a str> {
     let mut files = Vec::new();
     for field in fields.iter().filter(|it| !text(&source[it]).is_empty()) {
@@ -61,4 +66,19 @@ fn files<'a>(source: &'a Value, fields: &[&str], at: &str, found: &mut Findings)
         found.required(at, format!("needs {}", fields.join(" or ")));
     }
     files
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_bundles_name_ends_in_a_subdomain() {
+        for (name, is_valid) in [
+            ("a.b", true),
+            ("example.com:signer:a", true),
+            ("A b", false),
+            ("example.com:signer:", false),
+        ] {
+            assert_eq!(super::bundle_name(name).is_empty(), is_valid, "{name}");
+        }
+    }
 }

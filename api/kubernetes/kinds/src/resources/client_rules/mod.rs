@@ -1,4 +1,4 @@
-//! Kubernetes' rules for pod specs, Services and volumes that apply only to what a client adds or changes.
+//! Kubernetes' rules for pod specs and a few other kinds that apply only to what a client adds or changes.
 //!
 //! Released versions stored specs that break them. Controllers must still make pods from those, and a restore must bring them back.
 
@@ -6,18 +6,21 @@ mod certificates;
 mod containers;
 mod resource_claims;
 mod volumes;
+mod windows;
 
 use super::checks::Findings;
 use super::core::persistentvolume::source::validate_names_in;
 use super::core::pod::workload::template_path;
 use crate::kind::Kind;
 use serde_json::Value;
+use std::collections::BTreeSet;
 use types::error::FieldError;
 use types::json::{items, text};
 use types::names;
 
 const REQUIRED: &str = "requiredDuringSchedulingIgnoredDuringExecution";
 const PREFERRED: &str = "preferredDuringSchedulingIgnoredDuringExecution";
+const HINTS_MAX: usize = 8;
 const IPC_SYSCTLS: [&str; 4] = ["kernel.shm", "kernel.msg", "kernel.sem", "fs.mqueue."];
 
 /// Finds nothing in a kind that has no such rules.
@@ -26,6 +29,7 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
     let mut found = Findings::new();
     match &*resource {
         "services" => of_service(&object["spec"], &mut found),
+        "discovery.k8s.io/endpointslices" => hints(object, &mut found),
         "persistentvolumes" => validate_names_in(&object["spec"], "spec", &mut found),
         _ => {}
     }
@@ -40,6 +44,7 @@ pub fn validate(kind: &Kind, object: &Value) -> Vec<FieldError> {
         containers::validate(spec, &path, &mut found);
         resource_claims::validate(spec, &path, &mut found);
         volumes::validate(spec, &path, &mut found);
+        windows::validate(spec, &path, &mut found);
     }
     found.0
 }
@@ -50,6 +55,32 @@ fn of_service(spec: &Value, found: &mut Findings) {
         &spec["trafficDistribution"],
         &["PreferClose", "PreferSameZone", "PreferSameNode"],
     );
+}
+
+fn hints(slice: &Value, found: &mut Findings) {
+    type Rule = fn(&str) -> Vec<String>;
+    let rules: [(&str, Rule); 2] = [
+        ("forZones", names::label_value),
+        ("forNodes", names::subdomain),
+    ];
+    for (index, endpoint) in items(&slice["endpoints"]).iter().enumerate() {
+        for (key, rule) in rules {
+            let path = format!("endpoints[{index}].hints");
+            let count = items(&endpoint["hints"][key]).len();
+            if count > HINTS_MAX {
+                found.too_many(format!("{path}.{key}"), count, HINTS_MAX);
+                continue;
+            }
+            let mut seen = BTreeSet::new();
+            for (hint, at) in each(&endpoint["hints"], &path, key) {
+                let name = text(&hint["name"]);
+                found.all(&format!("{at}.name"), name, rule(name));
+                if !seen.insert(name) {
+                    found.duplicate(format!("{at}.name"), name);
+                }
+            }
+        }
+    }
 }
 
 /// The items of the list `holder[key]`, with their paths.
@@ -171,13 +202,14 @@ mod tests {
             ("pods", "{containers: [{resources: {claims: [{name: gpu}]}}]}", "spec.containers[0].resources.claims[0]"),
             ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu, request: b}]}}]}", ""),
             ("pods", "{resourceClaims: [{name: gpu, resourceClaimName: a}], containers: [{resources: {claims: [{name: gpu, request: a}, {name: gpu}]}}]}", "spec.containers[0].resources.claims[1]"),
+            ("pods", "{containers: [{securityContext: {windowsOptions: {hostProcess: true}}}]}", "spec.hostNetwork"),
             ("pods", "{resourceClaims: [{name: gpu}]}", "spec.resourceClaims[0]"),
             ("pods", "{volumes: [{name: a, cinder: {volumeID: a, secretRef: {name: a}}}]}", ""),
             ("pods", "{volumes: [{name: a, awsElasticBlockStore: {partition: -1}}]}", "spec.volumes[0].awsElasticBlockStore.volumeID spec.volumes[0].awsElasticBlockStore.partition"),
         ] {
             let object = json!({"spec": encoding::yaml::parse(spec.as_bytes()).unwrap().0});
             let errors = validate(&crate::testing::example::builtin(resource), &object);
-            let fields = Vec::from_iter(errors.iter().map(|error| error.field.to_string()));
+            let fields = Vec::from_iter(errors.iter().map(|error| error.path.as_str()));
             assert_eq!(fields.join(" "), expected, "{spec}");
         }
     }
