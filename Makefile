@@ -48,7 +48,7 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
 	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
@@ -61,6 +61,7 @@ help:
 	@echo "make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
 	@echo "make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
+	@echo "make test-differential compare the controllers, the scheduler and the API with real Kubernetes, on new seeds (ARGS: cases)"
 	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
 	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
 	@echo "make test-upgrade      upgrade running clusters of the released versions, which are built from git history"
@@ -135,6 +136,10 @@ simulate: configure
 test-outages: build packages-run packages-test sudo
 	@$(FETCH) kubectl containerd postgres
 	@.ci/isolated --root python3 -u api/tests/outage_judge.py $(RECKON) $(ARGS)
+
+test-differential: build packages-run sudo
+	@$(FETCH) kubectl kube-apiserver etcd
+	@.ci/isolated api/tests/differential/judge.py $(RECKON) --out $(CARGO_TARGET_DIR)/differences.jsonl $(ARGS)
 
 test-host: packages-run packages-test node-image
 	@$(FETCH) kubectl qemu

@@ -95,9 +95,9 @@ up() {
   start kcm kube-controller-manager --bind-address=$here --secure-port="$KCMPORT" --kubeconfig="$RUN/kcm.kubeconfig" \
     --authentication-kubeconfig="$RUN/kcm.kubeconfig" --authorization-kubeconfig="$RUN/kcm.kubeconfig" --use-service-account-credentials=true \
     --controllers='*,bootstrapsigner,tokencleaner' --service-cluster-ip-range=$services --root-ca-file="$pki/kubernetes-ca.crt" \
-    --node-monitor-grace-period="${NODE_GRACE:-50s}" --kube-api-qps=5000 --kube-api-burst=10000 --service-account-private-key-file="$pki/sa.key" --cluster-signing-cert-file="$pki/kubernetes-ca.crt" --cluster-signing-key-file="$pki/kubernetes-ca.key"
+    --node-monitor-grace-period="${NODE_GRACE:-50s}" --kube-api-qps=5000 --kube-api-burst=10000 --service-account-private-key-file="$pki/sa.key" --cluster-signing-cert-file="$pki/kubernetes-ca.crt" --cluster-signing-key-file="$pki/kubernetes-ca.key" ${KCM_FLAGS:-}
   start scheduler kube-scheduler --bind-address=$here --secure-port="$SCHEDPORT" --kubeconfig="$RUN/scheduler.kubeconfig" \
-    --authentication-kubeconfig="$RUN/scheduler.kubeconfig" --authorization-kubeconfig="$RUN/scheduler.kubeconfig" --kube-api-qps=5000 --kube-api-burst=10000
+    --authentication-kubeconfig="$RUN/scheduler.kubeconfig" --authorization-kubeconfig="$RUN/scheduler.kubeconfig" --kube-api-qps=5000 --kube-api-burst=10000 ${SCHEDULER_FLAGS:-}
   until_true kube-controller-manager k get serviceaccount -n default default
 }
 

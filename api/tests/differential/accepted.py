@@ -1,0 +1,255 @@
+"""The one table of accepted differences. Only a difference of version, a race or a harmless one may enter it."""
+
+import enum
+import json
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+
+from case import Case
+from cluster import Json
+from views import identity
+
+
+class Why(enum.Enum):
+    VERSION = "Kubernetes has changed since 1.34"
+    RACE = "Kubernetes' own result depends on the order of its writes"
+    HARMLESS = "documented, and harmless"
+
+
+@dataclass(frozen=True)
+class Accepted:
+    families: str
+    # A pattern for the start of `PATH: KUBERNETES -> RECKON`, with both values as JSON.
+    difference: str
+    why: Why
+    reason: str
+    # A pattern for the differences that follow from it. The case then ends, because its further steps would not correspond.
+    consequences: str = ""
+    when: Callable[[Case], bool] | None = None
+
+
+def has_unavailable_pod(c: Case) -> bool:
+    pods = c.objects("Pod")
+    return len(pods) != c.objects("StatefulSet")[0]["spec"]["replicas"] or not all(identity(pod).endswith("available") for pod in pods)
+
+
+def took_reserved_volume(c: Case) -> bool:
+    bound = [volume for volume in c.objects("PersistentVolume", -1) if volume["status"]["phase"] == "Bound"]
+    return any("pv.kubernetes.io/bound-by-controller" not in volume["metadata"].get("annotations", {}) for volume in bound)
+
+
+def is_paused_without_history(c: Case) -> bool:
+    return any(it["spec"].get("paused") and it["spec"]["revisionHistoryLimit"] == 0 for it in c.objects("Deployment"))
+
+
+def was_adopted(c: Case) -> bool:
+    return any('"Orphan"' in line for line in c.log)
+
+
+def keeps_few_revisions(c: Case) -> bool:
+    return any(it["spec"]["revisionHistoryLimit"] < len(c.objects("ControllerRevision", -1)) for it in c.objects("DaemonSet"))
+
+
+def has_alternative_for_all_devices(c: Case) -> bool:
+    waiting = [claim for claim in c.objects("ResourceClaim") if "allocation" not in claim.get("status", {})]
+    later = [request for claim in waiting for request in claim["spec"]["devices"]["requests"][1:]]
+    return any(option["allocationMode"] == "All" for request in later for option in request.get("firstAvailable", []))
+
+
+def is_parallel(c: Case) -> bool:
+    return any(it["spec"]["podManagementPolicy"] == "Parallel" for it in c.objects("StatefulSet"))
+
+
+def follows_foreground_deletion(word: str) -> Callable[[Case], bool]:
+    return lambda c: word in "".join(c.log).partition('"Foreground"')[2]
+
+
+DEPLOYMENTS = "deployment proportional rollback"
+REQUESTS = "create update managers kubectl custom sweep"
+TABLE = [
+    Accepted("job cronjob", r"Job\.status\.startTime:", Why.VERSION, "suspending a Job clears it"),
+    Accepted(
+        "job",
+        r'Job\.status\.conditions\.FailureTarget: "True PodFailurePolicy" -> null',
+        Why.HARMLESS,
+        "a pod that its own Job has deleted does not fail that Job",
+        r"Job|Pod",
+        lambda c: any("terminating reports Failed" in line for line in c.log),
+    ),
+    Accepted(
+        "devices",
+        r'Pod\.unscheduled: "SchedulerError" -> "Unschedulable"',
+        Why.HARMLESS,
+        "a request for all devices that a constraint rules out makes the pod unschedulable, and is no error",
+    ),
+    Accepted(
+        "devices",
+        r"Pod<\w+ v1 n\d Pending>: null -> ",
+        Why.HARMLESS,
+        "other devices are tried for an earlier request, if an alternative of a later one needs all of its own",
+        r"Pod<|ResourceClaim",
+        has_alternative_for_all_devices,
+    ),
+    Accepted("provisioning", r"Pod\.nominated: null ->", Why.VERSION, "a pod that waits for its volume names its node"),
+    Accepted("daemonset", r"Pod\.disruption:", Why.RACE, "two controllers race to delete a pod from a tainted node"),
+    Accepted(
+        DEPLOYMENTS,
+        r'Deployment\.status\.conditions\.Progressing: "True NewReplicaSetAvailable" -> "(True ReplicaSetUpdated|False ProgressDeadlineExceeded)"',
+        Why.RACE,
+        "Kubernetes misses the start of a rollback if it never counts old and new pods together",
+        when=lambda c: any(it["status"].get("availableReplicas", 0) < it["spec"]["replicas"] for it in c.objects("Deployment")),
+    ),
+    Accepted(
+        "deployment",
+        r"ReplicaSet<\w+>: null ->",
+        Why.RACE,
+        "with revisionHistoryLimit 0, Kubernetes deletes the ReplicaSet that it has just scaled up for a pause",
+        r"Deployment|ReplicaSet|Pod",
+        is_paused_without_history,
+    ),
+    Accepted(
+        DEPLOYMENTS,
+        r"Pod<\w+ n Pending terminating>: (\[.*\]) -> ",
+        Why.HARMLESS,
+        "scaling during a rollout creates no pods only to delete them again",
+        r"(Deployment|ReplicaSet)\.status\.terminatingReplicas",
+    ),
+    Accepted(
+        DEPLOYMENTS,
+        r"Pod<\w+ n Pending terminating>: null -> ",
+        Why.RACE,
+        "scaling during a rollout takes the new ReplicaSet down and up again, which Kubernetes' ReplicaSet controller may miss",
+        r"(Deployment|ReplicaSet)\.status\.terminatingReplicas",
+        lambda c: '"replicas"' in c.log[-1],
+    ),
+    Accepted(DEPLOYMENTS, r"ReplicaSet\.annotations\.deployment\.kubernetes\.io/(max|desired)-replicas:", Why.HARMLESS, "they are updated sooner"),
+    Accepted("statefulset", r"StatefulSet\.(rolling|status\.currentReplicas):", Why.HARMLESS, "an adopting set takes its revision from its lowest pod", when=was_adopted),
+    Accepted(
+        "statefulset",
+        r"Pod<\d+ \w+ n Pending>: \[.*\] -> null",
+        Why.HARMLESS,
+        "an adopting set creates a pod that its rollout has not reached from the revision of its lowest pod",
+        r"Pod<\d+ \w+ n Pending>|StatefulSet\.status|ControllerRevision<",
+        was_adopted,
+    ),
+    Accepted(
+        "statefulset",
+        r"Pod<\d+ \w+ n Pending>: null ->",
+        Why.HARMLESS,
+        "a terminating pod that a set could not adopt does not keep it from creating the others",
+        r"StatefulSet\.status|PersistentVolumeClaim<",
+        lambda c: was_adopted(c) and is_parallel(c) and any("deletionTimestamp" in pod["metadata"] for pod in c.objects("Pod")),
+    ),
+    Accepted(
+        "statefulset",
+        r"Pod<\d+ \w+ n (Pending|Running|Running ready) terminating>: null ->",
+        Why.HARMLESS,
+        "with Parallel, an outdated pod that is unavailable is replaced, as in Kubernetes without the gate of maxUnavailable",
+        r"StatefulSet\.status|Pod<",
+        is_parallel,
+    ),
+    Accepted(
+        "statefulset",
+        r"ControllerRevision<\w+>: \[.*\] -> null",
+        Why.RACE,
+        "Kubernetes creates the revision of a set in foreground deletion again",
+        when=lambda c: any("deletionTimestamp" in it["metadata"] for it in c.objects("StatefulSet")),
+    ),
+    Accepted("daemonset", r"ControllerRevision<\w+>: null ->", Why.HARMLESS, "revisions in use do not count against the limit", r"ControllerRevision<", keeps_few_revisions),
+    Accepted(
+        "garbage",
+        r"ConfigMap(<\w+>: \[.*\] -> null|\.deleting: null -> true)",
+        Why.HARMLESS,
+        "an object that is given to an owner in foreground deletion goes at once, and not after that owner",
+        r"ConfigMap",
+        follows_foreground_deletion("ownerReferences"),
+    ),
+    Accepted(
+        "garbage",
+        r"ConfigMap(<\w+>: null -> .*foregroundDeletion|\.owners\.blockOwnerDeletion: null -> true)",
+        Why.RACE,
+        "Kubernetes takes an earlier foreground deletion of a dependent for a cycle, and stops waiting for it",
+        r"ConfigMap",
+        follows_foreground_deletion('"Foreground"'),
+    ),
+    Accepted("provisioning", r'Pod\.unscheduled: (null|"SchedulerError") -> "Unschedulable"', Why.RACE, "the scheduler may see a pod before its ephemeral claim"),
+    Accepted(
+        DEPLOYMENTS,
+        r'Deployment\.status\.conditions\.Progressing: "(Unknown DeploymentResumed" -> "True ReplicaSetUpdated|True ReplicaSetUpdated" -> "True NewReplicaSetAvailable)"',
+        Why.RACE,
+        "the reason depends on which counts Kubernetes sees between two writes",
+        when=lambda c: any("deletionTimestamp" in pod["metadata"] for pod in c.objects("Pod")),
+    ),
+    Accepted(
+        "volumes",
+        r'PersistentVolumeClaim\.status\.phase: "Lost" -> "Bound"',
+        Why.RACE,
+        "Kubernetes lets a terminating volume go before it binds it to its claim again",
+        r"PersistentVolume",
+        lambda c: any('"claimRef": null' in line for line in c.log),
+    ),
+    Accepted("statefulset", r"PersistentVolumeClaim\.owners", Why.HARMLESS, "a new retention of claims applies at once", r"PersistentVolumeClaim", has_unavailable_pod),
+    Accepted(
+        "daemonset",
+        r"DaemonSet\.status\.updatedNumberScheduled:",
+        Why.HARMLESS,
+        "only its hash makes a pod up to date, and not a generation that the predecessor of its set had",
+        r"DaemonSet|Pod",
+        was_adopted,
+    ),
+    Accepted("endpoints", r"Endpoint(s|Slice)\.labels\.endpoints\.kubernetes\.io/managed-by: .* -> null", Why.HARMLESS, "it goes with the Service's selector"),
+    Accepted(
+        "volumes",
+        r"PersistentVolumeClaim\.status\.accessModes:",
+        Why.HARMLESS,
+        "a reserved volume wins over a free one with fewer access modes",
+        r"PersistentVolume",
+        took_reserved_volume,
+    ),
+    Accepted(REQUESTS, r"(Lease.* spec\.(strategy|preferredHolder)|.*stopSignal)", Why.VERSION, "1.34 drops the fields of gates that are off"),
+    Accepted(REQUESTS, r'.* verdict: "422 .*Invalid value: \\"null\\".* -> "20', Why.HARMLESS, "server-side apply drops a custom resource's null"),
+    Accepted(
+        REQUESTS,
+        r"(\w+ metadata\.managedFields.*(template\.generation|\[\]|k:\{)|CertificateSigningRequest metadata\.managedFields)",
+        Why.HARMLESS,
+        "managedFields differ in corners",
+    ),
+    Accepted(REQUESTS, r"Node spec\.taints: .*not-ready", Why.RACE, "the taint of a new Node is removed a moment later"),
+    Accepted(REQUESTS, r'Node verdict: "422 spec\.externalID: Forbidden[^,]*" -> "20', Why.HARMLESS, "a field without an effect may change"),
+    Accepted(REQUESTS, r'ServiceAccount metadata\.managedFields\..*: null -> \{"f:secrets"', Why.HARMLESS, "a reference without a name is kept"),
+    Accepted("kubectl", r".*last-applied-configuration: .* -> .*annotations\\\":null", Why.HARMLESS, "the annotation keeps a null"),
+    Accepted(REQUESTS, r".* (secrets\.\w+|spec\.configSource|endpoints\.deprecatedTopology): null ->", Why.HARMLESS, "fields without an effect are kept"),
+    Accepted(
+        REQUESTS, r'.* verdict: "20. " -> "422 (ports\[\d+\]\.port: |spec\.flexVolume: Forbidden)', Why.HARMLESS, "an impossible port or a second source is refused"
+    ),
+    Accepted(
+        REQUESTS, r'.* verdict: "4.*(Pod Overhead set|dependencies is not|matchLabelExpressions: Duplicate value: \\"\\")', Why.HARMLESS, "an empty value is absent"
+    ),
+]
+
+
+@dataclass(frozen=True)
+class Verdict:
+    # The differences that the table lacks.
+    unaccepted: list[str]
+    ends_case: bool
+
+
+def describe(path: str, theirs: Json, ours: Json) -> str:
+    """The path keeps an object's name only if the whole object differs."""
+    whole = re.fullmatch(r"(\w+)\.(<[^>]*>)", path)
+    shape = "".join(whole.groups()) if whole else re.sub(r"\.<[^>]*>|\[\]", "", path)
+    return f"{shape}: {json.dumps(theirs)} -> {json.dumps(ours)}"
+
+
+def judge(family: str, found: list[str], c: Case | None = None) -> Verdict:
+    left = found
+    ends_case = False
+    for row in TABLE:
+        is_met = family in row.families.split() and any(re.match(row.difference, it) for it in found)
+        if is_met and (row.when is None or (c is not None and row.when(c))):
+            pattern = "|".join(filter(None, [row.difference, row.consequences]))
+            left = [it for it in left if not re.match(pattern, it)]
+            ends_case |= bool(row.consequences)
+    return Verdict(left, ends_case)

@@ -1,0 +1,168 @@
+#!/usr/bin/env python3
+"""Sends the same generated operations to Reckon and to Kubernetes, and compares the results. Run it through `make test-differential`.
+
+A case is FAMILY:COUNT for new seeds, or FAMILY=SEED to repeat one. `controllers`, `scheduler` and `requests` stand for their families,
+`sweep` gives each field a bad value, and `faults` checks that the judge notices three injected faults.
+"""
+
+import argparse
+import concurrent.futures
+import contextlib
+import dataclasses
+import functools
+import itertools
+import json
+import random
+import sys
+import tempfile
+from collections.abc import Callable
+from pathlib import Path
+
+import allocation
+import control_planes
+import mutated_requests
+import policies
+import probes
+import scheduling
+import settling
+import sweep
+import workloads
+from case import Case
+from cluster import Cluster
+from injected_faults import FAULTS
+from result import Result
+
+CONTROLLERS = [
+    workloads.deployment,
+    workloads.replicaset,
+    workloads.statefulset,
+    workloads.daemonset,
+    workloads.job,
+    workloads.cronjob,
+    policies.budget,
+    policies.quota,
+    policies.garbage,
+    policies.endpoints,
+    policies.volumes,
+    allocation.provisioning,
+    probes.proportional,
+    probes.redelete,
+    probes.rollback,
+]
+SCHEDULER = [
+    scheduling.placement,
+    scheduling.wakeup,
+    scheduling.preemption,
+    scheduling.storage,
+    scheduling.queue,
+    allocation.devices,
+    probes.obstacle,
+    probes.spreading,
+]
+GENERATORS = {generator.__name__: generator for generator in CONTROLLERS + SCHEDULER}
+GROUPS = {
+    "controllers": [generator.__name__ for generator in CONTROLLERS],
+    "scheduler": [generator.__name__ for generator in SCHEDULER],
+    "requests": mutated_requests.FAMILIES,
+}
+DEFAULT = ["controllers:600", "scheduler:200", "requests:100", "sweep", "faults"]
+CASES_FOR_A_FAULT = 8
+
+
+def seeds_of(word: str) -> list[tuple[str, int]]:
+    family, _, seed = word.partition("=")
+    if seed:
+        return [(family, int(seed))]
+    name, _, count = word.partition(":")
+    first = random.randrange(10**8)
+    families = itertools.cycle(GROUPS.get(name, [name]))
+    return [(next(families), first + number) for number in range(int(count or 1))]
+
+
+@dataclasses.dataclass
+class Judge:
+    sides: list[Cluster]
+    jobs: int
+    out: Path
+
+    @functools.cached_property
+    def api(self) -> mutated_requests.Api:
+        return mutated_requests.Api(self.sides)
+
+    def run_one(self, family: str, seed: int) -> Result:
+        if family in mutated_requests.FAMILIES:
+            return self.api.case(family, seed)
+        return settling.run(Case(self.sides, family, seed, f"c{random.getrandbits(40):010x}"), GENERATORS[family])
+
+    def failures(self, cases: list[Callable[[], Result]]) -> list[Result]:
+        failed = []
+        with concurrent.futures.ThreadPoolExecutor(self.jobs) as pool, self.out.open("a") as out:
+            for done in concurrent.futures.as_completed([pool.submit(case) for case in cases]):
+                result = done.result()
+                if result.found:
+                    failed.append(result)
+                    print(json.dumps(dataclasses.asdict(result)), file=out, flush=True)
+                    print(f"{result.family}={result.seed}, step {result.steps}: {result.found[0][:200]}", flush=True)
+        return failed
+
+    def run(self, seeds: list[tuple[str, int]]) -> list[Result]:
+        return self.failures([functools.partial(self.run_one, family, seed) for family, seed in seeds])
+
+    def compare(self, seeds: list[tuple[str, int]]) -> bool:
+        """Kubernetes' controllers race with each other, so a case fails only if it differs twice."""
+        first = self.run(seeds)
+        lasting = self.run([(result.family, result.seed) for result in first])
+        print(f"{len(seeds)} cases: {len(lasting)} differ, and {len(first) - len(lasting)} differed only once")
+        return not lasting
+
+    def sweep(self) -> bool:
+        cases = sweep.cases(self.api)
+        failed = self.failures(cases)
+        print(f"the sweep: {len(failed)} of {len(cases)} requests differ")
+        return not failed
+
+    def notices_faults(self) -> bool:
+        for fault in FAULTS:
+            fault.inject(self.sides[-1])
+        seeds = [seed for fault in FAULTS for seed in seeds_of(f"{fault.family}:{CASES_FOR_A_FAULT}")]
+        caught = {result.family for result in self.run(seeds)}
+        for fault in FAULTS:
+            print(f"{'caught' if fault.family in caught else 'MISSED'}: {fault.name}")
+        return len(caught) == len(FAULTS)
+
+
+def main() -> int:
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("program")
+    parser.add_argument("cases", nargs="*", default=DEFAULT)
+    parser.add_argument("--jobs", type=int, default=30, help="cases at a time; lower it on a busy machine")
+    parser.add_argument("--out", type=Path, default=Path("/dev/null"), help="gets each differing case with its operations, as a line of JSON")
+    options = parser.parse_intermixed_args()
+    seeds = [seed for word in options.cases if word not in ("sweep", "faults") for seed in seeds_of(word)]
+    unknown = {family for family, _ in seeds} - GENERATORS.keys() - set(mutated_requests.FAMILIES)
+    if unknown:
+        parser.error(f"unknown families {sorted(unknown)}")
+    with contextlib.ExitStack() as stack:
+        folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
+        theirs = stack.enter_context(control_planes.kubernetes(folder / "kubernetes"))
+        ours = stack.enter_context(control_planes.reckon(options.program, folder / "reckon"))
+        judge = Judge([theirs, ours], options.jobs, options.out)
+        for side in judge.sides:
+            settling.prepare(side)
+        with control_planes.changing_leaders(options.program, ours) as leaders:
+            verdicts = [judge.compare([seed for seed in seeds if seed[0] in GENERATORS])]
+        print(f"Reckon's leader changed {len(leaders)} times")
+        requests = [seed for seed in seeds if seed[0] not in GENERATORS]
+        if requests:
+            print(f"{len(judge.api.samples)} kinds have samples")
+            verdicts.append(judge.compare(requests))
+        if "sweep" in options.cases:
+            verdicts.append(judge.sweep())
+        if "faults" in options.cases:
+            verdicts.append(judge.notices_faults())
+    print("PASS" if all(verdicts) else "FAIL")
+    return int(not all(verdicts))
+
+
+if __name__ == "__main__":
+    sys.exit(main())
