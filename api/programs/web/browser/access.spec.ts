@@ -67,7 +67,10 @@ test("OIDC signs in, and returns to the link", async ({ page, cluster }) => {
 
   const data = { code: "made-up", verifier: "v", nonce: "n", redirectUri: link };
   const refused = await page.request.post(`${cluster.server}/console/sign-in.json`, { data });
-  expect([refused.status(), (await refused.json()).message]).toEqual([400, expect.stringMatching(/refused the code.*invalid_grant/)]);
+  expect([refused.status(), (await refused.json()).message]).toEqual([
+    400,
+    expect.stringMatching(/refused the code.*invalid_grant/),
+  ]);
 });
 
 test("another site cannot use 'reckon console'", async ({ page, cluster, request }) => {

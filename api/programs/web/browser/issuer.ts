@@ -52,9 +52,7 @@ export class Issuer {
   private async serve(request: IncomingMessage, response: ServerResponse) {
     const { pathname, searchParams } = new URL(request.url ?? "", this.url);
     const send = (code: number, body: unknown) =>
-      response
-        .writeHead(code, { "Content-Type": "application/json" })
-        .end(JSON.stringify(body));
+      response.writeHead(code, { "Content-Type": "application/json" }).end(JSON.stringify(body));
     if (pathname === "/.well-known/openid-configuration") {
       const { url } = this;
       send(200, {

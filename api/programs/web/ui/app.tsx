@@ -39,7 +39,13 @@ const MENU: [string, ComponentType][] = [
   ["Diff", Diff],
   ["Restore", Restore],
 ];
-const VIEWS: [string, ComponentType][] = [...MENU, ["Object", ObjectView], ["Causes", Causes], ["Undo", Undo], ["Search", SearchView]];
+const VIEWS: [string, ComponentType][] = [
+  ...MENU,
+  ["Object", ObjectView],
+  ["Causes", Causes],
+  ["Undo", Undo],
+  ["Search", SearchView],
+];
 
 async function whoAmI(): Promise<string> {
   const body = { apiVersion: "authentication.k8s.io/v1", kind: "SelfSubjectReview" };

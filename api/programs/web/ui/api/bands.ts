@@ -62,7 +62,12 @@ function laneOf({ key }: HealthBand): Lane {
 }
 
 /** `getsLane` says which bands are shown without any mark. The applications that were unhealthy for longest come first. */
-export function withBands(lanes: Lane[], bands: HealthBand[], range: Range, getsLane: (band: HealthBand) => boolean): BandedLane[] {
+export function withBands(
+  lanes: Lane[],
+  bands: HealthBand[],
+  range: Range,
+  getsLane: (band: HealthBand) => boolean,
+): BandedLane[] {
   const all = new Map(lanes.map((lane): [string, BandedLane] => [lane.id, { ...lane, periods: [] }]));
   const application = ({ band }: BandedLane) => (band ? `${band.key.namespace}/${band.application}` : "");
   const downtimes = new Map<string, number>();

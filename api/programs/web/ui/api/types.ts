@@ -248,6 +248,10 @@ export interface AuthorRecords {
    * Those in no known form.
    */
   unreadable: number;
+  /**
+   * The calls of a webhook that the mirror has refused, as for their size or for its load.
+   */
+  refused: number;
 }
 
 /**
@@ -323,7 +327,7 @@ export interface Bind {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -601,7 +605,7 @@ export interface Change {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -636,6 +640,10 @@ export interface Change {
    * What happened to the object.
    */
   change?: ChangeType | null;
+  /**
+   * In a search: a mirror or an import found the object when it began. Nobody changed it then.
+   */
+  baseline?: boolean;
   /**
    * The fields that an update changed.
    */
@@ -1159,7 +1167,7 @@ export interface Effect {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -1453,6 +1461,42 @@ export type FollowLine =
     };
 
 /**
+ * An object that exists, or that was deleted within retained history.
+ */
+export interface FoundObject {
+  /**
+   * The object.
+   */
+  key: Key;
+  /**
+   * Its last deletion. Null if it exists.
+   */
+  deleted: Point | null;
+  /**
+   * For a deleted object: the last revision at which it existed.
+   */
+  lastRevision: number | null;
+}
+
+/**
+ * Objects of any kind whose names contain a text.
+ */
+export interface FoundObjects {
+  /**
+   * Those that exist, and then the deleted ones, the latest deletion first.
+   */
+  items: FoundObject[];
+  /**
+   * More objects may match than were listed.
+   */
+  truncated: boolean;
+  /**
+   * What the answer could not see.
+   */
+  unseen: Unseen[];
+}
+
+/**
  * A binding or a certificate that gives a user rights.
  */
 export interface Grant {
@@ -1480,6 +1524,10 @@ export interface Grant {
    * The last change of the role's rules, if it came later.
    */
   rulesChanged: LogEvent | null;
+  /**
+   * Present if it is a certificate that had been revoked, and so gave no rights.
+   */
+  revoked?: RevocationNote | null;
 }
 
 /**
@@ -1551,6 +1599,10 @@ export interface HealthSpan {
    * At the end of the period.
    */
   symptom: string;
+  /**
+   * In a band: the workload was starting, growing or rolling out, and that neither failed nor was replaced, nor took ten minutes.
+   */
+  rollout?: boolean;
   /**
    * Its start.
    */
@@ -1664,6 +1716,66 @@ export interface HoldRequest {
    * A revision or an RFC 3339 time. The default for a new hold is the newest revision.
    */
   at?: string | null;
+}
+
+/**
+ * Who held a role or a right in a period.
+ */
+export interface Holders {
+  /**
+   * The revision at the period's start.
+   */
+  from: number;
+  /**
+   * The revision at its end.
+   */
+  to: number;
+  /**
+   * By subject, and then in the order of their grants.
+   */
+  items: Holding[];
+  /**
+   * What the answer leaves out.
+   */
+  unseen: Unseen[];
+}
+
+/**
+ * One subject's unbroken time with the role or the right, through one binding or certificate.
+ */
+export interface Holding {
+  /**
+   * `User`, `Group` or `ServiceAccount`.
+   */
+  subjectKind: string;
+  /**
+   * A service account's is `NAMESPACE/NAME`.
+   */
+  subjectName: string;
+  /**
+   * Null for a certificate.
+   */
+  binding: Key | null;
+  /**
+   * The binding's role.
+   */
+  role: Key | null;
+  /**
+   * The certificate that puts the user into a group that holds it, for people.
+   */
+  certificate: string | null;
+  /**
+   * The event that gave it. Null if that has been pruned.
+   */
+  granted: LogEvent | null;
+  /**
+   * When it ended, in RFC 3339. Null if it lasted to the period's end.
+   */
+  ended: string | null;
+  /**
+   * The user or the controller that ended it. Null also if a certificate expired.
+   */
+  endedBy: string | null;
 }
 
 /**
@@ -1844,7 +1956,7 @@ export interface Link {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -1922,7 +2034,7 @@ export interface LogEvent {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -2751,7 +2863,7 @@ export interface RecordedEvent {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -3618,6 +3730,10 @@ export interface Revision {
    * With `cluster`, in a mirror: its gaps, without their reasons and without those of single objects.
    */
   gaps?: MirrorGap[] | null;
+  /**
+   * With `parse`: that moment as a revision or an RFC 3339 time.
+   */
+  parsed?: string | null;
 }
 
 /**
@@ -3650,6 +3766,28 @@ export interface RevocationList {
    * Oldest first.
    */
   revocations: Revocation[];
+}
+
+/**
+ * Who revoked a certificate, and when.
+ */
+export interface RevocationNote {
+  /**
+   * Such as `user/ann` or `serial/1f`.
+   */
+  target: string;
+  /**
+   * In RFC 3339.
+   */
+  time: string;
+  /**
+   * The user's name.
+   */
+  by: string;
+  /**
+   * As that user gave it.
+   */
+  reason: string;
 }
 
 /**
@@ -3690,6 +3828,14 @@ export interface Rights {
    * What the list may lack, for people.
    */
   notes: string[];
+  /**
+   * The revocations of the user's certificates up to the moment, oldest first.
+   */
+  revocations?: RevocationNote[];
+  /**
+   * The newest tokens and certificates that the user has issued up to the moment. They outlast the user's own rights.
+   */
+  issued?: Change[];
 }
 
 /**
@@ -3887,7 +4033,7 @@ export interface SourceStep {
 }
 
 /**
- * When a mirror's source made a change. The two times are equal if the source has told it, which may be in whole seconds.
+ * When a mirror's source made a change. The two times are equal if the source has told it exactly.
  */
 export interface SourceTime {
   /**
@@ -4215,7 +4361,7 @@ export interface Trigger {
    */
   sourceVersion?: string | null;
   /**
-   * In a mirror, if the change was recorded late: when the source made it.
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
    */
   sourceTime?: SourceTime | null;
   /**
@@ -4315,7 +4461,7 @@ export interface Unseen {
 /**
  * Why something was not seen.
  */
-export type UnseenReason = "rights" | "limit" | "gap" | "scope" | "pruned";
+export type UnseenReason = "rights" | "limit" | "gap" | "scope" | "pruned" | "unrecorded" | "unknown";
 
 /**
  * A member's part in an upgrade.

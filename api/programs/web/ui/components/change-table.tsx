@@ -76,13 +76,19 @@ const COLUMNS: Column<Row>[] = [
     cell: ({ key }) => (key?.name ? <ObjectLink of={key} /> : key?.resource),
   },
   { title: "Action", value: (change) => visible(helmText(change) ?? change.intentText) },
-  { title: "Change", className: "changes", value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : "") },
+  {
+    title: "Change",
+    className: "changes",
+    value: (row) => summary(row) + (row.others > 0 ? `; and ${count(row.others, "more change")}` : ""),
+  },
 ];
 
 export function ChangeTable({ changes, empty }: { changes: Change[]; empty: string }) {
   const { change: selected, ns } = useParams();
   const rows = useMemo(() => rowsOf(changes), [changes]);
-  const columns = COLUMNS.filter(({ title }) => !ns || title !== "Namespace");
+  // Beside the panel, which shows the change, that column would not fit.
+  const hidden = [ns && "Namespace", selected && "Change"];
+  const columns = COLUMNS.filter(({ title }) => !hidden.includes(title));
   const isSelected = (change: Change) => change.changeRevision === Number(selected);
   return <DataTable label="Changes" rows={rows} columns={columns} empty={empty} isSelected={isSelected} />;
 }

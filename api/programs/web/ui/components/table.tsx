@@ -68,7 +68,13 @@ export function DataTable<T>({ label, rows, columns, empty, isSelected }: Props<
             const row = sorted[index]?.original;
             if (row === undefined) return null;
             return (
-              <tr key={index} data-index={index} ref={virtualizer.measureElement} aria-rowindex={index + 2} className={isSelected?.(row) ? "selected" : undefined}>
+              <tr
+                key={index}
+                data-index={index}
+                ref={virtualizer.measureElement}
+                aria-rowindex={index + 2}
+                className={isSelected?.(row) ? "selected" : undefined}
+              >
                 {columns.map(({ title, value, cell, className }) => (
                   <td key={title} className={className} title={visible(String(value(row)))}>
                     {cell ? cell(row) : visible(String(value(row)))}

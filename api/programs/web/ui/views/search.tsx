@@ -28,7 +28,10 @@ const COLUMNS: Column<FoundObject>[] = [
     value: ({ deleted }) => (deleted ? `deleted ${when(deleted)} UTC` : "exists"),
     cell: ({ key, deleted }) =>
       deleted ? (
-        <Link to="history" query={{ resource: key.resource, name: key.name, ns: key.namespace, at: "", change: deleted.revision }}>
+        <Link
+          to="history"
+          query={{ resource: key.resource, name: key.name, ns: key.namespace, at: "", change: deleted.revision }}
+        >
           deleted {when(deleted)} UTC
         </Link>
       ) : (
@@ -43,7 +46,7 @@ export function SearchField() {
   return (
     <search>
       <form action={(form) => go(href("search", { text: String(form.get("text")).trim() }, params))}>
-        <input key={text} name="text" type="search" aria-label="Search" placeholder="Search by name" defaultValue={text} required />
+        <input key={text} name="text" type="search" aria-label="Search" placeholder="Search" defaultValue={text} required />
       </form>
     </search>
   );

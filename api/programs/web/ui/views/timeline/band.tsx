@@ -38,7 +38,8 @@ export function Band({ band, periods, percent, follows }: Props) {
     if (detail === 0) return undefined;
     const { left, width } = currentTarget.getBoundingClientRect();
     const x = (time: number) => left + (width * percent(time)) / 100;
-    const isWithin = (reach: number) => (period: Period) => clientX >= x(period.start) - reach && clientX <= x(period.end) + reach;
+    const isWithin = (reach: number) => (period: Period) =>
+      clientX >= x(period.start) - reach && clientX <= x(period.end) + reach;
     const outages = periods.filter(isOutage);
     return outages.find(isWithin(0)) ?? outages.find(isWithin(REACH_PIXELS)) ?? periods.find(isWithin(0));
   };
