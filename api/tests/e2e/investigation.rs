@@ -25,6 +25,21 @@ fn full_a_thousand_searches_equal_an_independent_record() {
 }
 
 #[test]
+#[ignore = "long"]
+fn full_searches_of_a_mirror_equal_an_independent_record() {
+    if ["kube-apiserver", "etcd"]
+        .map(prerequisites::program)
+        .iter()
+        .all(Option::is_some)
+    {
+        passes(
+            "investigation/drawn_mirror_searches.py",
+            &[reckon(), "1", "60", "300"],
+        );
+    }
+}
+
+#[test]
 #[ignore = "system"]
 fn why_names_the_change_behind_ten_incidents() {
     passes("investigation/incidents", &[reckon()]);

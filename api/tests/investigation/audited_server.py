@@ -14,6 +14,8 @@ from pathlib import Path
 sys.path.append(str(Path(__file__).resolve().parents[1] / "adoption"))
 from peer import Api, wait_until
 
+__all__ = ["SECRETS", "Api", "Server", "now", "quiet_moment", "server"]
+
 SECRETS = "/api/v1/namespaces/default/secrets"
 
 

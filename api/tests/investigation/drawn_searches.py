@@ -1,63 +1,60 @@
 #!/usr/bin/env python3
 """Draws activity and faults, and compares drawn searches with its own record: drawn_searches.py RECKON SEED STEPS SEARCHES.
 
-Each answer must equal that record or name what it lacks, and none may name a gap in a period that was recorded whole.
+Each answer must equal that record or name what it lacks, and none may name a gap in a period that was recorded whole. It needs root.
 """
 
 import collections
+import contextlib
 import random
 import signal
 import sys
 import time
-import urllib.parse
-from dataclasses import dataclass
+from pathlib import Path
 
 from audited_server import SECRETS, Server, now, quiet_moment, server
-from peer import Json
+from peer import launcher, wait_until
+from search_record import Act, Hole, Record, Search
 
 NAMES = ["a", "b", "c"]
-
-
-@dataclass(frozen=True)
-class Act:
-    user: str
-    verb: str
-    name: str
-    # It happened between two moments.
-    after: str
-    before: str
-
-
-@dataclass(frozen=True)
-class Search:
-    verb: str
-    user: str
-    name: str
-    since: str
-    until: str
-
-    def matches(self, act: Act) -> bool:
-        return act.verb == self.verb and self.user in ("", act.user) and self.name in ("", act.name)
+POD = "shell"
+ACCESSES = ("read", "exec", "denied")
+WEIGHTS = {"read": 45, "update": 15, "exec": 8, "denied": 15, "revoke": 2, "restart": 3, "kill": 2, "toggle": 2}
+ROUNDS = 10
+# After these rounds, the older half of history is pruned.
+PRUNING_ROUNDS = (6, 8)
+# A horizon moves by no less.
+HORIZON_STEP = 100
 
 
 class History:
-    def __init__(self, own: Server, rng: random.Random) -> None:
-        self.server, self.rng = own, rng
-        self.acts: list[Act] = []
-        # The periods in which accesses may have been lost, or were not recorded.
-        self.holes: list[tuple[str, str]] = []
+    def __init__(self, own: Server, rng: random.Random, stack: contextlib.ExitStack) -> None:
+        self.server = own
+        self.rng = rng
+        self.record = Record()
         self.is_off = False
         self.started = now()
         own.start()
         for name in NAMES:
             own.admin.send("POST", SECRETS, {"metadata": {"name": name}, "stringData": {"key": "0"}})
+        self.run_pod(stack)
         self.members = {name: own.user(name, "system:masters") for name in ["ann", "bob", "cat"]}
         self.strangers = {name: own.user(name) for name in ["dan", "eve"]}
         self.moments = [quiet_moment()]
 
+    def run_pod(self, stack: contextlib.ExitStack) -> None:
+        admin = self.server.admin
+        admin.run("reckon token create agent >token 2>/dev/null; mkdir images; reckon demo-image shell:1 --to images")
+        flags = ["--server=https://127.0.0.1:26443", "--token-file=token", "--data-dir=agent", "--images=images", "--name=node"]
+        stack.callback(admin.run, "reckon agent --data-dir=agent --remove")
+        stack.enter_context(launcher.running(Path("agent.log"), "reckon", "agent", *flags))
+        admin.run(f"kubectl run {POD} --image reckon.local/shell:1 --image-pull-policy Never --command -- sh -c 'sleep 99999'")
+
     def step(self) -> None:
-        sort = self.rng.choices(["read", "update", "denied", "revoke", "restart", "kill", "toggle"], [50, 15, 15, 2, 3, 2, 3])[0]
-        user, name = self.rng.choice(sorted(self.strangers if sort == "denied" else self.members)), self.rng.choice(NAMES)
+        sort = self.rng.choices(list(WEIGHTS), list(WEIGHTS.values()))[0]
+        user = self.rng.choice(sorted(self.strangers if sort == "denied" else self.members))
+        # A refusal is recorded without the object's name.
+        name = {"denied": "", "exec": POD}.get(sort, self.rng.choice(NAMES))
         count = self.rng.choice([1, 1, 3])
         if sort in ("restart", "kill", "toggle"):
             self.restart(sort)
@@ -68,18 +65,22 @@ class History:
             for _ in range(count):
                 self.request(sort, user, name)
         self.moments.append(quiet_moment())
-        # The answer to a patch has the Secret's values. A refusal is recorded without the object's name.
-        verbs = {"read": ["read"], "update": ["update", "read"], "denied": ["denied"]}.get(sort, [])
-        self.acts += [Act(user, verb, "" if verb == "denied" else name, *self.moments[-2:]) for verb in verbs] * count
+        # The answer to a patch has the Secret's values.
+        verbs = {"read": ["read"], "update": ["update", "read"], "exec": ["exec"], "denied": ["denied"]}.get(sort, [])
+        self.record.acts += [Act(user, verb, name, self.moments[-2], self.moments[-1]) for verb in verbs] * count
 
     def request(self, sort: str, user: str, name: str) -> None:
         if sort == "read":
             self.members[user].get(f"{SECRETS}/{name}")
         elif sort == "update":
             self.members[user].send("PATCH", f"{SECRETS}/{name}", {"stringData": {"key": str(self.rng.random())}})
+        elif sort == "exec":
+            command = f"kubectl exec {POD} -- sh -c :"
+            wait_until("the agent is connected", lambda: self.server.admin.run(command) == "")
+            self.members[user].run(command)
         else:
             try:
-                self.strangers[user].get(f"{SECRETS}/{name}")
+                self.strangers[user].get(f"{SECRETS}/a")
             except RuntimeError as error:
                 assert ": 403 " in str(error), error
             else:
@@ -87,61 +88,49 @@ class History:
 
     def restart(self, sort: str) -> None:
         self.server.stop(signal.SIGKILL if sort == "kill" else signal.SIGTERM)
-        was_off, began, self.started = self.is_off, self.started, now()
+        was_off = self.is_off
+        began = self.started
+        self.started = now()
         self.is_off = was_off != (sort == "toggle")
         time.sleep(1)
         self.server.start(*["--no-access-history"] * self.is_off)
         if was_off or sort == "kill":
-            self.holes.append((began, now()))
+            self.record.holes.append(Hole(ACCESSES, began, now()))
 
-    def draw_search(self) -> Search:
-        verb = self.rng.choice(["read", "read", "update", "denied"])
+    def prune(self) -> None:
+        admin = self.server.admin
+        revision = admin.get("/reckon/v1/revision")["revision"]
+        before = admin.get("/reckon/v1/changes?limit=1")["horizon"]
+        kept = revision - max(revision // 2, before + HORIZON_STEP)
+        admin.run(f"reckon retention set --all {kept} --yes")
+        wait_until("history is pruned", lambda: admin.get("/reckon/v1/changes?limit=1")["horizon"] > before)
+        admin.run("reckon retention set --all forever")
+        horizon = admin.get("/reckon/v1/changes?limit=1")["horizon"]
+        first = admin.get(f"/reckon/v1/events?from={horizon + 1}&limit=1")["items"][0]
+        self.record.holes.append(Hole((*ACCESSES, "update"), "", first["time"]))
+        self.moments.append(quiet_moment())
+
+    def judge_a_search(self) -> str:
+        verb = self.rng.choice(["read", "read", "update", "exec", "denied"])
         first = self.rng.randrange(len(self.moments) - 1)
         last = min(first + self.rng.choice([1, 3, 10, 1000]), len(self.moments) - 1)
         user = self.rng.choice(["", *(self.strangers if verb == "denied" else self.members)])
-        return Search(verb, user, "" if verb == "denied" else self.rng.choice(["", *NAMES]), self.moments[first], self.moments[last])
-
-    def ask(self, search: Search) -> tuple[list[Json], list[Json]]:
-        query = vars(search) | {"resource": "secrets", "namespace": "default", "happened": "true", "limit": "1000"}
-        items, unseen, token = [], [], ""
-        while token is not None:
-            page = self.server.admin.get("/reckon/v1/changes?" + urllib.parse.urlencode(query | {"continue": token}))
-            items, unseen, token = items + page["items"], unseen + page.get("unseen", []), page.get("continue")
-        return [it for it in items if it["verb"] != "gap" and it["actor"]["name"] != "admin"], unseen
-
-    def judge(self, search: Search) -> str:
-        items, unseen = self.ask(search)
-        acts = [it for it in self.acts if search.matches(it)]
-        for item in items:
-            period = item.get("sourceTime") or {"earliest": item["time"], "latest": item["time"]}
-            own = [it for it in acts if (it.user, it.name) == (item["actor"]["name"], item["key"]["name"])]
-            assert all(any(it.after < end < it.before for it in own) for end in period.values()), f"{search} has a false time: {item}"
-            assert period["earliest"] <= search.until and period["latest"] >= search.since, f"{search} has a record from outside: {item}"
-            most = sum(it.after < period["latest"] and it.before > period["earliest"] for it in own)
-            assert item.get("access", {}).get("count", 1) <= most, f"{search} has a false count: {item}"
-        holes = self.holes + [(self.started, now())] * self.is_off
-        if unseen:
-            is_whole = search.verb == "update" or not any(start <= search.until and end >= search.since for start, end in holes)
-            assert not is_whole, f"{search} claims a gap in a period that was recorded whole: {unseen}"
-            return "named a gap"
-        found: collections.Counter[tuple[str, str]] = collections.Counter()
-        for item in items:
-            found[item["actor"]["name"], item["key"]["name"]] += item.get("access", {}).get("count", 1)
-        lacking = collections.Counter((it.user, it.name) for it in acts if search.since <= it.after and it.before <= search.until) - found
-        assert not lacking, f"{search} lacks {lacking}, and does not say so"
-        return "equal"
+        name = self.rng.choice({"denied": [""], "exec": ["", POD]}.get(verb, ["", *NAMES]))
+        search = Search(verb, "pods" if verb == "exec" else "secrets", user, name, self.moments[first], self.moments[last])
+        return self.record.judge(self.server.admin, search, [Hole(ACCESSES, self.started, now())] * self.is_off)
 
 
 def main(program: str, seed: int, steps: int, searches: int) -> None:
-    with server(program) as own:
-        history = History(own, random.Random(seed))
+    with server(program) as own, contextlib.ExitStack() as stack:
+        history = History(own, random.Random(seed), stack)
         verdicts: collections.Counter[str] = collections.Counter()
-        rounds = 10
-        for _ in range(rounds):
-            for _ in range(steps // rounds):
+        for number in range(ROUNDS):
+            for _ in range(steps // ROUNDS):
                 history.step()
-            verdicts.update(history.judge(history.draw_search()) for _ in range(searches // rounds))
-        print(f"seed {seed}: {len(history.acts)} acts, {len(history.holes)} periods that were not recorded whole; {dict(verdicts)}")
+            if number in PRUNING_ROUNDS:
+                history.prune()
+            verdicts.update(history.judge_a_search() for _ in range(searches // ROUNDS))
+        print(f"seed {seed}: {len(history.record.acts)} acts, {len(history.record.holes)} periods that were not recorded whole; {dict(verdicts)}")
         assert verdicts["equal"] >= searches // 5
 
 

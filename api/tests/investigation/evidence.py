@@ -100,7 +100,7 @@ def nothing_is_destroyed_by_a_typo(own: Server) -> None:
     shows(admin, "reckon history --since 3M", "M means minutes")
     assert admin.get("/reckon/v1/revision?parse=2026-11-21+08:00:00.000+UTC")["parsed"] == "2026-11-21T08:00:00.000Z"
     policy = admin.get("/reckon/v1/retention")["all"]
-    shows(admin, on_terminal("reckon retention set --all 3", "n"), f"means 3 revisions.*deletes all history from {time_pattern} up to {time_pattern}.*cancelled", code=1)
+    shows(admin, on_terminal("reckon retention set --all 3", "n"), f"means 3 revisions.*deletes all history from {time_pattern} up to (now|{time_pattern}).*cancelled", code=1)
     assert admin.get("/reckon/v1/retention")["all"] == policy
     admin.run("reckon hold case --at 5; kubectl patch secret db -p '{\"stringData\": {\"password\": \"new\"}}'")
     shows(admin, on_terminal("reckon hold case --release", "n"), f"history from {time_pattern} until now.*cancelled", code=1)
