@@ -3,6 +3,7 @@
 //! A request only counts its access in memory (`tally`), and a task proposes the records (`writer`). A record is a hidden object that
 //! one event creates and removes, so it is replicated, archived and pruned with the changes, and takes no memory afterwards.
 
+pub(crate) mod coverage;
 pub mod flush;
 mod own_coverage;
 mod tally;

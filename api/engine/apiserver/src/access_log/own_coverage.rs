@@ -8,8 +8,8 @@ use replica::membership::stored;
 use replica::{Draft, Replica};
 use tokio::time::Instant;
 
+use super::coverage::{ClusterCoverage, RENEWAL_MS, ServerCoverage, Start};
 use super::tally::Unwritten;
-use crate::coverage::accesses::{ClusterCoverage, RENEWAL_MS, ServerCoverage, Start};
 
 /// Short, because a stopping server waits for it.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(1);

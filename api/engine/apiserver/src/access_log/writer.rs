@@ -1,9 +1,9 @@
 //! Proposes the access records that are due or asked for, and marks a gap after a stop that may have lost some.
 
+use super::coverage::Start;
 use super::own_coverage::OwnCoverage;
 use super::tally::{Tally, Unwritten};
 use super::{AccessLog, Inner};
-use crate::coverage::accesses::Start;
 use eventstore::{Cause, Intent, Time, VERSION_RETENTION};
 use replica::membership::stored;
 use replica::{Draft, ProposeError, Replica, Request};

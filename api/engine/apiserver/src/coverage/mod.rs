@@ -1,16 +1,16 @@
 //! Compares a question with the log's record of what was recorded, and names what the answer lacks. See docs/reference/audit.md.
 //!
-//! `changes` reads a mirror's gaps, and `accesses` the servers' own records. A period without a record is unknown, and never complete.
+//! `changes` reads a mirror's gaps, and `access_log::coverage` the servers' own records. A period without a record is unknown, and never complete.
 
-pub(crate) mod accesses;
 mod changes;
 
 use eventstore::{Key, View};
 use protocol::{Unseen, UnseenReason};
 
-pub use accesses::{AccessQuestion, MAX_DELAY_MS};
+pub use crate::access_log::coverage::{AccessQuestion, MAX_DELAY_MS};
 pub use changes::{Point, gaps};
 
+use crate::access_log::coverage as accesses;
 use crate::registry::mirror::Origin;
 
 /// For each reason. The rest are counted.

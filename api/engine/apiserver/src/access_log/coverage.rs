@@ -65,7 +65,7 @@ pub struct AccessQuestion {
 }
 
 #[derive(Debug, Default)]
-pub(super) struct Missing {
+pub(crate) struct Missing {
     pub lost: Vec<String>,
     pub turned_off: Vec<String>,
     pub unknown: Option<String>,
@@ -152,7 +152,7 @@ impl ServerCoverage {
     }
 }
 
-pub(super) fn missing(view: &View, question: &AccessQuestion) -> Missing {
+pub(crate) fn missing(view: &View, question: &AccessQuestion) -> Missing {
     let cluster = view.get(&ClusterCoverage::key());
     let cluster = cluster.and_then(|object| stored::spec(object));
     let servers = view.list(RESOURCE, None);
