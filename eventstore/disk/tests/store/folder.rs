@@ -87,16 +87,41 @@ pub fn directory(path: &Path) -> Arc<dyn Directory> {
 
 /// Copies the files as a crash would leave them, without the data that is only in memory.
 pub fn crash_image(from: &Path, to: &Path) {
-    for entry in std::fs::read_dir(from).unwrap() {
-        let entry = entry.unwrap();
-        let target = to.join(entry.file_name());
-        if entry.file_type().unwrap().is_dir() {
-            std::fs::create_dir_all(&target).unwrap();
-            crash_image(&entry.path(), &target);
+    // A compaction may replace files meanwhile, and a crash is one moment.
+    loop {
+        let Ok(before) = files(from) else {
+            assert!(from.is_dir());
+            continue;
+        };
+        let copied = before.iter().try_for_each(|(file, size)| {
+            let target = to.join(file.strip_prefix(from).unwrap());
+            match size {
+                None => std::fs::create_dir(target),
+                Some(_) => std::fs::copy(file, target).map(drop),
+            }
+        });
+        if files(from).is_ok_and(|after| after == before) {
+            return copied.unwrap();
+        }
+        std::fs::remove_dir_all(to).unwrap();
+        std::fs::create_dir(to).unwrap();
+    }
+}
+
+/// With their sizes. A directory has none, and comes before its files.
+fn files(folder: &Path) -> std::io::Result<Vec<(std::path::PathBuf, Option<u64>)>> {
+    let mut all = Vec::new();
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() {
+            all.push((entry.path(), None));
+            all.extend(files(&entry.path())?);
         } else if entry.file_name() != "lock" && entry.file_name() != "LOCK" {
-            std::fs::copy(entry.path(), target).unwrap();
+            all.push((entry.path(), Some(entry.metadata()?.len())));
         }
     }
+    all.sort();
+    Ok(all)
 }
 
 /// The faults to inject, and counters of reads.
