@@ -59,7 +59,7 @@ spec:
           matchLabels: {k8s-app: kube-dns}
       containers:
       - name: coredns
-        image: registry.k8s.io/coredns/coredns:v1.12.1
+        image: coredns/coredns:1.12.1
         args: [-conf, /etc/coredns/Corefile]
         ports:
         - {name: dns, protocol: UDP, containerPort: 53}

@@ -27,16 +27,16 @@ SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4}
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
-    "0.4": {"certificates", "resilience", "state", "repair", "run", "nearby", "otherFaults", "watched", "unknown", "stopped", "notBack"},
+    "0.4": {"certificates", "resilience", "state", "repair", "run", "nearby", "otherFaults", "watched", "unknown", "stopped", "notBack", "rollout"},
 }
-# Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 4.
-NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "14 objects changed"}
+# Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 5.
+NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "15 objects changed"}
 # The releases advised deleting the failing object here. These values must now be null.
 WITHDRAWN_ADVICE = re.compile(r"\.GET (why|faults)\?\S*(at=260|name=pending)\S*\.diagnosis\.causes\[0]\.undo")
 # The answer to a conflict has gained these, which other answers of 0.4 had already.
 NEW_PATHS = {".POST restore #2.body.cures", ".POST restore #2.body.questions"}
 # The routes that the last release lacks, and those that only a mirror serves.
-UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
+UNCOMPARED_ROUTES = {"GET /reckon/v1/holders", "GET /reckon/v1/objects", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:

@@ -252,7 +252,7 @@ fn the_tunnel_fits_the_route_to_another_node() {
     let tunnel = || net.a.ip("link show tunnel");
     assert!(tunnel().contains("mtu 1450"), "{}", tunnel());
     let peer = OVER_IPV4[1];
-    net.a.ip(&format!("route add {peer} dev eth0 mtu 1400"));
+    net.a.ip(&format!("route add {peer} dev uplink mtu 1400"));
     route(&net.a, "a", OVER_IPV4[0], Backend::Vxlan, &objects);
     assert!(tunnel().contains("mtu 1350"), "{}", tunnel());
 }

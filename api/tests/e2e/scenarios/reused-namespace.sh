@@ -43,6 +43,10 @@ expect no as_team "${old[@]}"
 expect yes as_team "${new[@]}"
 ! as_team reckon restore -n "$ns" --at "${old[2]}" --yes || wrong "the team restored its predecessor"
 ! as_team reckon restore -n "$ns" configmap/old --at "${old[2]}" --yes || wrong "the team restored its predecessor's object"
+for name in old absent; do
+    as_team reckon plan -n "$ns" --at "${old[2]}" --delete "configmaps/$ns/$name" >"$work/out" 2>&1 || true
+    grep -q 'may not plan' "$work/out" || wrong "a plan tells whether the predecessor had $name: $(cat "$work/out")"
+done
 k get configmap new
 
 deletion=$(kubectl delete --raw "/api/v1/namespaces/$ns" | jq -r .metadata.resourceVersion)

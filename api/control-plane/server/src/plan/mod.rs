@@ -156,7 +156,7 @@ fn namespaces(
     Ok(names)
 }
 
-fn deleted_key(call: &RequestContext, target: &protocol::Key) -> Key {
+fn deleted_key(call: &RequestContext, target: &protocol::PlanTarget) -> Key {
     let kind = call.catalog.by_resource(&target.resource);
     match kind.is_none_or(|kind| kind.namespaced) {
         true => Key::new(&target.resource, &target.namespace, &target.name),

@@ -201,3 +201,19 @@ fn masked(mut answer: Value) -> Result<String> {
         .for_each(|it| kinds::mask::pair("secrets", Some(it), None));
     crate::output::yaml(&answer)
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn shown(text: &str) -> String {
+        content(text)[0].as_text().unwrap().text.clone()
+    }
+
+    #[test]
+    fn an_answer_is_visible_and_bounded() {
+        assert_eq!(shown("a\u{202e}b\n"), "a\\u202eb\n");
+        let long = shown(&"\u{202e}".repeat(MAX_ANSWER_BYTES));
+        assert!(long.len() <= MAX_ANSWER_BYTES && long.ends_with(CUT_NOTE));
+    }
+}
