@@ -204,7 +204,11 @@ async fn loss(client: &Client, resource: &str, horizon: u64) -> Option<String> {
         Err(_) => None,
     };
     let to = Search::new(client).time_at(horizon).await;
-    let to = to.unwrap_or_else(|| format!("revision {horizon}"));
+    // A search that found the start finds no end only if nothing has changed since the horizon.
+    let to = to.unwrap_or_else(|| match from {
+        Some(_) => "now".to_owned(),
+        None => format!("revision {horizon}"),
+    });
     Some(format!(
         "This deletes {what}{} up to {to}.",
         from.unwrap_or_default()
