@@ -34,7 +34,7 @@ fn full_searches_of_a_mirror_equal_an_independent_record() {
     {
         passes(
             "investigation/drawn_mirror_searches.py",
-            &[reckon(), "1", "60", "300"],
+            &[reckon(), "1", "60", "1000"],
         );
     }
 }

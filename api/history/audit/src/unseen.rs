@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 
 use apiserver::coverage::{self, Point, Question};
 use apiserver::request::RequestContext;
-use eventstore::{Key, View};
+use eventstore::{Key, Time, View};
 use protocol::{Unseen, UnseenReason};
 
 use super::viewer::Viewer;
@@ -21,7 +21,7 @@ pub fn of(
     let name = call.query.text("name");
     let key = Key::new(resource.unwrap_or_default(), namespace, name);
     let mut unseen = for_lack_of_rights(viewer, resource, namespace, range);
-    unseen.extend(unrecorded(&call.replica().view(), &key, range));
+    unseen.extend(unrecorded(call, &key, range));
     unseen
 }
 
@@ -52,20 +52,28 @@ pub(crate) fn for_lack_of_rights(
 }
 
 /// What a mirror has not recorded of these objects.
-pub fn unrecorded(view: &View, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
+pub fn unrecorded(call: &RequestContext, key: &Key, range: &RangeInclusive<u64>) -> Vec<Unseen> {
+    let view = &call.replica().view();
     let question = Question {
         objects: key,
-        changes: Some(period(view, range)),
+        changes: Some(period(call, view, range)),
         accesses: None,
     };
     coverage::missing(view, &question)
 }
 
-/// A range that ends at the newest revision reaches into a gap that has no event yet.
-pub(crate) fn period(view: &View, range: &RangeInclusive<u64>) -> [Point; 2] {
-    let last = match *range.end() >= view.revision {
-        true => Point::Now,
-        false => Point::Revision(*range.end()),
+/// A mirror writes nothing while it is down, so a time in that gap resolves to a revision before it. The request's own time therefore
+/// ends the period. A range that ends at the newest revision reaches into a gap that has no event yet.
+pub(crate) fn period(
+    call: &RequestContext,
+    view: &View,
+    range: &RangeInclusive<u64>,
+) -> [Point; 2] {
+    let ends = ["until", "before", "at"].map(|name| Time::parse(call.query.text(name)));
+    let last = match ends.into_iter().flatten().min() {
+        Some(time) => Point::Time(time),
+        None if *range.end() >= view.revision => Point::Now,
+        None => Point::Revision(*range.end()),
     };
     [Point::Revision(*range.start()), last]
 }

@@ -48,7 +48,7 @@ pub(super) fn of_page(
     let name = filter.name.as_deref().unwrap_or_default();
     let question = Question {
         objects: &Key::new(resource.unwrap_or_default(), namespace, name),
-        changes: (!filter.verbs.is_empty()).then(|| unseen::period(&view, &range)),
+        changes: (!filter.verbs.is_empty()).then(|| unseen::period(call, &view, &range)),
         accesses: search.accesses.as_ref(),
     };
     let mut all = unseen::for_lack_of_rights(viewer, resource, namespace, &range);

@@ -167,7 +167,7 @@ fn read_changes(
                 .then(|| cut(&format!("later changes of {resource}"))),
         );
         let all = Key::new(resource, call.query.text("namespace"), "");
-        for one in unseen::unrecorded(&call.replica().view(), &all, &(holders.from..=holders.to)) {
+        for one in unseen::unrecorded(call, &all, &(holders.from..=holders.to)) {
             if !holders.unseen.contains(&one) {
                 holders.unseen.push(one);
             }

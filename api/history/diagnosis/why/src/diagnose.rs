@@ -97,15 +97,12 @@ pub async fn faults(call: &RequestContext, viewer: &Viewer, worlds: &Worlds) -> 
         },
     );
     faults.groups = join_all(groups).await;
-    let (view, scope) = (
-        &call.replica().view(),
-        &eventstore::Key::new("", call.query.text("namespace"), ""),
-    );
+    let scope = &eventstore::Key::new("", call.query.text("namespace"), "");
     faults
         .unseen
         .retain(|it| it.reason != protocol::UnseenReason::Scope);
     faults.unseen.extend(unseen::unrecorded(
-        view,
+        call,
         scope,
         &(faults.revision..=faults.revision),
     ));
@@ -151,7 +148,7 @@ impl Inquiry<'_> {
         let [own, root] = case.runs().map(|run| log::of(call, run, moment));
         let logs = join(own, root).await.into();
         let searched = case.searched_from()..=moment.revision();
-        let mut gaps = unseen::unrecorded(&call.replica().view(), case.key(), &searched);
+        let mut gaps = unseen::unrecorded(call, case.key(), &searched);
         gaps.retain(|it| it.reason == protocol::UnseenReason::Gap);
         case.add_unseen(gaps);
         blocking(|| case.close(&Stored::new(call, viewer, None, call.deadline), logs))
