@@ -141,17 +141,32 @@ fn http_get(handler: &mut Map<String, Value>) {
     }
 }
 
-/// A name that may mean another image tomorrow is asked for each time. What can't be read as a name is refused elsewhere.
+/// `Always` for a valid name with the tag `latest` or none. A placeholder such as `IMAGE` must not get it, because the policy stays when
+/// the image is set.
 fn pull_policy(image: &str) -> &'static str {
-    let readable =
-        !image.is_empty() && !image.contains(char::is_whitespace) && !image.contains('@');
-    let last = image.rsplit('/').next().unwrap_or_default();
-    let latest = matches!(last.split_once(':'), None | Some((_, "latest")));
-    if readable && latest {
-        "Always"
-    } else {
-        "IfNotPresent"
+    let name = image.strip_suffix(":latest").unwrap_or(image);
+    let path = match name.split_once('/') {
+        Some((host, path)) if is_registry(host) => path,
+        _ => name,
+    };
+    match path.split('/').all(is_path_component) {
+        true => "Always",
+        false => "IfNotPresent",
     }
+}
+
+fn is_registry(host: &str) -> bool {
+    host.starts_with(|c: char| c.is_ascii_alphanumeric() || c == '[')
+        && host
+            .chars()
+            .all(|c| c.is_ascii_alphanumeric() || "-.:[]".contains(c))
+}
+
+/// As in the OCI distribution specification.
+fn is_path_component(text: &str) -> bool {
+    let is_plain = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
+    let is_separator = |run: &str| matches!(run, "." | "_" | "__") || run.chars().all(|c| c == '-');
+    text.starts_with(is_plain) && text.ends_with(is_plain) && text.split(is_plain).all(is_separator)
 }
 
 fn requests_from_limits(holder: &mut Map<String, Value>) {
@@ -247,6 +262,11 @@ mod tests {
         let rows = [
             ("nginx", "Always"),
             ("nginx:latest", "Always"),
+            ("Registry.example/my_team/a--b.c", "Always"),
+            ("IMAGE", "IfNotPresent"),
+            ("${REGISTRY}/app:latest", "IfNotPresent"),
+            ("50%", "IfNotPresent"),
+            ("-a", "IfNotPresent"),
             ("nginx:1.27", "IfNotPresent"),
             ("localhost:5000/nginx", "Always"),
             ("localhost:5000/nginx:1", "IfNotPresent"),
