@@ -53,8 +53,16 @@ def keeps_few_revisions(c: Case) -> bool:
 
 def has_alternative_for_all_devices(c: Case) -> bool:
     waiting = [claim for claim in c.objects("ResourceClaim") if "allocation" not in claim.get("status", {})]
-    later = [request for claim in waiting for request in claim["spec"]["devices"]["requests"][1:]]
-    return any(option["allocationMode"] == "All" for request in later for option in request.get("firstAvailable", []))
+    requests = [request for claim in waiting for request in claim["spec"]["devices"]["requests"]]
+    return any(option["allocationMode"] == "All" for request in requests for option in request.get("firstAvailable", []))
+
+
+def waits_for_ineligible_node(c: Case) -> bool:
+    """Whether a terminating daemon pod is on a node that its set no longer selects or tolerates."""
+    wanted = [it["spec"]["template"]["spec"].get("nodeSelector", {}).items() for it in c.objects("DaemonSet")]
+    leaving = {pod["spec"].get("nodeName") for pod in c.objects("Pod") if "deletionTimestamp" in pod["metadata"]}
+    nodes = [node for node in c.objects("Node") if node["metadata"]["name"] in leaving]
+    return any(node["spec"].get("taints") or not selector <= node["metadata"]["labels"].items() for node in nodes for selector in wanted)
 
 
 def is_parallel(c: Case) -> bool:
@@ -87,7 +95,7 @@ TABLE = [
         "devices",
         r"Pod<\w+ v1 n\d Pending>: null -> ",
         Why.HARMLESS,
-        "other devices are tried for an earlier request, if an alternative of a later one needs all of its own",
+        "the search goes on where Kubernetes gives up, if an alternative needs all of its devices",
         r"Pod<|ResourceClaim",
         has_alternative_for_all_devices,
     ),
@@ -198,7 +206,34 @@ TABLE = [
         r"DaemonSet|Pod",
         was_adopted,
     ),
-    Accepted("endpoints", r"Endpoint(s|Slice)\.labels\.endpoints\.kubernetes\.io/managed-by: .* -> null", Why.HARMLESS, "it goes with the Service's selector"),
+    Accepted(
+        "daemonset",
+        r"Pod<\w+ n\d Running \w+ terminating>: null ->",
+        Why.HARMLESS,
+        "a rollout does not wait for a pod on a node that is no longer eligible",
+        r"DaemonSet\.status|Pod<",
+        waits_for_ineligible_node,
+    ),
+    Accepted(
+        "endpoints",
+        r'Endpoint(s|Slice)\.labels(\.|: \{")endpoints\.kubernetes\.io/managed-by"?: [^,]* -> null',
+        Why.HARMLESS,
+        "it goes with the Service's selector",
+    ),
+    Accepted(
+        "endpoints",
+        r'answer to PATCH Service: "422 .*not configured for dual-stack.* -> "ok"',
+        Why.HARMLESS,
+        "a headless Service that had both families by default may gain a selector in a single-stack cluster",
+    ),
+    Accepted(
+        "volumes",
+        r'PersistentVolumeClaim\.status\.phase: "Lost" -> "Bound"',
+        Why.HARMLESS,
+        "a volume whose claimRef has lost only its uid is bound to that claim again",
+        r"PersistentVolume",
+        lambda c: '"uid": null' in c.log[-1],
+    ),
     Accepted(
         "volumes",
         r"PersistentVolumeClaim\.status\.accessModes:",
@@ -215,6 +250,7 @@ TABLE = [
         Why.HARMLESS,
         "managedFields differ in corners",
     ),
+    Accepted(REQUESTS, r'\w*Role metadata\.managedFields\.\w+ Update: \{"f:rules": \{\}\} -> null', Why.HARMLESS, "an empty list has no manager"),
     Accepted(REQUESTS, r"Node spec\.taints: .*not-ready", Why.RACE, "the taint of a new Node is removed a moment later"),
     Accepted(REQUESTS, r'Node verdict: "422 spec\.externalID: Forbidden[^,]*" -> "20', Why.HARMLESS, "a field without an effect may change"),
     Accepted(REQUESTS, r'ServiceAccount metadata\.managedFields\..*: null -> \{"f:secrets"', Why.HARMLESS, "a reference without a name is kept"),

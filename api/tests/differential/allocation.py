@@ -66,6 +66,11 @@ def device_requests(c: Case) -> Json:
     return {"devices": {"requests": requests} | c.some(0.3, constraints=[{"matchAttribute": f"{c.ns}.example.com/model"}])}
 
 
+def shares_claim(c: Case, pod: Json) -> bool:
+    claims = pod["spec"]["resourceClaims"]
+    return "resourceClaimName" in claims[0] and sum(other["spec"]["resourceClaims"] == claims for other in c.objects("Pod")) > 1
+
+
 def devices(c: Case) -> Steps:
     """Each pod names its node, and at most one waits, so no choice is free."""
     driver = f"{c.ns}.example.com"
@@ -91,7 +96,8 @@ def devices(c: Case) -> Steps:
             for pod in c.pods(most=1):
                 if action == "finish":
                     c.report(pod, "Succeeded")
-                    yield
-                # Kubernetes would never come to rest: it reserves a shared claim for a finished pod, and releases it again.
+                    # Kubernetes would never come to rest: it reserves a shared claim for a finished pod, and releases it again.
+                    if not shares_claim(c, pod[0]):
+                        yield
                 c.delete("Pod", pod, gracePeriodSeconds=0)
         yield
