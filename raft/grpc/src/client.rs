@@ -212,6 +212,11 @@ impl Network for TonicNetwork {
         answer
     }
 
+    fn notify(&self, to: &Peer, method: &'static str, body: Bytes) -> bool {
+        let connection = self.connection(to, Traffic::Small);
+        body.len() <= BULK_BYTES && connection.is_ok_and(|it| it.multiplexer.notify(method, body))
+    }
+
     async fn stream(
         &self,
         to: &Peer,

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! frame    = call number u64, head length u8, head, body
-//! request:  the head is the method; an empty head cancels the call. Earlier releases repeat the number 0, and ignore its response
+//! request:  the head is the method; an empty head cancels the call. The number 0 marks a notification
 //! response: with an empty head the body is the result; otherwise the head is the refusal's code and the body its message
 //! ```
 
@@ -35,6 +35,9 @@ use crate::status::{code_from_wire, code_to_wire, failure};
 
 /// The most calls that may be queued, or await responses, on one stream. Further calls fall back to unary gRPC.
 const CALLS_MAX: usize = 1_024;
+
+/// The number of a call that needs no response. Release 0.4 sends one, which is ignored.
+const NOTIFICATION: u64 = 0;
 
 /// How long to use unary calls with a peer whose release has no multiplexing. It is then probed again, because it may have been upgraded.
 const UNSUPPORTED_TTL: Duration = Duration::from_secs(10);
@@ -100,6 +103,17 @@ impl Multiplexer {
             code: code.unwrap_or(RefusalCode::Failed),
             message: String::from_utf8_lossy(&response.body).into_owned(),
         })
+    }
+
+    /// False if no stream is open, or its queue is full.
+    pub(crate) fn notify(&self, method: &'static str, body: Bytes) -> bool {
+        match self.availability() {
+            Availability::OpenStream(open) if open.queued.load(Ordering::Relaxed) < CALLS_MAX => {
+                open.send(NOTIFICATION, method, body);
+                true
+            }
+            Availability::OpenStream(_) | Availability::Closed | Availability::Unsupported => false,
+        }
     }
 
     fn availability(&self) -> Availability {
@@ -353,7 +367,9 @@ impl Stream for ResponseStream {
             match self.running.poll_next_unpin(context) {
                 Poll::Ready(Some(Ok(response))) => {
                     self.by_number.remove(&response.number);
-                    return Poll::Ready(Some(Ok(response)));
+                    if response.number != NOTIFICATION {
+                        return Poll::Ready(Some(Ok(response)));
+                    }
                 }
                 Poll::Ready(Some(Err(futures::future::Aborted))) => {}
                 Poll::Ready(None) | Poll::Pending => return Poll::Pending,

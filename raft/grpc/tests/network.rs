@@ -466,6 +466,25 @@ impl Handler for Recorder {
 }
 
 #[tokio::test]
+async fn a_notification_needs_an_open_stream_and_answers_no_call() {
+    let authority = Authority::new();
+    let one = network_with(authority.sign("server-1"));
+    let network = network_with(authority.sign("server-2"));
+    let (sender, mut received) = tokio::sync::mpsc::unbounded_channel();
+    network.serve(Arc::new(Recorder(sender)));
+    let tls = authority.sign("server-2");
+    let (address, _task) = listen_as(&network, &tls, any_port(), true, false).await;
+    let two = peer("server-2", address);
+    for is_open in [false, true] {
+        assert_eq!(one.notify(&two, "hear", "notice".into()), is_open);
+        let answer = one.call(&two, "hear", "call".into(), TIMEOUT).await;
+        assert_eq!(answer.unwrap(), "call");
+    }
+    let heard = Vec::from_iter(std::iter::from_fn(|| received.try_recv().ok()));
+    assert_eq!(heard, ["call", "notice", "call"]);
+}
+
+#[tokio::test]
 async fn calls_arrive_once_and_get_their_own_answers() {
     // The first call opens the stream, and the rest overflow its queue.
     for (earlier, count) in [(false, 3_000_u32), (true, 10)] {

@@ -54,6 +54,11 @@ pub trait Network: Send + Sync + 'static {
         deadline: Duration,
     ) -> Result<Bytes, NetworkError>;
 
+    /// Queues a call that gets no response, and may be lost. False: it was not queued, so the caller must use [`Self::call`].
+    fn notify(&self, _to: &Peer, _method: &'static str, _body: Bytes) -> bool {
+        false
+    }
+
     /// Opens a stream from a peer. The deadline covers only the opening. If the peer disappears, the stream ends with an error after the
     /// keep-alive timeout.
     async fn stream(

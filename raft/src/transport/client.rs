@@ -7,19 +7,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures::Stream;
+use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
-use openraft::network::RPCOption;
+use openraft::network::{RPCOption, stream_append_sequential};
 use openraft::raft::{
     AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderError,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use openraft::type_config::alias::SnapshotOf;
 use openraft::{OptionalSend, RaftNetworkFactory, RaftNetworkV2};
-use seams::Peer;
+use seams::{Network, Peer};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use tokio::time::{sleep, timeout};
 
+use super::commit_notice::without_notices;
 use super::messages::{
     APPEND, AppendOutcome, AppendReply, PRE_VOTE, RequestVote, TRANSFER, Transfer, TransferReply,
     VOTE, VoteReply,
@@ -129,6 +132,8 @@ impl PeerClient {
     }
 }
 
+type AppendResults<'s> = BoxStream<'s, Result<AppendResult<Types>, RPCError<Types>>>;
+
 impl RaftNetworkV2<Types> for PeerClient {
     type SnapshotData = Snapshot;
 
@@ -177,6 +182,23 @@ impl RaftNetworkV2<Types> for PeerClient {
                 return Err(Unreachable::from_string(disk_full).into());
             }
         })
+    }
+
+    fn stream_append<'s, S>(
+        &'s mut self,
+        input: S,
+        option: RPCOption,
+    ) -> BoxFuture<'s, Result<AppendResults<'s>, RPCError<Types>>>
+    where
+        S: Stream<Item = AppendEntriesRequest<Types>> + OptionalSend + Unpin + 'static,
+    {
+        let transport = self.transport.clone();
+        let to = self.to.clone();
+        let notify = move |request: &AppendEntriesRequest<Types>| {
+            let message = transport.encode_append(request);
+            transport.may_lead(to.id).is_ok() && transport.network.notify(&to, APPEND, message)
+        };
+        stream_append_sequential(self, without_notices(input, notify), option)
     }
 
     async fn vote(

@@ -5,6 +5,7 @@
 
 mod admission;
 mod client;
+mod commit_notice;
 mod exchange;
 pub(crate) mod messages;
 mod peer_table;

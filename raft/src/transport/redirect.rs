@@ -55,6 +55,12 @@ impl Network for Redirecting {
             .await
     }
 
+    fn notify(&self, to: &Peer, method: &'static str, body: Bytes) -> bool {
+        let moved = self.moved(to);
+        self.inner
+            .notify(moved.as_ref().unwrap_or(to), method, body)
+    }
+
     async fn stream(
         &self,
         to: &Peer,

@@ -28,6 +28,8 @@ pub struct NetFaults {
 const VERSION_METHOD: &str = "level";
 /// The longest delay between a message and its duplicate.
 const MAX_DUPLICATE_DELAY_MS: u64 = 2_000;
+/// A notification that has not arrived by then is lost.
+const NOTIFICATION_LIFETIME: Duration = Duration::from_secs(5);
 
 /// The outcome of sending one message.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -245,6 +247,7 @@ impl SimNet {
 }
 
 /// The [`Network`] of one incarnation of a server.
+#[derive(Clone)]
 pub struct NetHandle {
     net: SimNet,
     name: String,
@@ -373,6 +376,13 @@ impl Network for NetHandle {
                 after: deadline,
             })
         })
+    }
+
+    fn notify(&self, to: &Peer, method: &'static str, body: Bytes) -> bool {
+        let handle = self.clone();
+        let to = to.clone();
+        tokio::spawn(async move { handle.call(&to, method, body, NOTIFICATION_LIFETIME).await });
+        true
     }
 
     async fn stream(

@@ -240,8 +240,7 @@ async fn run_batcher(node: Node, mut receiver: mpsc::Receiver<Queued>, metrics: 
             linger.sent(waiting.len());
             let group = take_batch(&mut waiting);
             if !group.is_empty() {
-                let appended = append(node.clone(), group, metrics.clone());
-                in_flight.push(tokio::spawn(appended));
+                in_flight.push(append(node.clone(), group, metrics.clone()));
             }
             continue;
         }
@@ -249,12 +248,11 @@ async fn run_batcher(node: Node, mut receiver: mpsc::Receiver<Queued>, metrics: 
         tokio::select! {
             biased;
             Some(done) = in_flight.next() => {
-                // A task that panicked counts as an empty entry.
-                linger.committed(done.unwrap_or_default(), waiting.len(), Instant::now());
+                linger.committed(done, waiting.len(), Instant::now());
             }
             () = sleep_until(linger.until), if linger.until > now && !waiting.is_empty() => {}
             count = receiver.recv_many(&mut received, capacity), if capacity > 0 => match count {
-                // All senders are gone. The entries in flight finish in their own tasks.
+                // All senders are gone, so nothing waits for the entries in flight.
                 0 => return,
                 _ => waiting.extend(received.drain(..)),
             },
