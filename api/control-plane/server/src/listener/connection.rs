@@ -6,6 +6,7 @@
 use super::activity::Activity;
 use super::allowance::Allowance;
 use super::body::ResponseBody;
+use super::coalesce::coalesced;
 use super::peer::Peer;
 use super::{Drain, Limits, Listener, Socket, is_agent, route};
 use apiserver::LongRunning;
@@ -40,6 +41,8 @@ const HEADER_BYTES_MAX: u32 = 1 << 20;
 /// for a stream, and a URL has at most 64 KiB.
 const UNCERTIFIED_WINDOW_BYTES: u32 = 256 << 10;
 const UNCERTIFIED_HEADER_BYTES_MAX: u32 = 128 << 10;
+/// With fewer requests in flight, waiting for their frames costs more than it saves. HTTP/1 never has as many.
+const COALESCED_REQUESTS_MIN: usize = 4;
 const PING_INTERVAL: Duration = Duration::from_secs(10);
 const PING_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -112,6 +115,9 @@ pub(super) async fn serve(
             }))
         }
     });
+    let (stream, flusher) = coalesced(stream);
+    let counted = activity.clone();
+    let is_busy = move || counted.in_flight() >= COALESCED_REQUESTS_MIN;
     let http = builder
         .serve_connection_with_upgrades(TokioIo::new(stream), service)
         .into_owned();
@@ -161,7 +167,9 @@ pub(super) async fn serve(
             () = identity_changed => {}
         }
     };
-    until_closed.boxed().await;
+    if let Err(error) = flusher.drive(until_closed.boxed(), is_busy).await {
+        tracing::debug!(remote = %address, %error, "connection ended");
+    }
 }
 
 fn builder(limits: &Limits, has_certificate: bool) -> auto::Builder<TokioExecutor> {

@@ -7,6 +7,7 @@ mod activity;
 mod allowance;
 mod body;
 mod browser;
+mod coalesce;
 mod connection;
 mod drain;
 mod limits;
