@@ -1,8 +1,9 @@
 //! Keeps the node's copy of the cluster's Services, EndpointSlices, Nodes and NetworkPolicies up to date.
 //!
-//! The watch follows the session: it is opened on the session's server, and again with each new session. The last complete version stays
+//! The watch follows the session: it is opened on the session's server, and resumes with each new session. The last complete version stays
 //! published meanwhile. Each version is saved before it is published, and a restarted agent begins with the saved one.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,12 +15,14 @@ use tokio::time::sleep;
 
 use crate::journal::Journal;
 use crate::proto::{Object, WatchClusterRequest};
-use crate::session::Seen;
 use crate::session::dial::{DialError, Dialer};
+use crate::session::{ObjectKey, Seen};
 
 const RETRY: Duration = Duration::from_secs(1);
 /// The resource of a record that is saved if the server has sent the NetworkPolicies.
 const HAS_POLICIES: &str = "has-policies";
+/// With more objects a call starts afresh, because their tags might not fit into a message.
+const HELD_MAX: usize = 250_000;
 
 pub(super) struct Watcher {
     pub node_name: String,
@@ -36,20 +39,53 @@ pub(super) struct Watcher {
 struct Version {
     cluster: Cluster,
     policies: PolicyObjects,
+    /// The cluster that it came from.
+    cluster_id: String,
+    tags: BTreeMap<ObjectKey, u64>,
     is_cluster_published: bool,
     are_policies_published: bool,
 }
 
 impl Version {
+    /// The tags to resume with; none to start afresh.
+    fn held(&self, cluster_id: &str) -> Vec<u64> {
+        let can_resume = self.cluster_id == cluster_id
+            && self.tags.len() <= HELD_MAX
+            && self.tags.values().all(|tag| *tag != 0);
+        self.tags.values().copied().filter(|_| can_resume).collect()
+    }
+
+    /// The removals of the objects that still have these tags.
+    fn removals(&self, outdated: Vec<u64>) -> Vec<Object> {
+        let outdated = BTreeSet::from_iter(outdated);
+        let gone = self.tags.iter().filter(|(_, tag)| outdated.contains(tag));
+        Vec::from_iter(gone.map(|(key, _)| Object {
+            resource: key.resource.clone(),
+            namespace: key.namespace.clone(),
+            name: key.name.clone(),
+            ..Object::default()
+        }))
+    }
+
     fn apply(&mut self, objects: &[Object]) {
         for Object {
             resource,
             namespace,
             name,
             json,
+            tag,
             ..
         } in objects
         {
+            let tagged = ObjectKey {
+                resource: resource.clone(),
+                namespace: namespace.clone(),
+                name: name.clone(),
+            };
+            match json {
+                Some(_) => self.tags.insert(tagged, *tag),
+                None => self.tags.remove(&tagged),
+            };
             let key = ObjectName::new(namespace, name);
             let stored = if PolicyObjects::holds(resource) {
                 self.are_policies_published = false;
@@ -81,13 +117,14 @@ impl Watcher {
         if sessions.changed().await.is_err() {
             return;
         }
+        let mut version = Version::default();
         loop {
             let session = sessions.borrow_and_update().clone();
             // Epochs can repeat in a restored cluster.
             let is_another =
                 |next: &Seen| next.epoch != session.epoch || next.cluster_id != session.cluster_id;
             tokio::select! {
-                () = self.follow_session(&session) => {}
+                () = self.follow_session(&session, &mut version) => {}
                 next = sessions.wait_for(is_another) => {
                     if next.is_err() {
                         return;
@@ -122,12 +159,13 @@ impl Watcher {
         }
     }
 
-    async fn follow_session(&mut self, session: &Seen) {
+    async fn follow_session(&mut self, session: &Seen, version: &mut Version) {
         let mut revision = session.revision;
         loop {
-            match self.follow(session, &mut revision).await {
+            match self.follow(session, &mut revision, version).await {
                 Ok(Ended::Closed) => {}
                 Ok(Ended::Unsupported) => {
+                    *version = Version::default();
                     tracing::warn!(
                         "the server is too old to send Services and Nodes; routes, Service rules and DNS records are not updated until it is upgraded"
                     );
@@ -145,30 +183,48 @@ impl Watcher {
     }
 
     /// One call, from its snapshot to its end.
-    async fn follow(&mut self, session: &Seen, revision: &mut u64) -> Result<Ended, DialError> {
+    async fn follow(
+        &mut self,
+        session: &Seen,
+        revision: &mut u64,
+        version: &mut Version,
+    ) -> Result<Ended, DialError> {
         let request = WatchClusterRequest {
             node_name: self.node_name.clone(),
             min_revision: *revision,
             cluster_id: session.cluster_id.clone(),
             network_policies: self.policies.is_some(),
+            // Only a whole snapshot can start a failed journal over.
+            held: match self.journal.is_open() {
+                true => version.held(&session.cluster_id),
+                false => Vec::new(),
+            },
         };
         let Some(mut updates) = self.dialer.watch_cluster(request).await? else {
             return Ok(Ended::Unsupported);
         };
-        // A snapshot replaces everything, even if it is empty.
-        let mut version = Version::default();
         let mut is_first = true;
-        self.journal.begin();
         while let Some(update) = updates.try_next().await? {
-            if std::mem::take(&mut is_first) && update.network_policies {
-                self.journal.append(&[Object {
-                    resource: HAS_POLICIES.to_owned(),
-                    json: Some(Vec::new()),
-                    ..Object::default()
-                }]);
+            // A whole snapshot replaces everything, even if it is empty.
+            if std::mem::take(&mut is_first) && !update.is_resumed {
+                *version = Version::default();
+                version.cluster_id.clone_from(&session.cluster_id);
+                self.journal.begin();
+                if update.network_policies {
+                    self.journal.append(&[Object {
+                        resource: HAS_POLICIES.to_owned(),
+                        json: Some(Vec::new()),
+                        ..Object::default()
+                    }]);
+                }
             }
             self.journal.append(&update.objects);
             version.apply(&update.objects);
+            if !update.outdated.is_empty() {
+                let removals = version.removals(update.outdated);
+                self.journal.append(&removals);
+                version.apply(&removals);
+            }
             if !update.synced || update.partial {
                 continue;
             }
@@ -192,3 +248,6 @@ impl Watcher {
         Ok(Ended::Closed)
     }
 }
+
+#[cfg(test)]
+mod tests;

@@ -408,6 +408,7 @@ impl Agent {
                     servers: self.config.servers.clone(),
                     seen: recall(&self.config.data_dir),
                     jitter: Jitter::of(self.config.seed, &self.config.node_name),
+                    objects: Some(self.context.objects.clone()),
                 },
                 dialer.clone(),
                 self.context.outbox.clone(),

@@ -14,6 +14,7 @@ use crate::proto::{self, AgentMessage, agent_message::Kind};
 use crate::session::dial::Uplink;
 use crate::session::dial::{Connection, Dialer};
 use crate::session::jitter::Jitter;
+use crate::session::objects::Objects;
 use crate::session::outbox::Outbox;
 use crate::session::{Command, Refusal, Seen, Session, StreamCommand};
 
@@ -38,6 +39,8 @@ pub struct LinkConfig {
     pub servers: Vec<String>,
     pub seen: Seen,
     pub jitter: Jitter,
+    /// `None` for a node that uses no objects.
+    pub objects: Option<Objects>,
 }
 
 /// The node as it is when a session opens.
@@ -61,6 +64,7 @@ pub async fn keep(
         servers: configured,
         seen,
         mut jitter,
+        objects,
     } = config;
     assert!(
         !configured.is_empty(),
@@ -77,7 +81,10 @@ pub async fn keep(
         let server = &servers[next % servers.len()];
         next += 1;
         session.reopen();
-        let hello = session.hello(&node_name, &describe(), simulated);
+        let mut hello = session.hello(&node_name, &describe(), simulated);
+        if !outbox.needs_snapshot() {
+            hello.held = session.held(|key| objects.as_ref().is_none_or(|it| it.contains(key)));
+        }
         let dialled = Instant::now();
         let ended = match timeout(DIAL_TIMEOUT, dialer.dial(server)).await {
             Err(_) => "timed out while connecting".to_owned(),
@@ -174,7 +181,6 @@ impl Link<'_> {
             return "the agent is shutting down".to_owned();
         }
         self.outbox.set_usage_period(self.session.usage_period_ms());
-        self.outbox.resend_all();
         // What is left of streams that the session before carried: their ids mean nothing here.
         while streams.try_recv().is_ok() {}
         let silence = Duration::from_millis(u64::from(self.session.session_timeout_ms()));
@@ -239,6 +245,14 @@ impl Link<'_> {
             }
             Err(refusal) => return Err(refusal.to_string()),
         };
+        match &command {
+            Command::Welcomed {
+                is_resumed: true, ..
+            } => self.outbox.resend_unconfirmed(),
+            Command::Welcomed { .. } => self.outbox.resend_all(),
+            Command::Assign { pod, .. } => self.outbox.compare(pod),
+            _ => {}
+        }
         if matches!(command, Command::Welcomed { .. } | Command::Complete { .. }) {
             (self.remember)(self.session.seen());
         }

@@ -55,6 +55,8 @@ pub enum Command {
     Welcomed {
         epoch: u64,
         cluster_id: String,
+        /// The snapshot leaves out unchanged pods and objects.
+        is_resumed: bool,
     },
     /// A pod to run, or one of this node's that has changed.
     Assign {
@@ -142,6 +144,14 @@ enum Phase {
     Live,
 }
 
+/// The last version of a pod or an object that was received.
+#[derive(Debug, Clone, Copy)]
+struct Version {
+    revision: u64,
+    /// 0 for an absent object, and from a server of 0.4 or earlier.
+    tag: u64,
+}
+
 /// One agent's session, and what it remembers from those before.
 #[derive(Debug)]
 pub struct Session {
@@ -150,12 +160,14 @@ pub struct Session {
     heartbeat_ms: u32,
     session_timeout_ms: u32,
     usage_period_ms: u32,
-    /// Key of a pod (its namespace and name) to (uid, revision).
-    pods: BTreeMap<(String, String), (String, u64)>,
-    objects: BTreeMap<ObjectKey, u64>,
+    /// Key of a pod (its namespace and name) to its uid and version.
+    pods: BTreeMap<(String, String), (String, Version)>,
+    objects: BTreeMap<ObjectKey, Version>,
     /// Revisions at which keys went.
     removed: BTreeMap<(String, String), u64>,
     named: BTreeSet<String>,
+    /// Whether the last snapshot that did not resume was received to its end.
+    can_resume: bool,
 }
 
 impl Session {
@@ -170,6 +182,7 @@ impl Session {
             objects: BTreeMap::new(),
             removed: BTreeMap::new(),
             named: BTreeSet::new(),
+            can_resume: false,
         }
     }
 
@@ -216,7 +229,18 @@ impl Session {
             reports_needed_space: true,
             reports_unassigned_pods: !simulated,
             lineage: Some(self.seen.lineage()),
+            held: None,
         }
+    }
+
+    /// What the next snapshot may leave out. `is_kept` says whether the node still has an object.
+    pub fn held(&self, is_kept: impl Fn(&ObjectKey) -> bool) -> Option<proto::Held> {
+        let pods = self.pods.values().map(|(_, version)| version.tag);
+        let objects = self.objects.iter().filter(|(key, _)| is_kept(key));
+        let tags = pods.chain(objects.map(|(_, version)| version.tag));
+        self.can_resume.then(|| proto::Held {
+            tags: tags.filter(|tag| *tag != 0).collect(),
+        })
     }
 
     /// One message of the server. `Ok(None)`: nothing to do, or older than what is held.
@@ -244,7 +268,14 @@ impl Session {
             (Phase::Snapshot, Kind::SnapshotEnd(end)) => {
                 self.phase = Phase::Live;
                 self.advance(end.revision);
-                let uids = std::mem::take(&mut self.named);
+                self.can_resume = true;
+                let mut uids = std::mem::take(&mut self.named);
+                let unchanged = BTreeSet::from_iter(end.unchanged_pods);
+                let held = self
+                    .pods
+                    .values()
+                    .filter(|(_, it)| unchanged.contains(&it.tag));
+                uids.extend(held.map(|(uid, _)| uid.clone()));
                 self.pods.retain(|_, (uid, _)| uids.contains(uid));
                 Ok(Some(Command::Complete { uids }))
             }
@@ -331,10 +362,12 @@ impl Session {
             or_default(welcome.session_timeout_ms, DEFAULT_SESSION_TIMEOUT_MS);
         self.usage_period_ms = welcome.usage_period_ms;
         self.phase = Phase::Snapshot;
+        self.can_resume &= welcome.is_resumed;
         self.named.clear();
         Ok(Command::Welcomed {
             epoch: welcome.epoch,
             cluster_id: welcome.cluster_id,
+            is_resumed: welcome.is_resumed,
         })
     }
 
@@ -364,14 +397,18 @@ impl Session {
         if self.phase == Phase::Snapshot {
             self.named.insert(uid.clone());
         }
-        if let Some((held, revision)) = self.pods.get(&key)
+        if let Some((held, Version { revision, .. })) = self.pods.get(&key)
             && (assigned.revision < *revision
                 || (assigned.revision == *revision && self.phase == Phase::Live && *held == uid))
         {
             return Ok(None);
         }
         self.advance(assigned.revision);
-        self.pods.insert(key, (uid, assigned.revision));
+        let version = Version {
+            revision: assigned.revision,
+            tag: assigned.tag,
+        };
+        self.pods.insert(key, (uid, version));
         Ok(Some(Command::Assign {
             pod,
             revision: assigned.revision,
@@ -387,7 +424,7 @@ impl Session {
         match self.pods.get(&key) {
             // Another pod has taken the name since: what is gone is the one before.
             Some((uid, _)) if *uid != removed.uid => {}
-            Some((_, revision)) if removed.revision < *revision => return None,
+            Some((_, held)) if removed.revision < held.revision => return None,
             // The answer to a status report can overtake the snapshot, which after a restore may have an older pod of this name.
             None if self.phase == Phase::Snapshot => {}
             _ => {
@@ -414,7 +451,7 @@ impl Session {
         if self
             .objects
             .get(&key)
-            .is_some_and(|revision| object.revision < *revision)
+            .is_some_and(|held| object.revision < held.revision)
         {
             return Ok(None);
         }
@@ -428,12 +465,16 @@ impl Session {
             })?),
         };
         self.advance(object.revision);
-        self.objects.insert(key.clone(), object.revision);
+        let version = Version {
+            revision: object.revision,
+            tag: object.tag,
+        };
+        self.objects.insert(key.clone(), version);
         if self.objects.len() > MAX_TOMBSTONES
             && let Some(oldest) = self
                 .objects
                 .iter()
-                .min_by_key(|(_, revision)| **revision)
+                .min_by_key(|(_, version)| version.revision)
                 .map(|(key, _)| key.clone())
         {
             self.objects.remove(&oldest);
@@ -482,6 +523,8 @@ fn name_of(kind: &Kind) -> &'static str {
 
 #[cfg(test)]
 mod restore_tests;
+#[cfg(test)]
+mod resume_tests;
 
 #[cfg(test)]
 mod tests {
@@ -503,6 +546,7 @@ mod tests {
     fn pod(name: &str, uid: &str, revision: u64) -> proto::ServerMessage {
         let body = serde_json::json!({"metadata": {"namespace": "d", "name": name, "uid": uid}});
         message(Kind::PodAssigned(proto::PodAssigned {
+            tag: 0,
             pod: body.to_string().into_bytes(),
             revision,
         }))
@@ -518,7 +562,10 @@ mod tests {
     }
 
     fn end(revision: u64) -> proto::ServerMessage {
-        message(Kind::SnapshotEnd(proto::SnapshotEnd { revision }))
+        message(Kind::SnapshotEnd(proto::SnapshotEnd {
+            revision,
+            ..Default::default()
+        }))
     }
 
     /// A word for each answer: what a row of a script expects.

@@ -88,6 +88,10 @@ impl Objects {
         held.len()
     }
 
+    pub fn contains(&self, key: &ObjectKey) -> bool {
+        self.held(key).is_some()
+    }
+
     pub fn get(&self, source: Source, namespace: &str, name: &str) -> Result<Arc<Data>, Missing> {
         match self.held(&object_key(source.resource(), namespace, name)) {
             None => Err(Missing::NotYet(source.word(), name.to_owned())),

@@ -1,11 +1,13 @@
 //! The reports that wait to be sent by `link`. Only the newest status of each pod and of the node is kept, and all are sent again
-//! after a reconnect. Events wait in a bounded queue.
+//! after a reconnect, except those that a resumed session finds stored. Events wait in a bounded queue.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use serde_json::Value;
 use tokio::sync::{Notify, watch};
+use types::pod::merged_status;
 
 use crate::proto::{self, AgentMessage, agent_message::Kind};
 
@@ -21,7 +23,7 @@ pub struct Outbox {
 
 #[derive(Default)]
 struct Inner {
-    pods: BTreeMap<String, proto::PodStatus>,
+    pods: BTreeMap<String, PodReport>,
     gone: BTreeMap<String, proto::PodGone>,
     /// By volume id. Each is sent once, because a new session repeats the order.
     volumes: BTreeMap<String, proto::VolumeReport>,
@@ -34,6 +36,21 @@ struct Inner {
     usage: Option<proto::Usage>,
     /// Sent once, because it belongs to one session.
     unassigned: Option<proto::UnassignedPods>,
+    needs_snapshot: bool,
+}
+
+struct PodReport {
+    message: proto::PodStatus,
+    delivery: Delivery,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Delivery {
+    Unconfirmed,
+    /// The last version of the pod that was received has this status.
+    Stored,
+    /// Stored, and therefore not sent in this session.
+    Withheld,
 }
 
 impl Outbox {
@@ -43,17 +60,52 @@ impl Outbox {
         if inner.gone.contains_key(&report.uid) {
             return;
         }
-        let unchanged = inner
-            .pods
-            .get(&report.uid)
-            .is_some_and(|held| held.status == report.status);
-        let uid = report.uid.clone();
-        inner.pods.insert(uid.clone(), report);
-        if !unchanged {
-            inner.unsent.insert(uid);
-            drop(inner);
-            self.ready.notify_one();
+        if let Some(held) = inner.pods.get_mut(&report.uid)
+            && held.message.status == report.status
+        {
+            held.message = report;
+            return;
         }
+        let uid = report.uid.clone();
+        let report = PodReport {
+            message: report,
+            delivery: Delivery::Unconfirmed,
+        };
+        inner.pods.insert(uid.clone(), report);
+        inner.unsent.insert(uid);
+        drop(inner);
+        self.ready.notify_one();
+    }
+
+    /// Compares a received pod with its report. A withheld report is sent if the status has changed, as after a node was taken for lost.
+    pub fn compare(&self, pod: &Value) {
+        let uid = types::json::text(&pod["metadata"]["uid"]);
+        let stored = &pod["status"];
+        let mut inner = self.lock();
+        let Some(report) = inner.pods.get_mut(uid) else {
+            return;
+        };
+        let is_stored = serde_json::from_slice(&report.message.status)
+            .is_ok_and(|reported| types::json::equal(&merged_status(stored, &reported), stored));
+        match (report.delivery, is_stored) {
+            (Delivery::Withheld, true) => {}
+            (Delivery::Withheld, false) => {
+                report.delivery = Delivery::Unconfirmed;
+                inner.unsent.insert(uid.to_owned());
+                self.ready.notify_one();
+            }
+            (_, true) => report.delivery = Delivery::Stored,
+            (_, false) => report.delivery = Delivery::Unconfirmed,
+        }
+    }
+
+    /// While this is set, no session resumes.
+    pub fn set_needs_snapshot(&self, needs_snapshot: bool) {
+        self.lock().needs_snapshot = needs_snapshot;
+    }
+
+    pub fn needs_snapshot(&self) -> bool {
+        self.lock().needs_snapshot
     }
 
     /// Nothing of the pod is left here. Repeated each session until `forget`.
@@ -130,16 +182,23 @@ impl Outbox {
 
     /// A new session: everything is to be said again.
     pub fn resend_all(&self) {
-        let mut inner = self.lock();
-        let uids: Vec<String> = inner
-            .pods
-            .keys()
-            .chain(inner.gone.keys())
-            .cloned()
-            .collect();
-        inner.unsent.extend(uids);
+        for report in self.lock().pods.values_mut() {
+            report.delivery = Delivery::Unconfirmed;
+        }
+        self.resend_unconfirmed();
+    }
+
+    /// The same for a resumed session.
+    pub fn resend_unconfirmed(&self) {
+        let inner = &mut *self.lock();
+        for (uid, report) in &mut inner.pods {
+            match report.delivery {
+                Delivery::Unconfirmed => drop(inner.unsent.insert(uid.clone())),
+                Delivery::Stored | Delivery::Withheld => report.delivery = Delivery::Withheld,
+            }
+        }
+        inner.unsent.extend(inner.gone.keys().cloned());
         inner.node_unsent = inner.node.is_some();
-        drop(inner);
         self.ready.notify_one();
     }
 
@@ -170,9 +229,9 @@ impl Outbox {
                     kind: Some(Kind::PodGone(gone.clone())),
                 });
             }
-            if let Some(status) = inner.pods.get(&uid) {
+            if let Some(report) = inner.pods.get(&uid) {
                 return Some(AgentMessage {
-                    kind: Some(Kind::PodStatus(status.clone())),
+                    kind: Some(Kind::PodStatus(report.message.clone())),
                 });
             }
         }
@@ -235,6 +294,39 @@ mod tests {
             });
         }
         all
+    }
+
+    #[test]
+    fn a_resumed_session_repeats_only_what_is_not_stored() {
+        let ready = |is: &str| serde_json::json!({"conditions": [{"type": "Ready", "status": is}]});
+        let pod =
+            |uid: &str, is| serde_json::json!({"metadata": {"uid": uid}, "status": ready(is)});
+        let outbox = Outbox::default();
+        let sent = || {
+            Vec::from_iter(
+                drain(&outbox)
+                    .iter()
+                    .map(|it| it.split('=').next().unwrap().to_owned()),
+            )
+        };
+        for uid in ["stored", "lost", "overwritten", "changed"] {
+            outbox.pod_status(status(uid, &ready("True").to_string()));
+        }
+        for uid in ["stored", "overwritten", "changed"] {
+            outbox.compare(&pod(uid, "True"));
+        }
+        outbox.compare(&pod("overwritten", "False"));
+        outbox.pod_status(status("changed", &ready("False").to_string()));
+        sent();
+        outbox.resend_unconfirmed();
+        assert_eq!(sent(), ["changed", "lost", "overwritten"]);
+        outbox.compare(&pod("stored", "True"));
+        assert!(sent().is_empty());
+        outbox.compare(&pod("stored", "False"));
+        assert_eq!(sent(), ["stored"]);
+        outbox.compare(&pod("stored", "True"));
+        outbox.resend_all();
+        assert_eq!(sent().len(), 4);
     }
 
     #[test]

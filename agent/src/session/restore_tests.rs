@@ -83,6 +83,7 @@ fn removal_of_a_lost_pod_does_not_hide_the_restored_pod_of_that_name() {
     };
     receive(&mut session, Kind::PodRemoved(removed)).unwrap();
     let assigned = proto::PodAssigned {
+        tag: 0,
         pod: br#"{"metadata":{"namespace":"d","name":"a","uid":"restored"}}"#.to_vec(),
         revision: 8,
     };

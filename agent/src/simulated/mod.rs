@@ -155,6 +155,7 @@ async fn run_node(
             servers: config.servers.clone(),
             seen: Seen::default(),
             jitter: Jitter::of(config.seed, &name),
+            objects: None,
         },
         dialer,
         outbox.clone(),

@@ -86,6 +86,7 @@ fn pod(revision: u64, deleted: bool) -> Down {
         pod["metadata"]["deletionGracePeriodSeconds"] = json!(30);
     }
     Down::PodAssigned(proto::PodAssigned {
+        tag: 0,
         pod: pod.to_string().into_bytes(),
         revision,
     })
@@ -128,7 +129,14 @@ async fn a_pod_runs_and_goes() {
     );
     say(&down, welcome(1)).await;
     say(&down, pod(1, false)).await;
-    say(&down, Down::SnapshotEnd(proto::SnapshotEnd { revision: 1 })).await;
+    say(
+        &down,
+        Down::SnapshotEnd(proto::SnapshotEnd {
+            revision: 1,
+            ..Default::default()
+        }),
+    )
+    .await;
     assert_eq!(phase(&next(&mut up).await), "Pending@1 -");
     assert_eq!(phase(&next(&mut up).await), "Running@1 100.64.1.2");
     say(&down, pod(3, true)).await;
@@ -143,7 +151,14 @@ async fn a_lost_session_is_taken_up_at_the_next_server() {
     next(&mut up).await;
     say(&down, welcome(1)).await;
     say(&down, pod(1, false)).await;
-    say(&down, Down::SnapshotEnd(proto::SnapshotEnd { revision: 1 })).await;
+    say(
+        &down,
+        Down::SnapshotEnd(proto::SnapshotEnd {
+            revision: 1,
+            ..Default::default()
+        }),
+    )
+    .await;
     next(&mut up).await;
     next(&mut up).await;
     drop((up, down));
@@ -219,12 +234,20 @@ async fn an_annotated_pod_exits_after_its_time() {
             "status": {"phase": "Pending", "qosClass": "BestEffort"},
         });
         let assigned = proto::PodAssigned {
+            tag: 0,
             pod: pod.to_string().into_bytes(),
             revision: 1,
         };
         say(&down, welcome(1)).await;
         say(&down, Down::PodAssigned(assigned)).await;
-        say(&down, Down::SnapshotEnd(proto::SnapshotEnd { revision: 1 })).await;
+        say(
+            &down,
+            Down::SnapshotEnd(proto::SnapshotEnd {
+                revision: 1,
+                ..Default::default()
+            }),
+        )
+        .await;
         assert_eq!(phase(&next(&mut up).await), "Pending@1 -");
         assert_eq!(phase(&next(&mut up).await), "Running@1 100.64.1.2");
         let started = Instant::now();

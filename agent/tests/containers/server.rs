@@ -73,7 +73,10 @@ impl Server {
                 for (pod, revision) in state.pods.values() {
                     say(assigned(pod, *revision));
                 }
-                say(Down::SnapshotEnd(proto::SnapshotEnd { revision }));
+                say(Down::SnapshotEnd(proto::SnapshotEnd {
+                    revision,
+                    ..Default::default()
+                }));
             }
             Up::Heartbeat(_) => say(Down::HeartbeatAck(proto::HeartbeatAck {
                 revision: state.revision,
@@ -318,6 +321,7 @@ fn sorted(value: &Value) -> Value {
 
 fn assigned(pod: &Value, revision: u64) -> Down {
     Down::PodAssigned(proto::PodAssigned {
+        tag: 0,
         pod: pod.to_string().into_bytes(),
         revision,
     })
@@ -325,6 +329,7 @@ fn assigned(pod: &Value, revision: u64) -> Down {
 
 fn object_message(resource: &str, name: &str, object: Option<&Value>, revision: u64) -> Down {
     Down::Object(proto::Object {
+        tag: 0,
         resource: resource.into(),
         namespace: match resource {
             agent::session::objects::RUNTIME_CLASSES => String::new(),

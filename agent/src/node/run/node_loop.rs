@@ -145,6 +145,7 @@ impl NodeLoop {
         let mut pressures = self.context.facts.resources.pressures.subscribe();
         let mut listing = list_images(Duration::ZERO);
         loop {
+            context.outbox.set_needs_snapshot(self.saved.has_failed());
             tokio::select! {
                 command = commands.recv() => match command {
                     Some(command) => self.handle(command),
@@ -173,15 +174,21 @@ impl NodeLoop {
 
     fn handle(&mut self, command: Command) {
         match command {
-            Command::Welcomed { epoch, cluster_id } => {
-                tracing::info!(epoch, cluster_id, "session opened");
+            Command::Welcomed {
+                epoch,
+                cluster_id,
+                is_resumed,
+            } => {
+                tracing::info!(epoch, cluster_id, is_resumed, "session opened");
                 // The snapshot repeats the orders that still stand.
                 self.volume_orders = Orders::default();
                 self.context.local_volumes.kept.clear();
                 self.in_snapshot = true;
                 self.cluster_id = cluster_id;
                 self.epoch = epoch;
-                self.saved.begin_session();
+                if !is_resumed {
+                    self.saved.begin_session();
+                }
                 self.gates.of_server.clear();
                 self.gates.reported = None;
                 self.update_gates();

@@ -6,6 +6,7 @@
 mod container;
 mod fields;
 pub mod references;
+mod reported;
 mod resources;
 mod scheduling;
 mod security;
@@ -26,6 +27,7 @@ use crate::toleration::Toleration;
 
 pub use container::*;
 pub use fields::Fields;
+pub use reported::merged_status;
 pub use resources::*;
 pub use scheduling::*;
 pub use security::*;

@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use tonic::Status;
 
-use super::AgentIdentity;
+use super::{AgentIdentity, tags};
 use policies::PolicyScope;
 use replica::Replica;
 
@@ -56,6 +56,8 @@ pub(super) async fn open(
         pending: snapshot(&view),
         revision: view.revision,
         synced: false,
+        is_resumed: !request.held.is_empty(),
+        held: request.held.iter().copied().collect(),
         events,
         policies: None,
         pending_policies: VecDeque::new(),
@@ -80,6 +82,9 @@ struct Feed {
     /// The revision that the agent is at once it has all of `pending`.
     revision: u64,
     synced: bool,
+    is_resumed: bool,
+    /// The agent's tags that the snapshot has not met yet.
+    held: BTreeSet<u64>,
     events: Events,
     /// `None` unless the agent enforces NetworkPolicies.
     policies: Option<PolicyScope>,
@@ -96,10 +101,18 @@ impl Feed {
             && let Some(object) = self.pop()
         {
             bytes += prost::Message::encoded_len(&object);
-            objects.push(object);
+            if !self.held.remove(&object.tag) {
+                objects.push(object);
+            }
         }
         self.synced |= self.is_drained();
+        let outdated = match self.synced {
+            true => Vec::from_iter(std::mem::take(&mut self.held)),
+            false => Vec::new(),
+        };
         Ok(ClusterUpdate {
+            is_resumed: self.is_resumed,
+            outdated,
             objects,
             revision: self.revision,
             synced: self.synced,
@@ -207,7 +220,7 @@ fn node(object: &Object) -> Value {
 }
 
 fn message(key: &Key, object: Option<&Object>, revision: u64) -> proto::Object {
-    proto::Object {
+    let message = proto::Object {
         resource: key.resource.to_string(),
         namespace: key.namespace.to_string(),
         name: key.name.to_string(),
@@ -216,5 +229,10 @@ fn message(key: &Key, object: Option<&Object>, revision: u64) -> proto::Object {
             _ => object.bytes.to_vec(),
         }),
         revision: object.map_or(revision, Object::revision),
+        tag: object.map_or(0, tags::of_stored),
+    };
+    match &*key.resource {
+        NODES => tags::tagged(message),
+        _ => message,
     }
 }

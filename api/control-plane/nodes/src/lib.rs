@@ -21,6 +21,7 @@ mod session_liveness;
 mod static_pod;
 mod storage;
 mod streams;
+mod tags;
 mod tokens;
 mod trust_bundles;
 mod unreadable_secrets;

@@ -19,6 +19,7 @@ pub(super) fn message(name: &str, node: Option<&Object>, revision: u64) -> Kind 
         name: name.to_owned(),
         json: node.map(|node| part(node).to_string().into_bytes()),
         revision: node.map_or(revision, Object::revision),
+        tag: 0,
     })
 }
 

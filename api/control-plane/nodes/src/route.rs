@@ -7,6 +7,7 @@ use super::outbound::message;
 use super::own_node::{self, NODES};
 use super::pods::{PODS, referable, references};
 use super::report::Reports;
+use super::tags;
 use super::unreadable_secrets::{RETRY, Unreadable};
 use super::volumes::{self, CLAIMS, VOLUMES};
 use agent_protocol::proto::{
@@ -36,6 +37,8 @@ pub(super) struct Follow {
     pub node: String,
     pub epoch: u64,
     pub wants_own_node: bool,
+    /// The tags of what the snapshot may leave out.
+    pub held: BTreeSet<u64>,
     pub sender: mpsc::Sender<ServerMessage>,
     pub reports: Reports,
     /// Set to true to end the session.
@@ -153,13 +156,22 @@ impl Router {
         for order in volumes::orders_of(view, &node) {
             self.send(&node, Kind::VolumeOrder(order));
         }
+        let mut unchanged_pods = Vec::new();
         for pod in view.pods_on(node.as_str().into(), Default::default()) {
-            self.assign(view, &node, pod);
+            let tag = tags::of_stored(pod);
+            // The agent may drop an object that none of its pods needs, so a new pod comes with its objects.
+            if follow.held.contains(&tag) {
+                self.prepare(view, &node, pod, &follow.held);
+                unchanged_pods.push(tag);
+            } else {
+                self.assign(view, &node, pod);
+            }
         }
         self.send(
             &node,
             Kind::SnapshotEnd(SnapshotEnd {
                 revision: view.revision,
+                unchanged_pods,
             }),
         );
     }
@@ -221,7 +233,7 @@ impl Router {
             .collect();
         for (pod, mut refers) in users {
             refers.retain(|key| &*key.resource != VOLUMES);
-            self.refer(view, node, pod, refers);
+            self.refer(view, node, pod, refers, &BTreeSet::new());
         }
     }
 
@@ -232,22 +244,35 @@ impl Router {
             .is_some_and(|session| session.since < revision)
     }
 
-    fn assign(&mut self, view: &View, node: &str, pod: &Object) {
-        self.refer(view, node, pod.key.clone(), references(pod));
+    /// Sends what comes before a pod.
+    fn prepare(&mut self, view: &View, node: &str, pod: &Object, held: &BTreeSet<u64>) {
+        self.refer(view, node, pod.key.clone(), references(pod), held);
         if let Some(hold) = self.holds.assign(view, pod) {
             self.send(node, Kind::PodHold(hold));
         }
+    }
+
+    fn assign(&mut self, view: &View, node: &str, pod: &Object) {
+        self.prepare(view, node, pod, &BTreeSet::new());
         self.send(
             node,
             Kind::PodAssigned(PodAssigned {
                 pod: pod.shallow_bytes().to_vec(),
                 revision: pod.revision(),
+                tag: tags::of_stored(pod),
             }),
         );
     }
 
     /// Records what a pod refers to, with the volumes of its claims, and sends what the node does not have yet.
-    fn refer(&mut self, view: &View, node: &str, pod: Key, mut refers: BTreeSet<Key>) {
+    fn refer(
+        &mut self,
+        view: &View,
+        node: &str,
+        pod: Key,
+        mut refers: BTreeSet<Key>,
+        held: &BTreeSet<u64>,
+    ) {
         let Some(session) = self.sessions.get_mut(node) else {
             return;
         };
@@ -275,7 +300,10 @@ impl Router {
                 .entry(key.clone())
                 .or_default()
                 .insert(node.to_owned());
-            self.send_current(view, node, &key);
+            let tag = view.get(&key).map(|object| tags::of_stored(object));
+            if !tag.is_some_and(|tag| held.contains(&tag)) {
+                self.send_current(view, node, &key);
+            }
         }
     }
 
@@ -428,5 +456,6 @@ fn object(key: &Key, object: Option<&Object>, revision: u64) -> Kind {
         name: key.name.to_string(),
         json: object.map(|object| object.shallow_bytes().to_vec()),
         revision,
+        tag: object.map_or(0, tags::of_stored),
     })
 }

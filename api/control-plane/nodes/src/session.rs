@@ -55,7 +55,7 @@ impl Hub {
         mut inbound: impl Stream<Item = AgentMessage> + Unpin + Send,
         outbound: mpsc::Sender<ServerMessage>,
     ) -> SessionEnd {
-        let hello = match timeout(HELLO_TIMEOUT, inbound.next()).await {
+        let mut hello = match timeout(HELLO_TIMEOUT, inbound.next()).await {
             Ok(Some(AgentMessage {
                 kind: Some(agent_message::Kind::Hello(hello)),
             })) => hello,
@@ -87,6 +87,10 @@ impl Hub {
                 return end;
             }
         };
+        // A recovered cluster has another id, and the agent starts afresh.
+        if hello.cluster_id != self.replica().view().cluster.to_string() {
+            hello.held = None;
+        }
         let end = watch::Sender::new(false);
         let held = Session {
             epoch,
@@ -211,6 +215,7 @@ impl Hub {
             usage_period_ms: self.usage_period().as_millis() as u32,
             session_timeout_ms: SESSION_TIMEOUT.as_millis() as u32,
             lineage: Some(lineage_of(&replica.view())),
+            is_resumed: hello.held.is_some(),
         };
         if outbound
             .send(message(server_message::Kind::Welcome(welcome)))
@@ -225,6 +230,12 @@ impl Hub {
             node: node.to_owned(),
             epoch,
             wants_own_node: hello.wants_own_node,
+            held: hello
+                .held
+                .iter()
+                .flat_map(|held| &held.tags)
+                .copied()
+                .collect(),
             sender: outbound.clone(),
             reports: reports.clone(),
             end,

@@ -106,9 +106,13 @@ impl SavedPods {
         Ok(())
     }
 
-    /// A snapshot follows, so a journal that has failed can start over.
+    pub(super) fn has_failed(&self) -> bool {
+        !self.journal.is_open()
+    }
+
+    /// A whole snapshot follows, so a journal that has failed can start over.
     pub(super) fn begin_session(&mut self) {
-        if !self.journal.is_open() {
+        if self.has_failed() {
             self.journal.begin();
         }
     }

@@ -62,6 +62,7 @@ impl Bench {
     fn snapshot(&mut self, pods: &[Value]) {
         let cluster_id = self.cluster_id.to_owned();
         self.node.handle(Command::Welcomed {
+            is_resumed: false,
             epoch: 1,
             cluster_id,
         });

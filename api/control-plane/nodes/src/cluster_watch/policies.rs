@@ -179,13 +179,14 @@ impl PolicyScope {
                 None => self.sent.remove(&key),
             };
             if before != hash {
-                messages.push(proto::Object {
+                messages.push(crate::tags::tagged(proto::Object {
                     resource: key.resource.to_string(),
                     namespace: key.namespace.to_string(),
                     name: key.name.to_string(),
                     json,
                     revision,
-                });
+                    tag: 0,
+                }));
             }
         }
         messages

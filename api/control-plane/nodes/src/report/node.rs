@@ -71,6 +71,24 @@ fn annotate(node: &mut Value, hello: &Hello, said: &Value) {
     };
 }
 
+/// A Node with its defaults, and without the times of its conditions, which alone are no reason to write it.
+fn without_times(mut node: Value) -> Value {
+    (kinds::resources::core::node::KIND.hooks.default)(&mut node);
+    ensure_map(&mut node["metadata"]["labels"]);
+    let conditions = node
+        .pointer_mut("/status/conditions")
+        .and_then(Value::as_array_mut);
+    for condition in conditions
+        .into_iter()
+        .flatten()
+        .filter_map(Value::as_object_mut)
+    {
+        condition.shift_remove("lastHeartbeatTime");
+        condition.shift_remove("lastTransitionTime");
+    }
+    node
+}
+
 impl Writer {
     /// Whether the session of a known node must open before the Node is updated. A webhook that has to admit the update may run on
     /// this very node, where it is reached through the session.
@@ -146,6 +164,9 @@ impl Writer {
                     "the agent's --provider-id differs from the Node's, which cannot be changed; delete the Node and restart the agent"
                 ),
                 _ => {}
+            }
+            if hello.held.is_some() && without_times(node.clone()) == without_times(object.to_value()) {
+                return None;
             }
             operations.push(Operation::Status(node));
             Some((Intent::Status, operations))

@@ -6,9 +6,10 @@ use crate::pods::PODS;
 use agent_protocol::proto::{PodGone, PodRemoved, PodStatus, ServerMessage, server_message::Kind};
 use encoding::scan::Part;
 use eventstore::{Intent, Key, Object};
-use serde_json::{Map, Value};
+use serde_json::Value;
 use tokio::sync::mpsc;
 use types::deletion::{self, DeleteOptions};
+use types::pod::merged_status;
 use types::write::Operation;
 
 impl Writer {
@@ -47,7 +48,7 @@ impl Writer {
         let key = Key::new(PODS, report.namespace.as_str(), report.name.as_str());
         self.change(&key, &|current| {
             let object = current.filter(|object| self.is_own(object, &report.uid))?;
-            // A new session repeats the status of every pod.
+            // A session that starts afresh repeats the status of every pod.
             let stored = object.part(&Part::Only(&[("status", Part::All)]))["status"].take();
             let status = Some(merged_status(&stored, &status))
                 .filter(|merged| !types::json::equal(merged, &stored))?;
@@ -108,58 +109,4 @@ impl Writer {
 fn with_status(mut pod: Value, status: &Value) -> Value {
     pod["status"] = merged_status(&pod["status"], status);
     pod
-}
-
-/// The agent's status, with what others write in it carried over: conditions it does not name, the QoS class, nominations.
-fn merged_status(before: &Value, said: &Value) -> Value {
-    let mut status = said.as_object().cloned().unwrap_or_else(Map::new);
-    for field in ["nominatedNodeName", "resourceClaimStatuses"] {
-        if let (None, Some(value)) = (status.get(field), before.get(field)) {
-            status.insert(field.to_owned(), value.clone());
-        }
-    }
-    // Set at creation, and immutable.
-    if let Some(class) = before.get("qosClass") {
-        status.insert("qosClass".to_owned(), class.clone());
-    }
-    let mut conditions = status
-        .get("conditions")
-        .and_then(Value::as_array)
-        .cloned()
-        .unwrap_or_default();
-    for condition in before["conditions"].as_array().into_iter().flatten() {
-        // The agent ends a resize by leaving these out.
-        let is_resize = matches!(
-            condition["type"].as_str(),
-            Some("PodResizePending" | "PodResizeInProgress")
-        );
-        if !is_resize
-            && conditions
-                .iter()
-                .all(|said| said["type"] != condition["type"])
-        {
-            conditions.push(condition.clone());
-        }
-    }
-    status.insert("conditions".to_owned(), Value::Array(conditions));
-    Value::Object(status)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn resize_conditions_are_not_carried_over() {
-        let status = |names: &[&str]| {
-            let conditions = names.iter().map(|name| json!({"type": name}));
-            json!({"conditions": Vec::from_iter(conditions)})
-        };
-        let before = status(&["PodScheduled", "PodResizePending", "PodResizeInProgress"]);
-        assert_eq!(
-            merged_status(&before, &status(&["Ready"])),
-            status(&["Ready", "PodScheduled"])
-        );
-    }
 }

@@ -3,6 +3,7 @@
 mod handover;
 mod kept_volumes;
 mod mirror_pods;
+mod resume;
 mod unreadable_secrets;
 
 use crate::harness::webhook::{MUTATING, Mock, VALIDATING, add, deny, on, unreachable, when};
@@ -34,7 +35,23 @@ impl Agent {
         simulated: bool,
         labels: Value,
     ) -> Result<Self, String> {
-        let (common_name, group) = match simulated {
+        let object = json!({
+            "metadata": {"labels": labels}, "spec": {"podCIDR": "10.44.1.0/24"},
+            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
+        });
+        let hello = Hello {
+            node_name: node.to_owned(),
+            node: object.to_string().into_bytes(),
+            simulated,
+            reports_unassigned_pods: node != "released",
+            ..Hello::default()
+        };
+        Self::greet(server, hello).await
+    }
+
+    async fn greet(server: &Server, hello: Hello) -> Result<Self, String> {
+        let node = &hello.node_name;
+        let (common_name, group) = match hello.simulated {
             true => ("simulator".to_owned(), "system:simulated-nodes"),
             false => (format!("system:node:{node}"), "system:nodes"),
         };
@@ -45,18 +62,8 @@ impl Agent {
         let ((up, inbound), (sender, down)) = (mpsc::unbounded_channel(), outbound());
         let (hub, inbound) = (server.hub().clone(), UnboundedReceiverStream::new(inbound));
         tokio::spawn(async move { hub.serve(identity, inbound, sender).await });
-        let object = json!({
-            "metadata": {"labels": labels}, "spec": {"podCIDR": "10.44.1.0/24"},
-            "status": {"conditions": [{"type": "Ready", "status": "True"}]},
-        });
         let mut agent = Self { up, down };
-        agent.send(Up::Hello(Hello {
-            node_name: node.to_owned(),
-            node: object.to_string().into_bytes(),
-            simulated,
-            reports_unassigned_pods: node != "released",
-            ..Hello::default()
-        }));
+        agent.send(Up::Hello(hello));
         let opened = agent.receive(|message| match message {
             Down::Welcome(_) => Some(Ok(())),
             Down::Fenced(fenced) => Some(Err(fenced.reason)),
