@@ -1,5 +1,6 @@
 //! The protobuf encodings of the newest objects, so that a watch event is encoded once and not for each watcher.
 
+use admission::write::SECRETS;
 use bytes::Bytes;
 use eventstore::{Digest, Object};
 use std::collections::BTreeMap;
@@ -26,6 +27,10 @@ struct Entries {
 impl WatchCache {
     /// Encodes outside the lock, so threads that miss at the same moment each encode.
     pub fn get(&self, object: &Object, only_metadata: bool, encode: &dyn Fn() -> Vec<u8>) -> Bytes {
+        // The plaintext, which includes the annotations, would outlive a shred.
+        if object.key.resource == SECRETS {
+            return encode().into();
+        }
         let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let key = (object.stamps.revision, object.hash, only_metadata);
         if let Some(encoded) = lock().by_key.get(&key) {
@@ -62,6 +67,20 @@ mod tests {
         };
         let key = eventstore::Key::new("pods", "", "a");
         Object::stamp(key, &Body::cut(&body).unwrap(), stamps, Salt([0; 16]))
+    }
+
+    #[test]
+    fn a_secret_is_not_kept() {
+        let cache = WatchCache::default();
+        let mut secret = object(1, "a");
+        secret.key = eventstore::Key::new(SECRETS, "", "a");
+        for only_metadata in [false, true] {
+            assert_eq!(
+                cache.get(&secret, only_metadata, &|| b"value".to_vec()),
+                "value"
+            );
+        }
+        assert!(cache.0.lock().unwrap().by_key.is_empty());
     }
 
     #[test]

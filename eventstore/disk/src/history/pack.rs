@@ -127,6 +127,11 @@ impl Step<'_> {
         let (_, Versioned::Object(object)) = history.read_version(key, &disk_key, &value)? else {
             return Ok(());
         };
+        // A smaller gain is not worth writing the version a second time.
+        let packed_bytes_max = value.len() / 3 * 2;
+        if incompressible_bytes(key, &object.bytes) > packed_bytes_max {
+            return Ok(());
+        }
         // The predecessor of a version before the horizon is pruned, or about to be.
         let base = match revision >= horizon && delta::is_allowed(key) {
             true => unless_corrupt(self.predecessor(key, revision))?.flatten(),
@@ -157,8 +162,7 @@ impl Step<'_> {
             compressed: compressed.into(),
         };
         let sealed = seal_packed(&disk_key, &packed);
-        // A smaller gain is not worth writing the version a second time.
-        if sealed.len() > value.len() / 3 * 2 {
+        if sealed.len() > packed_bytes_max {
             return Ok(());
         }
         self.packing.versions += 1;
@@ -207,6 +211,18 @@ impl Step<'_> {
     }
 }
 
+/// The size of a sealed Secret's ciphertext, which is its last field, in base64.
+fn incompressible_bytes(key: &Key, json: &[u8]) -> usize {
+    if key.resource != "secrets" {
+        return 0;
+    }
+    let from_end = Vec::from_iter(json.rsplit(|byte| *byte == b'"').take(4));
+    match from_end[..] {
+        [b"}", ciphertext, b":", b"sealed"] => ciphertext.len() / 4 * 3,
+        _ => 0,
+    }
+}
+
 /// `None` for a creation, and for a renewal, whose predecessor may expire.
 fn lasting_predecessor(event: &Recorded, revision: u64) -> Option<u64> {
     let index = revision.checked_sub(event.envelope.first)?;
@@ -231,4 +247,25 @@ fn read_base(history: &History, key: &Key, revision: u64) -> Result<Option<Base>
         content,
         depth,
     }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_ciphertext_counts_as_incompressible() {
+        for (resource, json, expected) in [
+            ("secrets", r#"{"type":"Opaque","sealed":"AAAABBBB"}"#, 6),
+            ("secrets", r#"{"data":{"sealed":"AAAABBBB"}}"#, 0),
+            ("example.com/widgets", r#"{"sealed":"AAAABBBB"}"#, 0),
+        ] {
+            let key = Key::new(resource, "", "a");
+            assert_eq!(
+                incompressible_bytes(&key, json.as_bytes()),
+                expected,
+                "{json}"
+            );
+        }
+    }
 }

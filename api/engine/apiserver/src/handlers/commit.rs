@@ -112,7 +112,7 @@ pub(super) async fn commit(
         is_removed: matches!(written.effect, Effect::Removed { .. }),
         warnings: std::mem::take(&mut written.warnings),
         object: match stored {
-            Some(object) => match secrets.open_to_serve(&object) {
+            Some(object) => match secrets.open(&object) {
                 Ok(object) => {
                     ResponseObject::Stored(conversion::one_to_served(&target.kind, object).await?)
                 }

@@ -74,7 +74,7 @@ pub(crate) async fn find(
     let stored = moment
         .get(&target.key())?
         .ok_or_else(|| target.not_found())?;
-    let stored = call.registry().secrets().open_to_serve(&stored)?;
+    let stored = call.registry().secrets().open(&stored)?;
     conversion::one_to_served(&target.kind, stored).await
 }
 

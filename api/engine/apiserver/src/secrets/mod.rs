@@ -23,7 +23,7 @@ pub use sealed::{generation_of, is_sealed};
 pub use wrapping::{KeyWrapper, Provider, WrappedKey, Wrappers};
 
 use admission::write::Sealer;
-use eventstore::{Body, Digest, Expectation, Key, Object, View};
+use eventstore::{Expectation, Key, Object, View};
 use records::{Shred, State};
 use replica::membership::stored::unchanged;
 use seams::{Entropy, SystemEntropy};
@@ -128,34 +128,17 @@ impl Secrets {
         })
     }
 
-    /// A stored object in plaintext, with the same key and stamps. Anything but a sealed Secret is returned as the same `Arc`.
+    /// A stored object in plaintext, with the same key, stamps and hash. Anything but a sealed Secret is returned as the same `Arc`.
     pub fn open(&self, object: &Arc<Object>) -> Result<Arc<Object>, OpenError> {
-        self.open_with(object, |body| Digest::of_body(object.salt, body))
-    }
-
-    /// The same for a response. It keeps the hash of the sealed form.
-    pub fn open_to_serve(&self, object: &Arc<Object>) -> Result<Arc<Object>, OpenError> {
-        self.open_with(object, |_| object.hash)
-    }
-
-    fn open_with(
-        &self,
-        object: &Arc<Object>,
-        hash: impl FnOnce(&Body) -> Digest,
-    ) -> Result<Arc<Object>, OpenError> {
         let Some(sealed) = sealed::stored_form(object) else {
             return Ok(object.clone());
         };
         let key = object.key.clone();
         match sealed::open_bytes(self.keyring().as_deref(), object, sealed) {
-            Ok(bytes) => {
-                let mut opened = Object {
-                    bytes: bytes.into(),
-                    ..Object::clone(object)
-                };
-                opened.hash = hash(&opened.body());
-                Ok(opened.into())
-            }
+            Ok(bytes) => Ok(Arc::new(Object {
+                bytes: bytes.into(),
+                ..Object::clone(object)
+            })),
             Err(failure) => Err(OpenError { key, failure }),
         }
     }
@@ -168,7 +151,7 @@ impl Secrets {
         let is_long = objects.len() > MAX_OPENED_INLINE;
         let mut open = || -> Result<(), OpenError> {
             for object in objects.iter_mut() {
-                *object = self.open_to_serve(object)?;
+                *object = self.open(object)?;
             }
             Ok(())
         };

@@ -194,13 +194,7 @@ impl Records for Stored<'_> {
     }
 
     fn secret_keys(&self, secret: &Arc<Object>) -> Option<Vec<String>> {
-        let plain = self
-            .call
-            .registry()
-            .secrets()
-            .open_to_serve(secret)
-            .ok()?
-            .to_value();
+        let plain = self.call.registry().secrets().open(secret).ok()?.to_value();
         (self.mirror.is_none() || plain["data"].is_object()).then(|| {
             entries(&plain["data"])
                 .map(|(key, _)| key.clone())
@@ -218,7 +212,7 @@ impl Records for Stored<'_> {
         let may_read = self.viewer.sees_secret_values(&key.namespace)
             || (is_current && self.viewer.may(&access_to("get", key)));
         let plain = may_read
-            .then(|| self.call.registry().secrets().open_to_serve(secret))?
+            .then(|| self.call.registry().secrets().open(secret))?
             .ok()?;
         let pem = STANDARD
             .decode(plain.to_value()["data"]["tls.crt"].as_str()?)

@@ -150,7 +150,7 @@ impl Feed {
                 if let Some((what, secret)) =
                     seen(&self.selection, change, &change.before, &change.after)
                 {
-                    events.push((what, secrets.open_to_serve(&secret)?));
+                    events.push((what, secrets.open(&secret)?));
                 }
             }
             reads.record(events.iter().map(|(_, secret)| secret));
