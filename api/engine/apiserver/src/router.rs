@@ -93,6 +93,7 @@ impl Api {
             security: extensions.security,
             metrics: Metrics::new(collectors),
             watch_cache: Arc::default(),
+            pod_rows: Default::default(),
         });
         // Weak, because the state holds the registry.
         let api = Arc::downgrade(&state);

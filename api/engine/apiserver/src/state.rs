@@ -52,6 +52,7 @@ pub struct ApiState {
     pub(crate) readiness: Vec<ReadinessCheck>,
     pub(crate) metrics: Metrics,
     pub(crate) watch_cache: Arc<WatchCache>,
+    pub(crate) pod_rows: crate::pod_rows::PodRows,
 }
 
 impl ApiState {

@@ -5,7 +5,12 @@ use serde_json::Value;
 
 /// The age of an RFC 3339 time; `<unknown>` if there is none.
 pub fn since(time: &Value, now_ms: i64) -> String {
-    match time.as_str().and_then(millis) {
+    since_ms(time.as_str().and_then(millis), now_ms)
+}
+
+/// The same for milliseconds since 1970.
+pub fn since_ms(time_ms: Option<i64>, now_ms: i64) -> String {
+    match time_ms {
         Some(then) => human(now_ms - then),
         None => "<unknown>".to_owned(),
     }

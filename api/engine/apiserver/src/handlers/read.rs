@@ -148,6 +148,7 @@ pub(crate) async fn list(
         page.objects,
         include,
         now_ms,
+        &call.api.pod_rows,
     );
     Ok(reply)
 }

@@ -200,13 +200,14 @@ impl Reply {
     }
 
     /// A list in the form asked for. `metadata` is the list's own.
-    pub fn list(
+    pub(crate) fn list(
         accept: Accept,
         kind: &Kind,
         metadata: Value,
         objects: Vec<Arc<Object>>,
         include: IncludeObject,
         now_ms: i64,
+        pod_rows: &crate::pod_rows::PodRows,
     ) -> Self {
         if accept == Accept::JSON {
             let content = Content::List(ListPieces::new(kind, &metadata, objects));
@@ -224,8 +225,15 @@ impl Reply {
         }
         through(objects.len(), || {
             if accept.encoding != Encoding::Yaml
-                && let Some(json) =
-                    metadata_list::list(accept.form, kind, &metadata, &objects, include, now_ms)
+                && let Some(json) = metadata_list::list(
+                    accept.form,
+                    kind,
+                    &metadata,
+                    &objects,
+                    include,
+                    now_ms,
+                    pod_rows,
+                )
             {
                 return Self::new(200, Encoding::Json.content_type(), json);
             }

@@ -1,10 +1,12 @@
 //! A pod's row in `kubectl get pods`: one word for the state of all its containers (Kubernetes: `printPod`).
 
-use crate::age::{human, millis};
-use crate::table::{age, name, or_none};
+use crate::age::{human, millis, since_ms};
+use crate::table::or_none;
 use encoding::scan::Part::{self, All, Each, Only};
-use serde_json::{Value, json};
+use serde_json::Value;
+use std::borrow::Cow;
 use std::collections::BTreeSet;
+use types::Text;
 use types::json::{items, text};
 
 /// All that the cells and the selectable fields are made from.
@@ -61,22 +63,58 @@ const CONTAINER_STATUS: Part = Only(&[
 ]);
 
 pub fn cells(object: &Value, now_ms: i64) -> Vec<Value> {
-    let (spec, status) = (&object["spec"], &object["status"]);
-    let counted = Counted::of(spec, status);
-    let address = items(&status["podIPs"])
-        .first()
-        .map_or(text(&status["podIP"]), |ip| text(&ip["ip"]));
-    vec![
-        name(object),
-        json!(format!("{}/{}", counted.ready, counted.total)),
-        json!(reason(object)),
-        json!(counted.restarts(now_ms)),
-        age(object, now_ms),
-        or_none(address),
-        or_none(text(&spec["nodeName"])),
-        or_none(text(&status["nominatedNodeName"])),
-        json!(gates(spec, status)),
-    ]
+    let row = Row::of(object);
+    row.cells(now_ms).into_iter().map(Value::from).collect()
+}
+
+/// A pod's row at any time.
+pub struct Row {
+    name: Text,
+    ready: Text,
+    reason: Text,
+    counted: Counted,
+    created_ms: Option<i64>,
+    address: Text,
+    node: Text,
+    nominated_node: Text,
+    gates: Text,
+}
+
+impl Row {
+    pub fn of(object: &Value) -> Self {
+        let spec = &object["spec"];
+        let status = &object["status"];
+        let counted = Counted::of(spec, status);
+        let address = items(&status["podIPs"])
+            .first()
+            .map_or(&status["podIP"], |ip| &ip["ip"]);
+        let cell = |value: &Value| Text::from(text(&or_none(text(value))));
+        Self {
+            name: text(&object["metadata"]["name"]).into(),
+            ready: format!("{}/{}", counted.ready, counted.total).into(),
+            reason: reason(object).into(),
+            counted,
+            created_ms: millis(text(&object["metadata"]["creationTimestamp"])),
+            address: cell(address),
+            node: cell(&spec["nodeName"]),
+            nominated_node: cell(&status["nominatedNodeName"]),
+            gates: gates(spec, status).into(),
+        }
+    }
+
+    pub fn cells(&self, now_ms: i64) -> [Cow<'_, str>; 9] {
+        [
+            self.name.as_str().into(),
+            self.ready.as_str().into(),
+            self.reason.as_str().into(),
+            self.counted.restarts(now_ms).into(),
+            since_ms(self.created_ms, now_ms).into(),
+            self.address.as_str().into(),
+            self.node.as_str().into(),
+            self.nominated_node.as_str().into(),
+            self.gates.as_str().into(),
+        ]
+    }
 }
 
 /// Containers that count: the ordinary ones and sidecars; restarts, while it initializes, are the init containers'.
@@ -266,6 +304,7 @@ fn gates(spec: &Value, status: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use serde_json::json;
 
     /// (what, spec, status, being deleted, [ready, status, restarts])
     #[test]

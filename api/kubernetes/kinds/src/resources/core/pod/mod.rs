@@ -1,7 +1,7 @@
 //! Pod: containers that live and die together on one node. Nearly all of it is fixed once it is made.
 
 pub mod binding;
-mod cells;
+pub mod cells;
 pub mod defaults;
 mod ephemeral;
 mod resize;
