@@ -54,7 +54,7 @@ impl Publisher {
         let mut server_metrics = self.raft.server_metrics();
         loop {
             let published = server_metrics.borrow_and_update().clone();
-            self.update();
+            let has_changed = self.update();
             if self.wants_snapshot() && self.raft.trigger().snapshot().await.is_err() {
                 break;
             }
@@ -66,7 +66,10 @@ impl Publisher {
             let committed_due = self.log.write_committed();
             let next = Instant::now() + POLL_INTERVAL;
             let progress = async {
-                sleep_until(next).await;
+                // A heartbeat changes nothing, and needs no timer.
+                if has_changed {
+                    sleep_until(next).await;
+                }
                 self.metrics.changed().await
             };
             tokio::select! {
@@ -82,7 +85,8 @@ impl Publisher {
         self.update();
     }
 
-    fn update(&mut self) {
+    /// Returns whether the status has changed.
+    fn update(&mut self) -> bool {
         let metrics = self.metrics.borrow_and_update();
         super::peers::observe(&self.log, &metrics);
         let failed = self.failed.borrow_and_update().clone();
@@ -99,7 +103,7 @@ impl Publisher {
             .membership
             .as_ref()
             .is_none_or(|before| !Arc::ptr_eq(before, membership));
-        self.publish.send_if_modified(|status| {
+        let has_changed = self.publish.send_if_modified(|status| {
             let mut changed = status.update(&metrics);
             if membership_changed {
                 changed |= status.update_members(membership);
@@ -122,6 +126,7 @@ impl Publisher {
             }
             self.membership = Some(membership.clone());
         }
+        has_changed
     }
 
     fn wants_snapshot(&mut self) -> bool {

@@ -8,9 +8,11 @@ use std::sync::Weak;
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use super::{Inner, Node};
+use crate::status::Status;
 use crate::types::NodeId;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -19,10 +21,15 @@ const BEHIND_MAX: Duration = Duration::from_secs(1);
 /// The shortest interval between two transfers, because the other disks may be no faster.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(60);
 
-pub(crate) async fn watch(node: Weak<Inner>) {
+pub(crate) async fn watch(node: Weak<Inner>, mut status: watch::Receiver<Status>) {
     let mut others = QuorumSamples::default();
     let mut last_transfer: Option<Instant> = None;
+    let mut is_synced = false;
     loop {
+        // Each new entry changes the status.
+        if is_synced && status.changed().await.is_err() {
+            return;
+        }
         sleep(POLL_INTERVAL).await;
         let Some(node) = node.upgrade().map(Node::from) else {
             return;
@@ -30,6 +37,7 @@ pub(crate) async fn watch(node: Weak<Inner>) {
         let now = Instant::now();
         let quorum_index = follower_quorum_index(&node);
         let unsynced = node.inner().log.unsynced_from();
+        is_synced = unsynced.is_none();
         if !others.are_ahead(quorum_index, unsynced, now)
             || last_transfer.is_some_and(|at| now - at < TRANSFER_INTERVAL)
         {

@@ -238,7 +238,7 @@ impl Inner {
         tasks.extend(bootstrapping.map(|task| tokio::spawn(tasks::finite("raft-bootstrap", task))));
         tasks.push(tokio::spawn(tasks::finite(
             "raft-slow-disk",
-            slow_disk::watch(Arc::downgrade(self)),
+            slow_disk::watch(Arc::downgrade(self), self.status.clone()),
         )));
         tasks.push(tokio::spawn(tasks::finite(
             "raft-check-quorum",

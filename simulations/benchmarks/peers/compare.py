@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only api|clients|schedule|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
+"""Runs the same loads against Kubernetes and Reckon, one after the other, and prints the ratios: compare.py RECKON [--only idle|api|clients|schedule|devices|flood] [--rival DIR] [--runs N] [--json OUT] [--chart SVG].
 
 Needs the peers (see README.md) and kubebench on PATH, and an otherwise idle machine. Kubernetes has three etcd members and one API server;
 Reckon has three servers. A ratio above 1 means that Reckon is better.
@@ -10,8 +10,11 @@ sys.path.append(str(pathlib.Path(__file__).resolve().parents[3] / "api/tests"))
 import launcher
 
 HERE = pathlib.Path(__file__).resolve().parent
+SETTLE_S = 15
+IDLE_S = 45
 # (row, kubebench arguments, field, whether more is better)
 LOADS = {
+    "idle": [],
     "api": [
         ("creates/s, 1 client", "create -n 1000 -c 1 -prefix one-", "ops_per_sec", True),
         ("creates/s, 16 clients", "create -n 4000 -c 16", "ops_per_sec", True),
@@ -82,10 +85,30 @@ def cpu_ms(pids: list[str]) -> float:
     return 1000 * ticks / os.sysconf("SC_CLK_TCK")
 
 
+def context_switches(pids: list[str]) -> dict[str, int]:
+    """By thread."""
+    counts = {}
+    for status in (status for pid in pids for status in pathlib.Path(f"/proc/{pid}/task").glob("*/status")):
+        with contextlib.suppress(OSError):
+            counts[status.parent.name] = sum(int(line.split()[1]) for line in status.read_text().splitlines() if "ctxt_switches" in line)
+    return counts
+
+
+def idle(pids: list[str]) -> dict[str, float]:
+    time.sleep(SETTLE_S)
+    cpu = cpu_ms(pids)
+    before = context_switches(pids)
+    time.sleep(IDLE_S)
+    switches = sum(count - before.get(thread, 0) for thread, count in context_switches(pids).items())
+    return {"idle, % of a core": (cpu_ms(pids) - cpu) / IDLE_S / 10, "idle, context switches/s": switches / IDLE_S}
+
+
 def measure(start, part):
     with tempfile.TemporaryDirectory() as scratch, start(pathlib.Path(scratch)) as pids:
         time.sleep(3)
         figures = {"memory MB, empty": resident_mb(pids)}
+        if part == "idle":
+            return figures | idle(pids)
         for row, arguments, field, _ in LOADS[part]:
             before = cpu_ms(pids)
             done = subprocess.run(["kubebench", *arguments.split(), "-kubeconfig", f"{scratch}/admin.kubeconfig"], capture_output=True, text=True)

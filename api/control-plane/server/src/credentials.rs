@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 const REVOCATIONS_INTERVAL: Duration = Duration::from_millis(100);
 const FILES_INTERVAL: Duration = Duration::from_secs(1);
@@ -63,8 +63,12 @@ impl Credentials {
         mut loaded: watch::Receiver<Arc<Loaded>>,
         mut known: Arc<RevocationList>,
     ) {
+        let mut wakeups = self.replica.wakeups(REVOCATIONS_INTERVAL);
         loop {
-            sleep(REVOCATIONS_INTERVAL).await;
+            tokio::select! {
+                () = wakeups.next() => {}
+                Ok(()) = loaded.changed() => loaded.mark_changed(),
+            }
             let list = self.connections.revocations(&self.replica.view());
             let is_new = list.revision != known.revision;
             let mut added = list.all.iter().skip(known.all.len());
@@ -100,7 +104,7 @@ impl Credentials {
         // Since a CA was dropped: until when connections are verified again, and the last one that was.
         let mut reverify: Option<(Instant, u64)> = None;
         loop {
-            sleep(FILES_INTERVAL).await;
+            self.replica.tick(FILES_INTERVAL).await;
             let before = loaded.borrow().clone();
             match self.reload(&before).await {
                 Ok(None) => last_error = None,

@@ -137,7 +137,7 @@ pub async fn run(replica: Replica) {
         if replica.view().level >= VERSION_RETENTION && replica.fenced().is_none() {
             maintain(&replica, Time::from_ms(clock_ms as i64)).await;
         }
-        sleep(CHECK_INTERVAL).await;
+        replica.tick(CHECK_INTERVAL).await;
     }
 }
 

@@ -36,7 +36,7 @@ const PRUNE_RETRY_MAX: Duration = Duration::from_secs(60);
 /// Measures history, and moves the horizons while this server leads. Never returns.
 pub async fn run(replica: Replica) {
     for check in (1..=CHECKS_PER_PASS).cycle() {
-        sleep(CHECK_INTERVAL).await;
+        replica.tick(CHECK_INTERVAL).await;
         let (is_pass, state) = (check == CHECKS_PER_PASS, replica.retention());
         let max_bytes = max_bytes(&replica);
         let is_near = |max: u64| {

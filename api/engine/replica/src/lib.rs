@@ -46,6 +46,7 @@ pub mod scrub;
 mod stats;
 mod status;
 mod store_worker;
+mod wakeups;
 
 pub use audit_id::{AUDIT_ID, proposal_id_ranges};
 pub use fence::{lower_fence, why_fenced};
@@ -60,3 +61,4 @@ pub use raft::term_number;
 pub use replica::{Replica, ReplicaConfig, StartError, Tamper};
 pub use request::{ATTEMPTS_MAX, Draft, ProposeError, Request, TooLarge, Unavailable};
 pub use status::{MemberStatus, Status};
+pub use wakeups::Wakeups;

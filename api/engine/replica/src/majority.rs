@@ -34,7 +34,7 @@ pub async fn run(replica: Replica) {
         }
         // A failed read retries until its deadline, so without a pause the majority's return is seen at once.
         if !is_lost {
-            sleep(CHECK_EVERY).await;
+            replica.tick(CHECK_EVERY).await;
         }
     }
 }

@@ -38,7 +38,7 @@ pub struct Replica(pub(crate) Arc<dyn Deref<Target = Inner> + Send + Sync>);
 
 pub(crate) struct Inner {
     name: String,
-    started: Instant,
+    pub(crate) started: Instant,
     store: Store,
     node: Node,
     pub seams: Seams,

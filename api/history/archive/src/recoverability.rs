@@ -44,7 +44,7 @@ impl Recoverability {
     pub async fn run(self: Arc<Self>) {
         let mut logged = Vec::new();
         loop {
-            tokio::time::sleep(INTERVAL).await;
+            self.replica.tick(INTERVAL).await;
             let lost = self.lost_keys();
             for warning in lost.iter().filter(|it| !logged.contains(*it)) {
                 tracing::warn!("{warning}");

@@ -114,7 +114,7 @@ async fn run(keeper: Arc<Keeper>) {
             false => INTERVAL,
         };
         keeper.report(result);
-        sleep(pause).await;
+        replica.tick(pause).await;
     }
 }
 

@@ -47,7 +47,7 @@ async fn keep_key_published(accounts: Arc<ServiceAccounts>) {
     let replica = accounts.registry().replica();
     let mut checked_revision = 0;
     loop {
-        sleep(KEY_CHECK_INTERVAL).await;
+        replica.tick(KEY_CHECK_INTERVAL).await;
         let revision = replica.view().last_change(keys::RESOURCE);
         if revision == checked_revision {
             continue;

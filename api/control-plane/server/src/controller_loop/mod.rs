@@ -31,11 +31,11 @@ use std::sync::Arc;
 use std::time::Duration;
 use term::{Shared, Term};
 use tokio::sync::watch;
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
 /// Events folded at once.
 const EVENTS_MAX: usize = 1_024;
-/// How often leadership is checked when nothing happens.
+/// The shortest interval between two checks of leadership that no event causes.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A follower that has caught up waits this long before it folds again, because a batch costs much less than its events one by one.
@@ -62,6 +62,7 @@ struct ControllerLoop {
     /// Those whose threads still hang.
     hangs: Vec<thread::Hang>,
     borrowers: Borrowers,
+    wakeups: replica::Wakeups,
     shared: Shared,
     /// From this server's flags and catalog. Rounds never read it, only what is stored.
     wanted: Config,
@@ -112,6 +113,7 @@ pub async fn run(
         world: supervisor::world_of(eventstore::State::default().view()),
         wanted: config,
         borrowers,
+        wakeups: replica.wakeups(POLL_INTERVAL),
         term: None,
         paused_until: None,
         configured_term: None,
@@ -181,7 +183,7 @@ impl ControllerLoop {
         let has_work = async {
             match term {
                 Some(term) => term.wait_for_work(revision, now).await,
-                None => sleep(POLL_INTERVAL).await,
+                None => std::future::pending().await,
             }
         };
         let next_batch = async {
@@ -198,6 +200,7 @@ impl ControllerLoop {
             }
             batch = next_batch => batch,
             () = has_work => return Ok(()),
+            () = self.wakeups.next() => return Ok(()),
         };
         match batch {
             Ok(batch) => {

@@ -66,20 +66,24 @@ impl Term {
         }
     }
 
-    /// Returns when `step` may have something to do, and at least every `POLL_INTERVAL`. Cancel-safe.
+    /// Returns when `step` may have something to do. Cancel-safe.
     pub async fn wait_for_work(&mut self, world_revision: u64, now: Time) {
         let has_work = !self.resumed.is_empty() || self.queue.ready(now);
         let pause = match self.queue.next_at() {
-            _ if has_work && world_revision >= self.min_revision => Duration::ZERO,
-            Some(at) if !has_work => {
-                Duration::from_millis(at.since_ms(now).max(1) as u64).min(POLL_INTERVAL)
+            _ if has_work && world_revision >= self.min_revision => Some(Duration::ZERO),
+            Some(at) if !has_work => Some(Duration::from_millis(at.since_ms(now).max(1) as u64)),
+            _ => None,
+        };
+        let due = async {
+            match pause {
+                Some(pause) => sleep(pause).await,
+                None => std::future::pending().await,
             }
-            _ => POLL_INTERVAL,
         };
         tokio::select! {
             biased;
             Some(Ok(resumed)) = self.parked.join_next() => self.resumed.push(resumed),
-            () = sleep(pause) => {}
+            () = due => {}
         }
     }
 

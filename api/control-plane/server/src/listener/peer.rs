@@ -47,8 +47,9 @@ impl Peer {
 
     /// Resolves when the identity no longer holds. The connection must close then, because its open streams keep theirs.
     pub async fn changed(&self, replica: &Replica) {
+        let mut wakeups = replica.wakeups(RECHECK_INTERVAL);
         while is_replaced(&replica.view(), &self.name, &self.key) == self.is_replaced {
-            tokio::time::sleep(RECHECK_INTERVAL).await;
+            wakeups.next().await;
         }
     }
 }

@@ -81,7 +81,7 @@ impl<'a> Markers<'a> {
     /// Never returns.
     pub async fn run(self, has_old_archive: &AtomicBool) {
         loop {
-            sleep(POLL_INTERVAL).await;
+            self.replica.tick(POLL_INTERVAL).await;
             if !self.replica.node().status().leads()
                 || self.replica.view().level < VERSION_OWNERSHIP
             {

@@ -232,7 +232,7 @@ impl Succession {
     pub async fn run(self: Arc<Self>) {
         let telling = async {
             loop {
-                tokio::join!(biased; sleep(TELL_INTERVAL), async { self.greet(&self.former_servers(), TELL_INTERVAL).await });
+                tokio::join!(biased; self.replica.tick(TELL_INTERVAL), async { self.greet(&self.former_servers(), TELL_INTERVAL).await });
             }
         };
         match Markers::of(&self.replica, &self.config) {

@@ -90,6 +90,9 @@ impl Holder {
         while !stop.is_cancelled() {
             if !may_hold() {
                 sleep(CHECK_EVERY).await;
+                let mut status = replica.node().watch();
+                stop.run_until_cancelled(status.wait_for(raft::Status::leads))
+                    .await;
                 continue;
             }
             if let Some(occupant) = occupant

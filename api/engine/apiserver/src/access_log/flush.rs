@@ -47,9 +47,10 @@ pub async fn all(log: &AccessLog, replica: &Replica) -> BTreeSet<String> {
 
 async fn own(log: &AccessLog) -> bool {
     let (sender, done) = oneshot::channel();
-    let is_asked = log
-        .0
-        .get()
-        .is_some_and(|log| log.flushes.try_send(sender).is_ok());
+    let Some(log) = log.0.get() else {
+        return false;
+    };
+    let is_asked = log.flushes.try_send(sender).is_ok();
+    log.has_work.notify_one();
     is_asked && matches!(timeout(TIMEOUT, done).await, Ok(Ok(())))
 }

@@ -21,7 +21,7 @@ use replica::Replica;
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use tally::Tally;
-use tokio::sync::{mpsc, oneshot};
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::Instant;
 use types::access::User;
 
@@ -39,6 +39,8 @@ struct Inner {
     tally: Mutex<Tally>,
     /// Each is answered once all earlier accesses are in the log.
     flushes: mpsc::Sender<oneshot::Sender<()>>,
+    /// Wakes the idle writer for an access or a flush.
+    has_work: Notify,
 }
 
 impl Inner {
@@ -54,6 +56,7 @@ impl AccessLog {
             let detail = &detail[..detail.floor_char_boundary(MAX_DETAIL_BYTES)];
             let now = (log.replica.now(), Instant::now());
             log.tally().count(actor, verb, object, detail, now);
+            log.has_work.notify_one();
         }
     }
 

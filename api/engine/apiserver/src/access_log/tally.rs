@@ -169,10 +169,14 @@ impl Tally {
         self.due.insert((now, id));
     }
 
+    pub fn has_due(&self, now: Instant) -> bool {
+        self.due.first().is_some_and(|(at, _)| *at <= now)
+    }
+
     /// At most `limit` of the records that are due.
     pub fn take_due(&mut self, now: Instant, limit: usize) -> Vec<Unwritten> {
         let mut taken = Vec::new();
-        while taken.len() < limit && self.due.first().is_some_and(|(at, _)| *at <= now) {
+        while taken.len() < limit && self.has_due(now) {
             let Some((id, mut entry)) = self
                 .due
                 .pop_first()

@@ -48,6 +48,7 @@ impl Writer {
             settings,
             tally: Mutex::new(Tally::new(replica.name())),
             flushes,
+            has_work: Default::default(),
         });
         let marker = data_dir.join(MARKER);
         let start = Start {
@@ -103,7 +104,21 @@ async fn run(
     let mut coverage = OwnCoverage::new(start, log.settings.launched);
     let mut waiting = Vec::new();
     let is_allowed = || replica.view().level >= VERSION_RETENTION;
-    while timeout(INTERVAL, &mut stopped).await.is_err() {
+    let mut wakeups = replica.wakeups(INTERVAL);
+    loop {
+        let has_records = !queue.0.is_empty() || log.tally().has_due(Instant::now());
+        if has_records || !flushes.is_empty() || coverage.is_due(replica) {
+            wakeups.again();
+        }
+        tokio::select! {
+            biased;
+            _ = &mut stopped => break,
+            () = wakeups.next() => {}
+            () = log.has_work.notified() => {
+                wakeups.again();
+                wakeups.next().await;
+            }
+        }
         if coverage.is_due(replica) {
             let queued = queue.0.iter().map(|(record, _)| record.first());
             let unwritten = queued.chain(log.tally().oldest()).min();

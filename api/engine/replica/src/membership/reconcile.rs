@@ -11,7 +11,7 @@ use seams::Peer;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, timeout};
 
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
@@ -19,8 +19,9 @@ const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 /// Reconciles the membership while this server leads. Never returns.
 pub async fn run(replica: Replica) {
     let mut unsupported = BTreeMap::new();
+    let mut wakeups = replica.wakeups(CHECK_INTERVAL);
     loop {
-        sleep(CHECK_INTERVAL).await;
+        wakeups.next().await;
         // A fenced server may lead briefly, but must not act on its records, which may differ from the majority's.
         let replication_status = replica.node().replication_status();
         let Some(replication_status) = replication_status.filter(|_| replica.fenced().is_none())
@@ -28,6 +29,14 @@ pub async fn run(replica: Replica) {
             continue;
         };
         let records = record::all(&replica.view());
+        // A member's progress and its return are no changes of this server's status.
+        let is_settled = |record: &Record| match replication_status.member(record.id) {
+            Some(member) => member.voter && record.wanted == Wanted::Voter,
+            None => record.wanted == Wanted::Gone || record.joined.is_none(),
+        };
+        if !records.iter().all(is_settled) {
+            wakeups.again();
+        }
         let gone = |id| replica.node().is_removed(id);
         let before = std::mem::replace(
             &mut unsupported,

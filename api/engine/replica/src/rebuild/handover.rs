@@ -23,7 +23,7 @@ pub async fn run(replica: Replica) {
             while_damaged(&replica).await;
         }
         replica.node().avoid_leadership(false);
-        sleep(CHECK_INTERVAL).await;
+        replica.tick(CHECK_INTERVAL).await;
     }
 }
 

@@ -87,7 +87,7 @@ pub async fn run(replica: Replica) {
                 }
             }
         }
-        sleep(IDLE_PAUSE).await;
+        replica.tick(IDLE_PAUSE).await;
     }
 }
 

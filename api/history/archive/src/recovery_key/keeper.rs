@@ -80,7 +80,7 @@ impl Keeper {
                 tracing::warn!(error, "failed to update the recovery bundle; retrying");
             }
             logged = error;
-            sleep(INTERVAL).await;
+            self.replica.tick(INTERVAL).await;
         }
     }
 

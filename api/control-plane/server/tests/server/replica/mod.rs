@@ -5,3 +5,4 @@ mod disk_space;
 mod forward;
 mod propose;
 mod retention;
+mod wakeups;
