@@ -39,6 +39,13 @@ fn it_serves_nobody_and_is_replaced_under_an_empty_directory() {
     for name in ["one", "two", "three", "four", "five"] {
         cluster.kubectl(&["create", "configmap", name]);
     }
+    // The server will be a few revisions short, so its newest revision is inside this event for the others.
+    let map = |number| json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": format!("map-{number}")}});
+    let manifest = cluster.path("maps.yaml");
+    let documents = (0..20).map(|number| map(number).to_string());
+    std::fs::write(&manifest, Vec::from_iter(documents).join("\n---\n")).unwrap();
+    let applied = cluster.reckon(&["apply", "--atomic", "-f", manifest.to_str().unwrap()]);
+    assert!(applied.status.success(), "{}", said_by(&applied));
     cluster.wait_until_level();
     first.kill_9();
     pass_over(&cluster.path("server-1"), 5);

@@ -19,6 +19,7 @@ use futures::future::BoxFuture;
 use http::{Method, Response, StatusCode};
 use hyper::body::Incoming;
 use kube::Config;
+use protocol::Status;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
@@ -133,6 +134,22 @@ impl Client {
     pub async fn read<T: DeserializeOwned>(&self, path: &str) -> Result<T, RequestError> {
         self.with_failover(RequestKind::Idempotent, |server| {
             async move { server.read(path).await }.boxed()
+        })
+        .await
+    }
+
+    /// The status of a server that has every acknowledged write. A server that is fenced, cut off or behind also reports a status, so a
+    /// linearizable read from the same server comes first.
+    pub async fn current_status(&self) -> Result<Status, RequestError> {
+        self.with_failover(RequestKind::Idempotent, |server| {
+            async move {
+                match server.get("/reckon/v1/revision").await {
+                    // Release 0.1 lacks the route.
+                    Err(error) if !matches!(error.code(), Some(403 | 404)) => Err(error),
+                    _ => server.read("/reckon/v1/status").await,
+                }
+            }
+            .boxed()
         })
         .await
     }

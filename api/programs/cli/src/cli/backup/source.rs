@@ -33,16 +33,12 @@ impl Source for ApiSource<'_> {
     }
 
     async fn end(&self) -> Result<End, ArchiveError> {
-        let status = || self.client.read::<Status>("/reckon/v1/status");
-        // The status alone may lag behind acknowledged writes, which this read waits for.
-        self.segment_after(status().await.map_err(failed)?.revision)
-            .await?;
         let Status {
             revision,
             digest,
             level,
             ..
-        } = status().await.map_err(failed)?;
+        } = self.client.current_status().await.map_err(failed)?;
         Ok(End {
             revision,
             digest,

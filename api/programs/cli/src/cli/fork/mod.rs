@@ -171,7 +171,7 @@ async fn load(args: &Args, data_dir: &Path) -> Result<(Forked, Option<KeyFile>)>
     let client = &args.connection.client()?;
     let at = input::time::for_reading(args.at.as_deref().unwrap_or("now"), Some(client)).await?;
     let revision = revision_of(client, &at).await?;
-    let status: protocol::Status = client.read("/reckon/v1/status").await?;
+    let status = client.current_status().await?;
     let start = match status
         .horizons
         .into_values()
