@@ -76,7 +76,7 @@ def state(session: Session) -> None:
     ]:
         event = session.do(f"GET events?from={answer['revision']}&limit=1")["items"][0]
         session.aliases[event["digest"]] = "<digest at that revision>"
-    session.record("GET backup/events?after={}", value=session.do("GET revision")["revision"])
+    session.record_at_newest_revision("GET backup/events?after={}")
     for path in ["revision", "ca", "servers"]:
         session.record(f"GET {path}")
 

@@ -71,6 +71,18 @@ class Session(contextlib.ExitStack):
         self.records.append((request, {"code": code, "body": answer}, [*by_type.split(), *self.varying] if code < 300 else ["message"]))
         return answer
 
+    def record_at_newest_revision(self, request: str) -> None:
+        """The revision fills the `{}`. The request is repeated if the cluster wrote meanwhile, as it does to record an access."""
+        position = len(self.records)
+
+        def attempt() -> tuple[int, int]:
+            del self.records[position:]
+            before = self.do("GET revision")["revision"]
+            self.record(request, value=before)
+            return before, self.do("GET revision")["revision"]
+
+        until(attempt, lambda revisions: revisions[0] == revisions[1])
+
     def answers(self) -> dict[str, Any]:
         events = self.do(f"GET events?from={self.last_released + 1}&limit=1000")["items"]
         writes = [event["first"] for event in events if event["actor"]["kind"] == "user" and event["intentText"] != "record an access"]
