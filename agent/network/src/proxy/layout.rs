@@ -45,6 +45,10 @@ pub fn endpoints_map(protocol: Protocol, generation: u32) -> String {
     format!("endpoints-{}-{generation}", protocol.lowercase())
 }
 
+pub fn is_endpoints_map(set: &str) -> bool {
+    set.starts_with("endpoints-")
+}
+
 pub fn endpoints_map_type(family: Family, protocol: Protocol) -> String {
     let destination = format!(
         "{} daddr . {} dport",

@@ -53,8 +53,12 @@ impl Table {
     /// one transaction. The affinity sets of remaining endpoints keep their clients.
     async fn replace_in_place(name: &str, host: &Host, items: Arc<Vec<Item>>) -> io::Result<Self> {
         let (family, table) = (host.family, name.to_owned());
-        let existing = blocking(move || Netlink::of(family)?.inventory(&table)).await?;
+        let mut existing = blocking(move || Netlink::of(family)?.inventory(&table)).await?;
         let generation = free_generation(&existing);
+        let old_maps = existing
+            .sets
+            .extract_if(.., |set| layout::is_endpoints_map(set));
+        let old_maps = Vec::from_iter(old_maps);
         let mut script = Script::new(family, name, generation);
         script.command("add table", "");
         script.create_endpoints_maps();
@@ -80,12 +84,19 @@ impl Table {
             })
         };
         let switched = switch.await;
-        if switched.is_err() {
-            let mut script = Script::new(family, name, generation);
-            for protocol in layout::PROTOCOLS {
-                script.command("delete map", &layout::endpoints_map(protocol, generation));
-            }
-            // If this fails too, the next successful rewrite deletes the maps.
+        // The old maps go only after the switch. A packet that is still in the old rules would find them empty, and be refused.
+        let unused_maps = match switched {
+            Ok(_) => old_maps,
+            Err(_) => layout::PROTOCOLS
+                .map(|protocol| layout::endpoints_map(protocol, generation))
+                .into(),
+        };
+        let mut script = Script::new(family, name, generation);
+        for map in &unused_maps {
+            script.command("delete map", map);
+        }
+        if !unused_maps.is_empty() {
+            // If this fails, the next successful rewrite deletes the maps.
             let _ = nft::apply(&script.text).await;
         }
         switched
@@ -156,7 +167,7 @@ fn free_generation(existing: &Inventory) -> u32 {
     generation
 }
 
-/// The transaction that replaces everything but the new `endpoints` maps, and the chains that it leaves unused.
+/// The transaction that replaces everything but the `endpoints` maps, and the chains that it leaves unused.
 fn switch_script(
     table: &str,
     generation: u32,

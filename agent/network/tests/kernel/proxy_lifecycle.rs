@@ -1,7 +1,8 @@
 //! The Service proxy over time: restarts, damage to its table, odd objects, and UDP flows that outlive their endpoints.
 
 use std::collections::BTreeSet;
-use std::io::Write;
+use std::io::{ErrorKind, Write};
+use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
@@ -51,8 +52,40 @@ fn rules_outlive_the_proxy_and_are_replaced_without_a_gap() {
     assert_eq!(net.outside.tcp("192.0.2.11:30001"), "refused");
     let a = Proxy::start(&net.a, "a", A);
     objects.publish(&[&a]);
-    eventually("nothing is left of the deleted Service", || {
-        !net.a.nft(LIST).contains("/old/")
+    eventually("the deleted Service and the old maps are gone", || {
+        let table = net.a.nft(LIST);
+        !table.contains("/old/") && table.matches("map endpoints-tcp-").count() == 1
+    });
+}
+
+/// A packet is in the rules for microseconds, so only a flood of connections meets the switch from old rules to new ones.
+#[test]
+#[ignore = "long"]
+fn full_a_rewrite_refuses_no_connection_of_a_flood() {
+    let net = Network::new();
+    let mut objects = Objects::new();
+    objects.service("web", "10.96.0.1", json!({}), &[B1]);
+    let mut restart = || {
+        let a = Proxy::start(&net.a, "a", A);
+        objects.publish(&[&a]);
+        a.stop();
+    };
+    restart();
+    std::thread::scope(|scope| {
+        let restarts = scope.spawn(|| (0..250).for_each(|_| restart()));
+        let address = WEB.parse().unwrap();
+        let connected = net.a1.enter(|| {
+            let mut connected = 0;
+            while !restarts.is_finished() {
+                match TcpStream::connect_timeout(&address, Duration::from_millis(20)) {
+                    Ok(_) => connected += 1,
+                    // The server's backlog is full.
+                    Err(error) => assert_eq!(error.kind(), ErrorKind::TimedOut),
+                }
+            }
+            connected
+        });
+        assert!(connected > 1_000, "{connected}");
     });
 }
 
