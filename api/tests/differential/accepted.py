@@ -57,6 +57,16 @@ def has_alternative_for_all_devices(c: Case) -> bool:
     return any(option["allocationMode"] == "All" for request in requests for option in request.get("firstAvailable", []))
 
 
+def mixes_alternatives(c: Case) -> bool:
+    """Whether Kubernetes has allocated devices for two alternatives of one request."""
+    for claim in c.objects("ResourceClaim"):
+        results = claim.get("status", {}).get("allocation", {}).get("devices", {}).get("results", [])
+        alternatives = {result["request"] for result in results}
+        if len({name.partition("/")[0] for name in alternatives}) < len(alternatives):
+            return True
+    return False
+
+
 def waits_for_ineligible_node(c: Case) -> bool:
     """Whether a terminating daemon pod is on a node that its set no longer selects or tolerates."""
     wanted = [it["spec"]["template"]["spec"].get("nodeSelector", {}).items() for it in c.objects("DaemonSet")]
@@ -98,6 +108,14 @@ TABLE = [
         "the search goes on where Kubernetes gives up, if an alternative needs all of its devices",
         r"Pod<|ResourceClaim",
         has_alternative_for_all_devices,
+    ),
+    Accepted(
+        "devices",
+        r"ResourceClaim\.status\.allocation\.devices\.results:",
+        Why.HARMLESS,
+        "a request gets the devices of one alternative, where Kubernetes keeps a device of one that failed",
+        r"Pod<|ResourceClaim",
+        mixes_alternatives,
     ),
     Accepted("provisioning", r"Pod\.nominated: null ->", Why.VERSION, "a pod that waits for its volume names its node"),
     Accepted("daemonset", r"Pod\.disruption:", Why.RACE, "two controllers race to delete a pod from a tainted node"),
