@@ -144,7 +144,7 @@ impl Client {
         self.with_failover(RequestKind::Idempotent, |server| {
             async move {
                 match server.get("/reckon/v1/revision").await {
-                    // Release 0.1 lacks the route.
+                    // Release 0.1 lacks the route, so its status may lag.
                     Err(error) if !matches!(error.code(), Some(403 | 404)) => Err(error),
                     _ => server.read("/reckon/v1/status").await,
                 }
