@@ -144,10 +144,16 @@ impl Client {
         self.with_failover(RequestKind::Idempotent, |server| {
             async move {
                 match server.get("/reckon/v1/revision").await {
-                    // Release 0.1 lacks the route, so its status may lag.
-                    Err(error) if !matches!(error.code(), Some(403 | 404)) => Err(error),
-                    _ => server.read("/reckon/v1/status").await,
+                    // Release 0.1 lacks the route, but a read of its events is linearizable too.
+                    Err(error) if matches!(error.code(), Some(403 | 404)) => {
+                        let known: Status = server.read("/reckon/v1/status").await?;
+                        let after = known.revision;
+                        let events = format!("/reckon/v1/backup/events?format=2&after={after}");
+                        server.bytes(&events).await?;
+                    }
+                    answer => drop(answer?),
                 }
+                server.read("/reckon/v1/status").await
             }
             .boxed()
         })
