@@ -158,16 +158,13 @@ impl Disk for RocksDb {
             let value = self.db.property_int_value_cf(family, property);
             matches!(value, Ok(Some(0)))
         };
+        let families = self.families.handles(&self.db).all();
+        let is_flushed = |family: &&ColumnFamily| zero(family, c"rocksdb.num-immutable-mem-table");
         !self.wal
-            && self.families.handles(&self.db).all().iter().all(|family| {
-                [
-                    c"rocksdb.num-immutable-mem-table",
-                    c"rocksdb.actual-delayed-write-rate",
-                    c"rocksdb.is-write-stopped",
-                ]
-                .iter()
-                .all(|property| zero(family, property))
-            })
+            && families.iter().all(is_flushed)
+            // These two are of the whole database.
+            && zero(families[0], c"rocksdb.actual-delayed-write-rate")
+            && zero(families[0], c"rocksdb.is-write-stopped")
     }
 
     fn flush(&self) -> Result<(), DiskError> {
