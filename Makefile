@@ -41,8 +41,9 @@ END_TO_END := .ci/tests --locked --run-ignored all --test e2e
 SEEDS := (test(=seeds::full_a_hundred_seeds_pass) | test(=full_a_thousand_consensus_seeds_pass) | test(/^injected_bugs::full_.*_is_caught/))
 
 RECKON := $(CARGO_TARGET_DIR)/debug/reckon
-RELEASE := $(CARGO_TARGET_DIR)/release/reckon
-RELEASE_PGO := $(CARGO_TARGET_DIR)/optimized/reckon
+# PGO=1 gives the profile-guided build to every target that uses a release build.
+PGO :=
+RELEASE := $(CARGO_TARGET_DIR)/$(if $(PGO),optimized,release)/reckon
 CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 # Flags for `reckon up`: make up ARGS='--agents 0 --simulated-nodes 100'
 ARGS :=
@@ -80,12 +81,12 @@ help:
 	@echo "make exchanges         replay what a real kube-apiserver answered, and count the equal answers"
 	@echo "make conformance E2E=… run Kubernetes' conformance suite from your e2e.test and agnhost (see docs/reference/compatibility.md)"
 	@echo "make release           build the program for production, target/release/reckon"
-	@echo "make release-pgo       the same with profile-guided optimisation; takes up to an hour"
+	@echo "make release-pgo       the same with profile-guided optimisation, in twice the time (PGO=1 gives it to other targets)"
 	@echo "make package           build a .deb, a tarball, an image and a chart of the release build, in target/packages"
 	@echo "make node-image        also build the image that runs a server or an agent in a container"
 	@echo "make package-arm64     cross-build the .deb and the tarball for arm64"
 	@echo "make package-client    build only the client's tarball, which is a part of that"
-	@echo "make test-release      run the end-to-end tests on the release build (or: test-release-pgo)"
+	@echo "make test-release      run the end-to-end tests on the release build"
 	@echo "make bench             measure the API and the scheduler beside Kubernetes (ARGS='--only api': a part)"
 	@echo "make bench-scale       measure 10,000 simulated nodes with 300,000 pods"
 	@echo "make bench-soak        check that memory levels off under an hour of churn"
@@ -212,12 +213,17 @@ SECONDS_EACH := 300
 fuzz: configure
 	@simulations/fuzz/run $(SECONDS_EACH) $(ARGS)
 
+ifeq ($(PGO),)
 release: packages-build target
 	@$(WITH_RELEASE_ROCKSDB) cargo build --release --locked --package reckon
 	@echo $(RELEASE)
-
-release-pgo: packages-build packages-release target
+else
+release: packages-build packages-release packages-run kubebench target sudo
 	@$(WITH_RELEASE_ROCKSDB) packaging/release-pgo
+endif
+
+release-pgo test-release-pgo: %-pgo:
+	@make $* PGO=1
 
 # With only this package selected, cargo builds none of the server's dependencies. These two targets need nothing that macOS lacks.
 client: $(if $(filter Linux,$(shell uname -s)),target)
@@ -244,10 +250,8 @@ test-arm64: package-arm64 packages-run sudo
 	@for deb in $(CARGO_TARGET_DIR)/packages/*_arm64.deb; do dpkg-deb --field $$deb Depends | grep -v arm64 || { echo "$$deb depends on a cross-build's package"; exit 1; }; done
 	@$(FETCH) kubectl && .ci/isolated api/tests/compatibility/arm64 $(CARGO_TARGET_DIR)/arm64/aarch64-unknown-linux-gnu/release/reckon
 
-test-release: PROGRAM := $(RELEASE)
-test-release-pgo: PROGRAM := $(RELEASE_PGO)
-test-release test-release-pgo: test-%: % client tools
-	@RECKON_PROGRAM=$(PROGRAM) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
+test-release: release client tools
+	@RECKON_PROGRAM=$(RELEASE) RECKON_CLIENT=$(CLIENT) $(END_TO_END) --profile system
 
 # Benchmarks have no pass mark, and their figures are only as good as the machine is idle.
 bench bench-kubernetes: release kubebench packages-run packages-test sudo
@@ -262,9 +266,9 @@ kubebench:
 	@export CGO_ENABLED=0 GOCACHE=$(CACHE)/go && cd simulations/benchmarks/kubebench && go build -buildvcs=false -o $(CACHE)/bin/kubebench .
 
 BENCH := all
-bench-log: release-pgo
+bench-log: release
 	@$(FETCH) etcd && $(WITH_RELEASE_ROCKSDB) cargo build --release --locked -p reckon-benchmarks && \
-	RECKON_ETCD=$$(command -v etcd) $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE_PGO) $(BENCH)
+	RECKON_ETCD=$$(command -v etcd) $(CARGO_TARGET_DIR)/release/reckon-benchmarks --reckon $(RELEASE) $(BENCH)
 
 # The Service proxy and the DNS server run inside their test programs, so those are release builds too.
 bench-network: release tools

@@ -27,13 +27,15 @@ jobs:
   test:
     needs: version
     runs-on: ubuntu-24.04
-    timeout-minutes: 240
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v5
         with:
           persist-credentials: false
       - run: rustup toolchain install
-      - run: make test-release
+      # Ubuntu 24.04 has no LLVM that is as new as the compiler's.
+      - run: rustup component add llvm-tools
+      - run: make test-release PGO=1
 
   package:
     name: make ${{ matrix.target }} on ${{ matrix.runner }}
@@ -41,7 +43,7 @@ jobs:
     strategy:
       matrix:
         include:
-          - { runner: ubuntu-24.04, target: packages-run node-image, image: "rust:1-bookworm" }
+          - { runner: ubuntu-24.04, target: packages-run node-image PGO=1, image: "rust:1-bookworm" }
           - { runner: ubuntu-24.04-arm, target: packages-run node-image, image: "rust:1-bookworm" }
           - { runner: macos-15, target: package-client }
           - { runner: macos-15-intel, target: package-client }
@@ -50,7 +52,7 @@ jobs:
     container:
       image: ${{ matrix.image }}
       options: --privileged
-    timeout-minutes: 180
+    timeout-minutes: 330
     steps:
       - uses: actions/checkout@v5
         with:

@@ -139,7 +139,12 @@ def main():
     parser.add_argument("--chart", type=pathlib.Path)
     parser.add_argument("--runs", type=int, default=3)
     parser.add_argument("--rival", type=pathlib.Path, help="a directory with etcd, kube-apiserver, kube-controller-manager and kube-scheduler")
+    parser.add_argument("--train", action="store_true", help="only send the loads to Reckon, to collect a profile for the compiler")
     args = parser.parse_args()
+    if args.train:
+        for part in ("idle", "api", "clients", "schedule"):
+            measure(lambda folder: reckon(folder, args.program), part)
+        return
     rivals = ("etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler")
     if args.rival:
         if missing := [name for name in rivals if not os.access(args.rival / name, os.X_OK)]:
