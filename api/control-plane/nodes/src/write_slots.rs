@@ -1,7 +1,7 @@
 //! Bounds the agents' writes that one server handles at once.
 //!
-//! After a server's loss, thousands of nodes open sessions and repeat their reports. Without a bound, each message of Raft and each
-//! round of the controllers would wait behind all of them.
+//! When their sessions cannot resume, thousands of nodes repeat all their reports at once. Without a bound, each message of Raft and
+//! each client's write would wait behind all of them.
 
 use futures::future::BoxFuture;
 use std::sync::Arc;
