@@ -15,9 +15,12 @@ use crate::report::Report;
 const CONFIRM_TIMEOUT: Duration = Duration::from_secs(1);
 /// The other side needs a few rounds to elect a leader and say so. Advice to recover waits that long.
 const ROUNDS_BEFORE_ADVICE: u32 = 4;
+/// A peer's report can be a round and a timeout old. Until this round, its majority may count this server from before a rollback.
+const FIRST_ROUND_WITH_FRESH_REPORTS: u32 = 3;
 
 #[derive(Default)]
 pub(crate) struct Watch {
+    rounds_since_start: u32,
     /// The rounds in a row in which no history was seen to have a majority.
     undecided_rounds: u32,
 }
@@ -44,7 +47,9 @@ impl Watch {
             true => self.undecided_rounds.saturating_add(1),
             false => 0,
         };
-        if is_undecided && is_other_side_serving(&diverged, voters) {
+        self.rounds_since_start = self.rounds_since_start.saturating_add(1);
+        let are_reports_fresh = self.rounds_since_start >= FIRST_ROUND_WITH_FRESH_REPORTS;
+        if is_undecided && is_other_side_serving(&diverged, voters, are_reports_fresh) {
             self.undecided_rounds = 0;
             let fork = diverged.iter().filter_map(|it| it.fork).max();
             replica.raise_fence(fence_reason(replica, &names(&diverged), fork));
@@ -85,12 +90,12 @@ pub(crate) fn has_diverged(peer: &PeerView) -> bool {
 }
 
 /// A release before 0.5 does not say whether it serves, so those are counted.
-fn is_other_side_serving(diverged: &[&PeerView], voters: usize) -> bool {
+fn is_other_side_serving(diverged: &[&PeerView], voters: usize, are_reports_fresh: bool) -> bool {
     let mut reports = diverged.iter().filter_map(|it| Report::of(it));
     let earlier = diverged
         .iter()
         .filter(|it| it.member.voter && it.report.is_none());
-    reports.any(|it| it.is_confirmed) || 2 * earlier.count() > voters
+    (are_reports_fresh && reports.any(|it| it.is_confirmed)) || 2 * earlier.count() > voters
 }
 
 fn names(peers: &[&PeerView]) -> String {
