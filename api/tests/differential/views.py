@@ -122,6 +122,9 @@ def views(kind: str, objects: list[Json]) -> Json:
         if kind != "EndpointSlice":
             found.setdefault(identity(obj), []).append(view(obj))
         for endpoint in obj.get("endpoints") or []:  # How endpoints are packed into slices is free.
-            key = f"{obj['metadata']['labels']['kubernetes.io/service-name']} {endpoint['addresses'][0].replace('.', '_')}"
+            labels = obj["metadata"]["labels"]
+            # After a Service has lost its selector, two controllers' slices list the same address.
+            manager = labels.get("endpointslice.kubernetes.io/managed-by", "")
+            key = f"{labels['kubernetes.io/service-name']} {endpoint['addresses'][0]} {manager}".replace(".", "_")
             found.setdefault(key, []).append(view(obj) | scrub(endpoint | {"ports": obj.get("ports")}))
     return {f"<{key}>": sorted(same, key=canonical) for key, same in found.items() if key != "kube-root-ca.crt"}
