@@ -271,7 +271,14 @@ TABLE = [
     Accepted(REQUESTS, r'\w*Role metadata\.managedFields\.\w+ Update: \{"f:rules": \{\}\} -> null', Why.HARMLESS, "an empty list has no manager"),
     Accepted(REQUESTS, r"Node spec\.taints: .*not-ready", Why.RACE, "the taint of a new Node is removed a moment later"),
     Accepted(REQUESTS, r'Node verdict: "422 spec\.externalID: Forbidden[^,]*" -> "20', Why.HARMLESS, "a field without an effect may change"),
-    Accepted(REQUESTS, r'ServiceAccount metadata\.managedFields\..*: null -> \{"f:secrets"', Why.HARMLESS, "a reference without a name is kept"),
+    Accepted(REQUESTS, r'Node spec\.taints: null -> \[\{[^}]*/unschedulable"[^}]*\}\]$', Why.RACE, "a cordoned Node gets its taint a moment later"),
+    Accepted(
+        REQUESTS,
+        r'ServiceAccount metadata\.managedFields\..*: null -> \{.*"f:secrets"',
+        Why.HARMLESS,
+        "a reference without a name is kept, and so are the managers, which Kubernetes then drops",
+        r"ServiceAccount metadata\.managedFields\.[^:]*: null ->",
+    ),
     Accepted("kubectl", r".*last-applied-configuration: .* -> .*annotations\\\":null", Why.HARMLESS, "the annotation keeps a null"),
     Accepted(REQUESTS, r".* (secrets\.\w+|spec\.configSource|endpoints\.deprecatedTopology): null ->", Why.HARMLESS, "fields without an effect are kept"),
     Accepted(
