@@ -113,6 +113,7 @@ def a_gap_keeps_authors_and_times(peer: Peer) -> None:
     for number in range(5):
         peer.source.send("POST", MAPS, {"metadata": {"name": f"rotates-{number}"}, "data": {"a": "x" * 250_000}})
     bob.send("PATCH", f"{MAPS}/shared", {"data": {"euro": "0"}})
+    time.sleep(1)  # A source gives times in whole seconds, and the period must contain that of the change.
     ended = now()
     time.sleep(3)
     peer.start_mirror("admin.kubeconfig", "--audit-log=audit.log")
