@@ -189,13 +189,16 @@ async fn archived(server: &Server, revision: u64) -> ArchiveStatus {
 }
 
 /// As where this cluster's disks were put back to an earlier state.
-#[tokio::test(flavor = "multi_thread")]
+///
+/// It runs on one thread, so that no upload of the stopped archiver can add a file after the forged one.
+#[tokio::test]
 async fn an_archive_that_is_ahead_of_history_is_kept_beside_a_branch() {
     let server = server().await;
     let (archive, cluster) = (Archive::in_memory(), server.replica().view().cluster);
     let first = keeping(&server, &archive, &Arc::default());
     archived(&server, server.replica().view().revision).await;
     first.abort();
+    assert!(first.await.unwrap_err().is_cancelled());
     let contents = archive.contents(cluster).await.unwrap();
     let (_, last) = contents.segments.last_key_value().unwrap();
     let mut segment = read_segment(&archive, last).await.unwrap();
