@@ -87,6 +87,7 @@ spec:
             - |
               while sleep 1; do
                 kubectl get widgets --watch -o name | while read -r name; do
-                  kubectl patch "$name" --subresource status --type merge -p '{"status": {"seen": true}}'
+                  # Until kube-proxy has the new endpoints, a connection may go to a server that was stopped.
+                  until kubectl patch "$name" --subresource status --type merge -p '{"status": {"seen": true}}'; do sleep 1; done
                 done
               done
