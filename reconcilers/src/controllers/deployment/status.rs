@@ -90,9 +90,11 @@ pub fn made(rollout: &mut Rollout, name: &str) {
 }
 
 /// An earlier ReplicaSet gets the newest revision. One step may swap all pods, so the counts need not ever show that a rollout began.
+///
+/// Without a `Progressing` condition there is no deadline to restart, and [`found`] starts one.
 pub fn rolled_back(rollout: &mut Rollout, name: &str) {
-    if rollout.progress_deadline_s().is_some() && !rollout.paused() {
-        let current = progressing(&rollout.object).cloned();
+    let current = progressing(&rollout.object).cloned();
+    if current.is_some() && rollout.progress_deadline_s().is_some() && !rollout.paused() {
         let message = format!("ReplicaSet \"{name}\" is progressing.");
         progress(rollout, current.as_ref(), message);
     }

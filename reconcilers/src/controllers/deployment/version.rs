@@ -178,10 +178,10 @@ pub fn adopt_revision(rollout: &mut Rollout) {
     let revision = new.revision;
     let name = new.key.name.clone();
     annotate(&mut rollout.object, REVISION, &revision.to_string());
-    status::found(rollout, &name);
     if is_rollback {
         status::rolled_back(rollout, &name);
     }
+    status::found(rollout, &name);
 }
 
 /// The version of the template, made if there is none: with size 0, for its growth is decided apart.
