@@ -47,6 +47,21 @@ def was_adopted(c: Case) -> bool:
     return any('"Orphan"' in line for line in c.log)
 
 
+def adopted_another_current_revision(c: Case) -> bool:
+    """Whether the sides' sets name different current revisions, and Reckon keeps as many unused ones as the limit allows."""
+    current = []
+    for side in (0, -1):
+        names = {it["status"].get("currentRevision") for it in c.objects("StatefulSet", side)}
+        current.append([identity(it) for it in c.objects("ControllerRevision", side) if it["metadata"]["name"] in names])
+    if not was_adopted(c) or current[0] == current[1] or not current[1]:
+        return False
+    ours = c.objects("StatefulSet", -1)[0]
+    used = {pod["metadata"]["labels"].get("controller-revision-hash") for pod in c.objects("Pod", -1)}
+    used |= {ours["status"]["currentRevision"], ours["status"]["updateRevision"]}
+    unused = [it for it in c.objects("ControllerRevision", -1) if it["metadata"]["name"] not in used]
+    return bool(len(unused) == ours["spec"]["revisionHistoryLimit"])
+
+
 def keeps_few_revisions(c: Case) -> bool:
     return any(it["spec"]["revisionHistoryLimit"] < len(c.objects("ControllerRevision", -1)) for it in c.objects("DaemonSet"))
 
@@ -161,6 +176,14 @@ TABLE = [
     ),
     Accepted(
         "statefulset",
+        r"ControllerRevision<\w+>: \[.*\] -> null",
+        Why.HARMLESS,
+        "an adopting set's current revision is its lowest pod's, so another revision counts against the limit",
+        r"ControllerRevision<",
+        adopted_another_current_revision,
+    ),
+    Accepted(
+        "statefulset",
         r"Pod<\d+ \w+ n Pending>: null ->",
         Why.HARMLESS,
         "a terminating pod that a set could not adopt does not keep it from creating the others",
@@ -206,6 +229,14 @@ TABLE = [
         Why.RACE,
         "the reason depends on which counts Kubernetes sees between two writes",
         when=lambda c: any("deletionTimestamp" in pod["metadata"] for pod in c.objects("Pod")),
+    ),
+    Accepted(
+        DEPLOYMENTS,
+        r'Deployment\.status\.conditions\.Progressing: "True ReplicaSetUpdated" -> "Unknown DeploymentResumed"',
+        Why.RACE,
+        "Kubernetes takes it for progress if it counts pods between a deletion and its replacement",
+        r"Deployment\.status\.conditions\.Progressing",
+        lambda c: c.log[-1].startswith("DELETE Pod"),
     ),
     Accepted(
         "volumes",
@@ -267,6 +298,12 @@ TABLE = [
         r"(\w+ metadata\.managedFields.*(template\.generation|\[\]|k:\{)|CertificateSigningRequest metadata\.managedFields)",
         Why.HARMLESS,
         "managedFields differ in corners",
+    ),
+    Accepted(
+        REQUESTS,
+        r'Job metadata\.managedFields\.\w+ Update\.f:metadata: \{"f:labels": \{("[^"]+": \{\}(, )?)+\}\} -> null',
+        Why.HARMLESS,
+        "the labels that a Job takes from its template have no manager",
     ),
     Accepted(REQUESTS, r'\w*Role metadata\.managedFields\.\w+ Update: \{"f:rules": \{\}\} -> null', Why.HARMLESS, "an empty list has no manager"),
     Accepted(REQUESTS, r"Node spec\.taints: .*not-ready", Why.RACE, "the taint of a new Node is removed a moment later"),
