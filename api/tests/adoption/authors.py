@@ -124,7 +124,7 @@ def a_gap_keeps_authors_and_times(peer: Peer) -> None:
     shows(peer.mirror, "reckon why configmap/rotates-0", changes(peer, "configmap/rotates-0")[0]["sourceTime"]["earliest"][:19])
     shows(peer.mirror, "reckon history -n kube-public configmap/wrapped", r"as ann.*as bob.*as ann.*Z\.\.\S+Z +admin as bob[^\n]*deleted")
     shows(peer.mirror, f"reckon undo configmap/shared --since {began[:19]}Z --until {ended}", "euro")
-    shows(peer.mirror, f"reckon undo -n kube-public --since {ended}", "may be outside the period", code=1)
+    shows(peer.mirror, f"reckon undo -n kube-public --since {ended}", r"between \S+\.\d{3}Z and \S+\.\d{3}Z, so it may be outside the period", code=1)
     assert "gap" not in peer.mirror.run(f"reckon history -A --since {now()}")
 
     peer.process.send_signal(signal.SIGSTOP)

@@ -103,6 +103,8 @@ fn is_in_period(
         && version.is_edit()
         && viewer.sees_change(&version.record)
     {
+        let earliest = earliest.milli();
+        let latest = latest.milli();
         return Err(StatusError::bad_request(format!(
             "revision {revision} was made between {earliest} and {latest}, so it may be outside the period; select by revisions"
         )));
