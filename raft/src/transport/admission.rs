@@ -74,7 +74,10 @@ impl TransportShared {
         let has = |entry| self.sender_has(&record, entry, last) == Some(true);
         let committed = record.summary.as_ref().and_then(|it| it.committed.last());
         let mut known = committed.into_iter().chain(self.rollback.missing());
-        let has_more = known.any(|entry| has_id(entry.term) && self.log.lacks(entry) && has(entry));
+        // One id tells the two terms apart. The term in which the format level was raised has none.
+        let tail_has_id = own_last.is_some_and(|it| has_id(it.term));
+        let is_distinct = |entry: Position| tail_has_id || has_id(entry.term);
+        let has_more = known.any(|entry| is_distinct(entry) && self.log.lacks(entry) && has(entry));
         Ok(match has_more && self.required().is_none_or(has) {
             true => last.max(own_last),
             false => last,

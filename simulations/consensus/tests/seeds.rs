@@ -4,7 +4,7 @@ use consensus_simulation::{InjectedBug, run, run_with_bug};
 use seed_runner::Batch;
 
 /// Each of these has caught a fault after a rollback. A change to the draws needs new seeds here.
-const ROLLBACK_SEEDS: [(u64, &str); 9] = [
+const ROLLBACK_SEEDS: [(u64, &str); 10] = [
     (
         7,
         "a server continues its log with another history's entries",
@@ -23,6 +23,10 @@ const ROLLBACK_SEEDS: [(u64, &str); 9] = [
     (
         11_326,
         "a learner of a lost history is told to empty its directory",
+    ),
+    (
+        688,
+        "an uncommitted tail outvotes committed entries whose term has no id",
     ),
     (12_445, "a diverged server with old members gets no remedy"),
     (
