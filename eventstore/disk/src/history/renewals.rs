@@ -88,7 +88,7 @@ impl Published {
         let history = &self.history;
         if !history.may_have_expired(revision)
             || revision > self.view.revision
-            || revision + 1 < self.view.retention.horizon()
+            || !self.reaches_horizon(revision + 1)?
         {
             return Ok(None);
         }
@@ -104,5 +104,15 @@ impl Published {
             envelope,
             digest: previous.digest,
         }))
+    }
+
+    /// Whether this revision is retained, or is part of the event that contains the horizon.
+    fn reaches_horizon(&self, revision: u64) -> Result<bool, StoreError> {
+        let horizon = self.view.retention.horizon();
+        if revision >= horizon {
+            return Ok(true);
+        }
+        let oldest = self.history.event_containing(horizon, self.view.revision)?;
+        Ok(oldest.is_some_and(|event| event.envelope.first <= revision))
     }
 }

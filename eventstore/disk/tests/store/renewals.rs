@@ -433,3 +433,21 @@ fn backups_hold_without_renewals() {
         4..=45,
     );
 }
+
+#[test]
+fn the_horizon_may_lie_inside_an_event_that_follows_an_expired_renewal() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut fixture = renewed(&directory(folder.path()));
+    // Revisions 124 to 126 are one event, and 127 replaces the renewal at 123.
+    let changes = ["x", "y", "z"].map(|name| put(&map(name), "1"));
+    fixture.commit(objects(next(&fixture), changes.into()));
+    fixture.commit(update(&fixture, &object("b", 127)));
+    expire(&mut fixture, 128);
+    fixture.commit(update(&fixture, &object("b", 129)));
+    expire(&mut fixture, 130);
+    assert!(!lease_revisions(&fixture.store).contains(&123));
+    prune(&mut fixture, 126, &[]);
+    settle(&fixture.store);
+    assert_eq!(fixture.store.horizon(), 126);
+    check_holders(&fixture.store, 126..=126);
+}
