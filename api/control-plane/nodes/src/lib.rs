@@ -9,6 +9,7 @@ mod cluster_watch;
 mod handover;
 mod identity;
 mod kubelets;
+mod late_loss;
 mod outbound;
 mod own_node;
 mod pods;

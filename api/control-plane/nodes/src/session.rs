@@ -2,6 +2,7 @@
 
 use super::handover::Report;
 use super::identity::AgentIdentity;
+use super::late_loss::LateLoss;
 use super::outbound::message;
 use super::route::Follow;
 use super::{Hub, Session, report};
@@ -260,6 +261,7 @@ impl Hub {
             AbortOnDropHandle::new(tokio::spawn(tasks::finite("unassigned-pods", recording)));
         // Ends with the session, however that ends.
         let mut worker = AbortOnDropHandle::new(tokio::spawn(worker)).fuse();
+        let mut late_loss = LateLoss::new(writer.node_key(), epoch);
         loop {
             let next = tokio::select! {
                 biased;
@@ -280,6 +282,10 @@ impl Hub {
                     break SessionEnd::Protocol("duplicate Hello".to_owned());
                 }
                 agent_message::Kind::Heartbeat(_) => {
+                    if !registers_later && late_loss.has_happened(&replica.view()) {
+                        let reason = "the Node was marked as lost, and must register again";
+                        break SessionEnd::Unavailable(reason.to_owned());
+                    }
                     let ack = HeartbeatAck {
                         revision: replica.view().revision,
                     };

@@ -118,6 +118,8 @@ impl Writer {
         }
         let spec = validate::node_spec(&said["spec"])?;
         let cloud = Cloud::of(&said);
+        // A write makes an earlier decision of the node controller fail. `LateLoss` covers only sessions that register at once.
+        let may_skip = hello.held.is_some() && !self.registers_later();
         let boot_id = |status: &Value| types::json::text(&status["nodeInfo"]["bootID"]).to_owned();
         let last_boot = self
             .replica
@@ -165,7 +167,7 @@ impl Writer {
                 ),
                 _ => {}
             }
-            if hello.held.is_some() && without_times(node.clone()) == without_times(object.to_value()) {
+            if may_skip && without_times(node.clone()) == without_times(object.to_value()) {
                 return None;
             }
             operations.push(Operation::Status(node));
@@ -221,7 +223,7 @@ impl Writer {
         .await
     }
 
-    pub(super) fn node_key(&self) -> Key {
+    pub(crate) fn node_key(&self) -> Key {
         Key::new(NODES, "", self.node.as_str())
     }
 }

@@ -123,6 +123,31 @@ async fn a_node_that_was_taken_for_lost_is_ready_once_it_resumes() {
     assert_eq!(node["status"]["conditions"][0]["status"], "True");
 }
 
+/// The node controller may have decided while the previous session was lost.
+#[tokio::test(start_paused = true)]
+async fn a_node_that_is_marked_as_lost_after_it_has_resumed_registers_again() {
+    let server = server().await;
+    snapshot(&server, hello(&server, 1, None)).await;
+    let resuming = hello(&server, 2, Some(Vec::new()));
+    let mut agent = Agent::greet(&server, resuming.clone()).await.unwrap();
+    let labelled = json!({"metadata": {"name": "n", "labels": {"a": "b"}}});
+    write(&server, "PUT", "/api/v1/nodes/n", labelled).await;
+    agent.send(Up::Heartbeat(Default::default()));
+    let is_answer = |it| matches!(it, Down::HeartbeatAck(_)).then_some(());
+    agent.receive(is_answer).await;
+
+    let unknown = json!({"type": "Ready", "status": "Unknown", "reason": "NodeStatusUnknown"});
+    let lost = json!({"metadata": {"name": "n"}, "status": {"conditions": [unknown]}});
+    write(&server, "PUT", "/api/v1/nodes/n/status", lost).await;
+    agent.send(Up::Heartbeat(Default::default()));
+    while let Some(message) = timeout(PATIENCE, agent.down.recv()).await.unwrap() {
+        assert_eq!(message.kind.and_then(is_answer), None);
+    }
+    snapshot(&server, resuming).await;
+    let (_, node) = server.get("/api/v1/nodes/n").await;
+    assert_eq!(node["status"]["conditions"][0]["status"], "True");
+}
+
 async fn network(server: &Server, held: Vec<u64>) -> ClusterUpdate {
     server.get(SERVICES).await;
     let mut request = tonic::Request::new(WatchClusterRequest {
