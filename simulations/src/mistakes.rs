@@ -221,7 +221,13 @@ impl Mistakes {
             .parts
             .as_ref()
             .is_some_and(|it| it.replica.node().rollback().is_some());
-        match has_lost_entries && !is_noticed {
+        // No peer exchanges anything with a removed server.
+        let mut peers = cluster.alive().filter(|(peer, ..)| *peer != index);
+        let is_member = peers.any(|(_, _, parts)| {
+            let members = parts.replica.node().status().members;
+            members.iter().any(|member| member.peer.id == before.id)
+        });
+        match is_member && has_lost_entries && !is_noticed {
             true => Err(Violation::new(
                 "a rollback is noticed",
                 format!("{name} had applied {:?}", before.applied),

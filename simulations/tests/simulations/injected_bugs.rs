@@ -74,11 +74,16 @@ fn full_a_lost_increment_is_caught() {
     check(InjectedBug::UncheckedCounter, 1, &["linearizable"]);
 }
 
-/// It can take several whole seeds. `scenarios/repeated_proposal.rs` repeats a proposal deliberately.
+/// The injection remembers proposals only until a restart, so servers may differ on the repetition before the other check sees it.
+/// `scenarios/repeated_proposal.rs` shows that the invariant for repetitions catches it.
 #[test]
 #[ignore = "long"]
 fn full_a_proposal_applied_twice_is_caught() {
-    check(InjectedBug::ForgottenOutcome, 8, &["applied at most once"]);
+    check(
+        InjectedBug::ForgottenOutcome,
+        8,
+        &["applied at most once", "equal digests"],
+    );
 }
 
 #[test]
