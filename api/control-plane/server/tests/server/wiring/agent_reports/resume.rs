@@ -140,9 +140,9 @@ async fn a_node_that_is_marked_as_lost_after_it_has_resumed_registers_again() {
     let lost = json!({"metadata": {"name": "n"}, "status": {"conditions": [unknown]}});
     write(&server, "PUT", "/api/v1/nodes/n/status", lost).await;
     agent.send(Up::Heartbeat(Default::default()));
-    while let Some(message) = timeout(PATIENCE, agent.down.recv()).await.unwrap() {
-        assert_eq!(message.kind.and_then(is_answer), None);
-    }
+    // Silence would end the session only after 10 s.
+    let ended = timeout(Duration::from_secs(1), agent.up.closed());
+    ended.await.unwrap();
     snapshot(&server, resuming).await;
     let (_, node) = server.get("/api/v1/nodes/n").await;
     assert_eq!(node["status"]["conditions"][0]["status"], "True");
