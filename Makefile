@@ -49,7 +49,7 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint audit fuzz exchanges \
+.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint lint-without-clippy audit fuzz exchanges \
 	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
@@ -113,17 +113,18 @@ test: configure
 	@echo "The tests of containers, networks, the browser and real clients need root and downloaded tools: make test-system"
 
 test-system: build-tests
-	@.ci/tests $(if $(BESIDE),--beside '$(BESIDE)') --locked --profile system --run-ignored only
+	@.ci/tests --locked --profile system --run-ignored only
 
 check-tiers: configure
 	@.ci/tiers
 
 test-full: build-tests
 	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob containerd-2 python-grpc
+	@make lint
 	@cargo check --locked --package reckon
 	@cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
 	@.ci/tests --locked --package reckon-benchmarks
-	@$(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --beside 'make lint' --locked --run-ignored all --profile full -E 'not $(SEEDS)'
+	@$(WITH_RELEASED) $(WITH_INSTALLED) .ci/tests --locked --run-ignored all --profile full -E 'not $(SEEDS)'
 	@make test-seeds
 
 test-seeds: configure
@@ -175,9 +176,12 @@ tools: sudo configure packages-run packages-test packages-browser
 	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
 	@api/tests/console install
 
-lint: configure packages-test
-	@.ci/lint
+lint: lint-without-clippy
 	@cargo clippy --all-targets --locked -- -D warnings
+
+# For .ci/run, whose build runs clippy.
+lint-without-clippy: configure packages-test
+	@.ci/lint
 
 docs: target
 	@.ci/docs build $(CARGO_TARGET_DIR)/book

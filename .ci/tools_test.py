@@ -73,14 +73,13 @@ class Tools(unittest.TestCase):
         nextest = self.folder / "cargo-nextest"
         nextest.write_text('#!/bin/sh\necho Summary; eval "$3"\n')
         nextest.chmod(0o755)
-        helm, ruff = 'echo helm: a >>"$RECKON_SKIPPED"', 'echo ruff: b >>"$RECKON_SKIPPED"'
-        for beside, tests, code, text in [
-            ("echo quiet", "true", 0, r"^Summary\n$"),
-            (ruff, f"{helm}; {helm}", 0, r"^Summary\nSkipped.*\n  helm: a\n  ruff: b\n$"),
-            ("true", f"{helm}; exit 100", 100, r"  helm: a\n$"),
-            ("echo cause; false", "true", 1, r"(?s)cause\n.*FAILED"),
+        helm, etcd = 'echo helm: a >>"$RECKON_SKIPPED"', 'echo etcd: b >>"$RECKON_SKIPPED"'
+        for tests, code, text in [
+            ("true", 0, r"^Summary\n$"),
+            (f"{helm}; {etcd}; {helm}", 0, r"^Summary\nSkipped.*\n  etcd: b\n  helm: a\n$"),
+            (f"{helm}; exit 100", 100, r"  helm: a\n$"),
         ]:
-            status, output = self.call(HERE / "tests", "--beside", beside, tests, PATH=f"{self.folder}:{os.environ['PATH']}")
+            status, output = self.call(HERE / "tests", tests, PATH=f"{self.folder}:{os.environ['PATH']}")
             self.assertEqual(status, code, output)
             self.assertRegex(output, text)
 
