@@ -11,6 +11,7 @@ mod resources;
 mod scheduling;
 mod security;
 mod status;
+pub mod storage;
 #[cfg(test)]
 mod tests;
 mod volume;
