@@ -14,7 +14,7 @@ use types::pod::{self, Pod};
 
 use crate::Timestamp;
 use crate::runtime::observed::{Container, Observed, Sandbox, State};
-pub use memory::{Failure, Gate, Memory, Problem, TargetState, Verdict};
+pub use memory::{Failure, Gate, Memory, Problem, Restarts, TargetState, Verdict};
 pub use restart::Next;
 
 /// The wait before a container's second restart; doubles with each.
@@ -329,6 +329,9 @@ impl<'a> Input<'a> {
             });
             return;
         }
+        if !self.memory.restarts.allows(&spec.name) {
+            return;
+        }
         if let Some(stop) = self.stop_for_restart(spec, container) {
             plan.actions.push(Action::StopContainers(vec![stop]));
         }
@@ -338,6 +341,9 @@ impl<'a> Input<'a> {
         let Next::Start { attempt, backoff_s } = next else {
             return;
         };
+        if !self.memory.restarts.allows(&spec.name) {
+            return;
+        }
         if self.wait_for(self.memory.problems.get(&spec.name), plan) {
             return;
         }

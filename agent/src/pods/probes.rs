@@ -9,6 +9,7 @@ mod request;
 mod request_tests;
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use tokio::sync::mpsc;
@@ -83,12 +84,14 @@ pub fn initial(spec: &Container, was_started: bool, was_ready: bool) -> Verdict 
 }
 
 /// Probes until it is aborted. `age` is how long the container has run. Once the pod is `terminating` only readiness goes on, so
-/// that endpoints show the end of a drain and no probe cuts it short.
+/// that endpoints show the end of a drain and no probe cuts it short. While `may_kill` is false, a failed startup or liveness probe
+/// starts its count again.
 pub async fn run(
     target: Target,
     from: Verdict,
     age: Duration,
     terminating: CancellationToken,
+    may_kill: Arc<AtomicBool>,
     results: mpsc::Sender<ProbeResult>,
     counts: Arc<ProbeCounts>,
 ) {
@@ -96,6 +99,7 @@ pub async fn run(
         target: &target,
         begin: Instant::now(),
         age,
+        may_kill,
         results,
         counts,
     };
@@ -126,6 +130,7 @@ struct Prober<'a> {
     target: &'a Target,
     begin: Instant,
     age: Duration,
+    may_kill: Arc<AtomicBool>,
     results: mpsc::Sender<ProbeResult>,
     counts: Arc<ProbeCounts>,
 }
@@ -155,7 +160,7 @@ impl Prober<'_> {
         let mut counter = ProbeCounter::new(probe, held);
         loop {
             sleep_until(due).await;
-            let (passed, event) = match self.measured(kind, probe).await {
+            let (mut passed, event) = match self.measured(kind, probe).await {
                 Response::Success => (counter.count(true), None),
                 Response::Warning(text) => (
                     counter.count(true),
@@ -172,6 +177,13 @@ impl Prober<'_> {
                 }
             };
             due = (due + period(probe)).max(Instant::now());
+
+            let would_kill = kind != Kind::Readiness && passed == Some(false);
+            if would_kill && !self.may_kill.load(Ordering::Relaxed) {
+                passed = None;
+                counter = ProbeCounter::new(probe, held);
+            }
+
             if passed.is_none() && event.is_none() {
                 continue;
             }

@@ -14,6 +14,7 @@ mod observe;
 mod pod_cgroup;
 mod probing;
 mod report;
+mod resumed;
 mod token_refresh;
 
 use std::collections::BTreeMap;
@@ -118,7 +119,7 @@ struct Worker {
     /// The status as last handed on. Two that differ in the order of fields alone are one.
     sent: Option<(Value, Vec<u8>)>,
     /// By container id.
-    probers: BTreeMap<String, AbortHandle>,
+    probers: BTreeMap<String, probing::ProbeTask>,
     probe_counts: Arc<ProbeCounts>,
     has_warned_of_se_linux: bool,
     storage_watch: Option<AbortHandle>,
@@ -130,9 +131,8 @@ struct Worker {
 
 impl Drop for Worker {
     fn drop(&mut self) {
-        self.probers
-            .values()
-            .chain(&self.storage_watch)
+        self.storage_watch
+            .iter()
             .chain(&self.token_refresh)
             .for_each(AbortHandle::abort);
     }
@@ -150,6 +150,7 @@ impl Worker {
             self.take_failure();
             self.take_gate();
             self.allocate();
+            self.limit_restarts();
             self.watch_probes();
             self.check_unsupported_fields();
             self.watch_storage();
@@ -232,6 +233,10 @@ impl Worker {
             }
             // A grace period is only shortened, never begun again.
             (Some(grace_s), TargetState::Stop { grace_s: held, .. }) => *held = grace_s.min(*held),
+        }
+        if let TargetState::Stop { since, grace_s } = self.target_state {
+            let end = since + chrono::TimeDelta::seconds(i64::from(grace_s));
+            self.handle.lock().grace_ends = Some(end);
         }
         if refresh {
             // What was missing may have come: try again now. The problem stays until it is known to be solved, for it is in the status.

@@ -78,6 +78,26 @@ pub struct Memory {
     /// Names the restricting fields that this node cannot enforce. The pod gets no new sandbox.
     pub unsupported: Option<String>,
     pub gate: Gate,
+    pub restarts: Restarts,
+}
+
+/// Which containers may be started, and so may be stopped for a restart.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum Restarts {
+    #[default]
+    Any,
+    /// No server has confirmed the pod, which may have been deleted and run elsewhere by now. These containers, by name, have been seen
+    /// running by this process, and can start again without a server.
+    Only(BTreeSet<String>),
+}
+
+impl Restarts {
+    pub fn allows(&self, container: &str) -> bool {
+        match self {
+            Restarts::Any => true,
+            Restarts::Only(names) => names.contains(container),
+        }
+    }
 }
 
 /// Whether a pod may get a new sandbox.

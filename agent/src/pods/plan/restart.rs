@@ -167,6 +167,12 @@ impl<'a> Input<'a> {
     /// start yet.
     pub(super) fn restart_all(&self, plan: &mut Plan) -> bool {
         if self.restart_all_is_due() {
+            let spec = &self.pod.spec;
+            let mut specs = spec.init_containers.iter().chain(&spec.containers);
+            if !specs.all(|spec| self.memory.restarts.allows(&spec.name)) {
+                return true;
+            }
+
             let containers = self.observed.containers.iter();
             let all = containers.filter(|one| Role::of(self.pod, &one.name) != Role::Ephemeral);
             let ids = all.map(|one| one.id.clone()).collect();

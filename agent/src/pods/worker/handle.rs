@@ -6,6 +6,7 @@ use tokio::sync::Notify;
 use types::pod::Pod;
 
 use super::{NodeContext, start};
+use crate::Timestamp;
 use crate::pods::plan::{Failure, Gate};
 use crate::pods::resize;
 
@@ -31,8 +32,10 @@ pub(super) struct Desired {
     /// The node needs the disk space of the pod once it has ended.
     pub free_disk: bool,
     pub gate: Gate,
-    /// Only the saved view has the pod. Its containers are probed and restarted, and nothing of it is changed or removed.
+    /// Only the saved view has the pod. Its running containers are probed and restarted, and nothing of it is changed or removed.
     pub is_resumed: bool,
+    /// When the grace period of a deleted or removed pod ends. The worker sets it.
+    pub grace_ends: Option<Timestamp>,
 }
 
 impl Desired {
@@ -78,6 +81,7 @@ impl Handle {
             eviction: None,
             gate: Gate::Undecided,
             is_resumed: false,
+            grace_ends: None,
         };
         Handle {
             desired: Arc::new(Mutex::new(desired)),
@@ -129,6 +133,11 @@ impl Handle {
 
     pub fn is_removed(&self) -> bool {
         self.lock().removed.is_some()
+    }
+
+    /// `None` unless the pod is being stopped for its deletion or removal.
+    pub fn grace_ends(&self) -> Option<Timestamp> {
+        self.lock().grace_ends
     }
 
     /// Stops it without a word, for the node stops.

@@ -1,10 +1,26 @@
 //! Runs a probing task for each of a pod's running containers, and records the results.
 
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
 use serde_json::Value;
+use tokio::task::AbortHandle;
 
 use super::Worker;
 use crate::pods::probes::{self, ProbeResult};
 use crate::runtime::observed::State;
+
+/// The task that probes one container. Dropping it ends the task.
+pub(super) struct ProbeTask {
+    task: AbortHandle,
+    may_kill: Arc<AtomicBool>,
+}
+
+impl Drop for ProbeTask {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
 
 impl Worker {
     /// A probing task for each running container that has probes, none for others.
@@ -15,21 +31,23 @@ impl Worker {
             .iter()
             .filter(|container| container.state == State::Running)
             .collect();
-        self.probers.retain(|id, task| {
-            let lives = running.iter().any(|container| container.id == *id);
-            if !lives {
-                task.abort();
-            }
-            lives
-        });
+        self.probers
+            .retain(|id, _| running.iter().any(|container| container.id == *id));
+
         let ip = self.ips().first().cloned().unwrap_or_default();
         for container in running {
             let Some(spec) = self.desired.pod.container(&container.name) else {
                 continue;
             };
-            if self.probers.contains_key(&container.id) || !probes::has_any(spec) {
+            let may_restart = self.memory.restarts.allows(&spec.name);
+            if let Some(prober) = self.probers.get(&container.id) {
+                prober.may_kill.store(may_restart, Ordering::Relaxed);
                 continue;
             }
+            if !probes::has_any(spec) {
+                continue;
+            }
+
             let (was_started, was_ready) = reported_of(&self.reported, &container.id);
             let verdict = probes::initial(spec, was_started, was_ready);
             self.memory.verdicts.insert(container.id.clone(), verdict);
@@ -43,18 +61,20 @@ impl Worker {
                 .started_at
                 .map(|at| self.context.now() - at)
                 .and_then(|age| age.to_std().ok());
+
+            let may_kill = Arc::new(AtomicBool::new(may_restart));
             let task = probes::run(
                 target,
                 verdict,
                 age.unwrap_or_default(),
                 self.terminating.clone(),
+                may_kill.clone(),
                 self.findings.clone(),
                 self.probe_counts.clone(),
             );
-            self.probers.insert(
-                container.id.clone(),
-                tokio::spawn(tasks::finite("probes", task)).abort_handle(),
-            );
+            let task = tokio::spawn(tasks::finite("probes", task)).abort_handle();
+            self.probers
+                .insert(container.id.clone(), ProbeTask { task, may_kill });
         }
     }
 
