@@ -31,6 +31,8 @@ struct Inner {
     /// By uid.
     names: BTreeMap<String, PodSummary>,
     start_time: Duration,
+    /// The ids of the containers that no stop ends.
+    hung: BTreeSet<String>,
 }
 
 impl FakeRuntime {
@@ -66,6 +68,11 @@ impl FakeRuntime {
 
     pub fn obeys_after(&self, seconds: u32) {
         self.inner.lock().unwrap().obeys_after_s = seconds;
+    }
+
+    /// A stop of this container never returns, as when its shim hangs.
+    pub fn hang(&self, id: &str) {
+        self.inner.lock().unwrap().hung.insert(id.to_owned());
     }
 
     /// From now on no sandbox can be removed, or again all can.
@@ -287,6 +294,9 @@ impl ContainerRuntime for FakeRuntime {
     async fn stop_container(&self, id: &str, grace_s: u32) -> Result<(), RuntimeError> {
         let obeys_after_s = self.inner.lock().unwrap().obeys_after_s;
         self.call(format!("stop {id} {grace_s}"));
+        if self.inner.lock().unwrap().hung.contains(id) {
+            std::future::pending::<()>().await;
+        }
         tokio::time::sleep(Duration::from_secs(u64::from(obeys_after_s.min(grace_s)))).await;
         let mut inner = self.inner.lock().unwrap();
         for (_, container) in inner

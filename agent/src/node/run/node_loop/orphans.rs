@@ -3,22 +3,26 @@
 use std::sync::Arc;
 
 use types::pod::Pod;
+use types::pod::storage::REMOVED_GRACE_S;
 
 use super::NodeLoop;
 use crate::pods::worker::Handle;
 use crate::resources::admission::is_static_uid;
 use crate::runtime::logs::files::entries;
 
-/// The most that a pod gets after a forced deletion, because its successor may run on another node.
-const FORCED_GRACE_S: u32 = 30;
-
 impl NodeLoop {
-    /// A pod that another cluster had assigned was removed by a recovery, and keeps its whole grace period.
+    /// Whether the pod was last assigned by a cluster that a recovery has replaced.
+    pub(super) fn is_of_replaced_cluster(&self, uid: &str) -> bool {
+        let cluster_id = self.saved.cluster_of(uid);
+        cluster_id.is_some_and(|it| it != self.cluster_id)
+    }
+
+    /// A stateful pod that a recovery has removed keeps its whole grace period, because its successor waits for it on every node.
     pub(super) fn max_grace_s(&self, uid: &str) -> u32 {
-        match self.saved.cluster_of(uid) {
-            Some(cluster_id) if cluster_id != self.cluster_id => u32::MAX,
-            _ => FORCED_GRACE_S,
+        if self.is_of_replaced_cluster(uid) && self.saved.is_stateful(uid) {
+            return u32::MAX;
         }
+        REMOVED_GRACE_S
     }
 
     /// Those that the runtime lists. What a worker has just removed may still be listed, and the next worker then finds nothing.

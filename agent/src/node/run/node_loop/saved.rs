@@ -10,6 +10,7 @@ use std::sync::Arc;
 use serde_json::Value;
 use types::pod::Pod;
 use types::pod::references::CONFIG_MAPS;
+use types::pod::storage;
 
 use super::NodeLoop;
 use super::intake::has_ended;
@@ -38,6 +39,8 @@ pub(super) struct SavedPod {
 pub(in crate::node::run) struct SavedPods {
     journal: Journal,
     assignments: BTreeMap<String, Assignment>,
+    /// The uids of the pods that have a claim or a StatefulSet's identity.
+    stateful: BTreeSet<String>,
     config_maps: BTreeSet<ObjectKey>,
     /// The pods of the previous run that no server has assigned since, by uid.
     pub(super) unconfirmed: BTreeMap<String, SavedPod>,
@@ -65,6 +68,7 @@ impl SavedPods {
         let mut saved = Self {
             journal: Journal::new(path),
             assignments: BTreeMap::new(),
+            stateful: BTreeSet::new(),
             config_maps: BTreeSet::new(),
             unconfirmed: BTreeMap::new(),
         };
@@ -80,6 +84,7 @@ impl SavedPods {
         match record.resource.as_str() {
             PODS => {
                 let pod = Arc::new(without_unused(Pod::parse(&value)?));
+                self.note_stateful(&name, &value);
                 self.unconfirmed.insert(
                     name,
                     SavedPod {
@@ -130,7 +135,20 @@ impl SavedPods {
             record(ASSIGNMENTS, uid, serde_json::to_vec(&assignment).ok()),
         ]);
         self.assignments.insert(uid.to_owned(), assignment);
+        self.note_stateful(uid, pod);
         self.unconfirmed.remove(uid);
+    }
+
+    fn note_stateful(&mut self, uid: &str, pod: &Value) {
+        if storage::is_stateful(pod) {
+            self.stateful.insert(uid.to_owned());
+        } else {
+            self.stateful.remove(uid);
+        }
+    }
+
+    pub(super) fn is_stateful(&self, uid: &str) -> bool {
+        self.stateful.contains(uid)
     }
 
     /// The pod is never resumed from now on.
@@ -162,6 +180,7 @@ impl SavedPods {
 
     pub(super) fn retain_pods(&mut self, is_present: impl Fn(&str) -> bool) {
         self.unconfirmed.retain(|uid, _| is_present(uid));
+        self.stateful.retain(|uid| is_present(uid));
         let gone = self.assignments.extract_if(.., |uid, _| !is_present(uid));
         let records =
             Vec::from_iter(gone.flat_map(|(uid, _)| {

@@ -1,6 +1,8 @@
 //! Admission, static pods and shutdown through the node loop, with the fake runtime on a paused clock.
 
 mod continuity;
+mod removed_pods;
+mod saved_view;
 
 use serde_json::json;
 use tokio::sync::oneshot;

@@ -5,12 +5,12 @@ use std::fs;
 use super::*;
 
 impl Bench {
-    fn restart(self) -> Self {
+    pub(super) fn restart(self) -> Self {
         drop(self.node);
         Self::on(self.dir, self.runtime, 10)
     }
 
-    async fn running(pods: &[Value]) -> Self {
+    pub(super) async fn running(pods: &[Value]) -> Self {
         let mut bench = Self::new(10);
         bench.snapshot(pods);
         bench.send_objects();
@@ -18,7 +18,7 @@ impl Bench {
         bench
     }
 
-    fn send_objects(&mut self) {
+    pub(super) fn send_objects(&mut self) {
         let host_path = json!({"path": self.dir.path().join("volume")});
         let mut send = |resource: &str, namespace: &str, name: &str, object: Value| {
             let key = ObjectKey {
@@ -62,17 +62,17 @@ impl Bench {
         );
     }
 
-    fn has_called(&self, call: &str) -> bool {
+    pub(super) fn has_called(&self, call: &str) -> bool {
         self.runtime.calls().iter().any(|it| it.starts_with(call))
     }
 
-    fn waits_for(&self, uid: &str) -> &str {
+    pub(super) fn waits_for(&self, uid: &str) -> &str {
         text(&self.statuses[uid]["containerStatuses"][0]["state"]["waiting"]["message"])
     }
 }
 
 /// One that has run before, as the pods of a recovery have.
-fn database(uid: &str, name: &str, claim: &str) -> Value {
+pub(super) fn database(uid: &str, name: &str, claim: &str) -> Value {
     let mut pod = pod(uid, "1");
     pod["metadata"]["name"] = json!(name);
     pod["spec"]["terminationGracePeriodSeconds"] = json!(600);
