@@ -7,6 +7,7 @@ use apiserver::response::Reply;
 use apiserver::secrets::records::State;
 use archive::Recoverability;
 use protocol::{ArchiveStatus, BrokenLink, Build, CertificateStatus, Peer, Resilience, Status};
+use recovery::new_cluster::handover;
 use replica::Replica;
 use types::conditions;
 use types::error::StatusError;
@@ -42,6 +43,7 @@ pub(crate) fn serve(
     warnings.extend(lost.map(|lost| format!("{}: {lost}", own.name)));
     warnings.extend(retention::status::warnings(replica));
     warnings.extend(set_aside_warnings(replica));
+    warnings.extend(handover::warnings::all(&view, replica.now()));
     let mirror = mirror::status(&view, *call.registry().author_counts().borrow());
     warnings.extend(
         Gap::stored(&view, OPEN_GAPS).map(|(_, gap)| format!("{} ({})", gap.warning(), gap.reason)),

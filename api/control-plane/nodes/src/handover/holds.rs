@@ -123,7 +123,9 @@ impl Records {
                 ),
             });
         }
-        let until_ms = self.deadline_ms.map(|deadline| after_grace(deadline, pod));
+
+        // No predecessor is known, so no grace period is either.
+        let until_ms = self.deadline_ms;
         let node = self
             .unreported
             .iter()
@@ -149,8 +151,12 @@ impl Watched {
             let command = stop_waiting_command(&self.pod.namespace, &self.pod.name, &self.hold.uid);
             format!("after the recovery, {cause}. Only if no other pod with its name or claims runs on any node: {command}")
         });
-        (std::mem::replace(&mut self.hold.reason, reason) != self.hold.reason)
-            .then(|| self.hold.clone())
+        if self.hold.reason == reason {
+            return None;
+        }
+
+        self.hold.reason = reason;
+        Some(self.hold.clone())
     }
 }
 
@@ -242,7 +248,7 @@ mod tests {
         const NEVER: Option<i64> = None;
         // The other node, its pod, whether it has reported, when it was heard, and the second at which db-0 on n1 may start.
         for (node, other, is_reported, heard_s, start_s) in [
-            ("n2", pod("web", "other"), false, None, Some(80)),
+            ("n2", pod("web", "other"), false, None, Some(50)),
             ("n2", pod("web", "other"), true, None, Some(0)),
             ("n2", pod("db-0", "other"), false, None, NEVER),
             ("n2", pod("job", "data"), false, None, NEVER),

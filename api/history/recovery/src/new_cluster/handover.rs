@@ -1,6 +1,8 @@
 //! The records by which a recovered cluster takes its nodes over without running a pod beside its predecessor.
 //!
-//! A recovery writes one for each node. It goes once the node has said that it runs only what is assigned to it.
+//! A recovery writes one for each node that may run a removed pod. It goes once the node has said that it runs only what is assigned to it.
+
+pub mod warnings;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,8 +10,10 @@ use eventstore::{Change, Hidden, Key, Object, PODS, Text, VERSION_HANDOVER, View
 use replica::membership::stored;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use types::json::{items, text};
+use types::conditions;
+use types::json::text;
 use types::pod::references::{self, CLAIMS};
+use types::pod::storage::is_stateful;
 
 const DEFAULT_GRACE_S: i64 = 30;
 
@@ -54,11 +58,8 @@ impl ExclusivePod {
                 .filter(|it| it.resource == CLAIMS)
                 .map(|it| it.name.to_string()),
         );
-        let has_identity = items(&pod["metadata"]["ownerReferences"])
-            .iter()
-            .any(|it| it["kind"] == "StatefulSet");
         let has_ended = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
-        (!has_ended && (has_identity || !claims.is_empty())).then(|| Self {
+        (!has_ended && is_stateful(pod)).then(|| Self {
             namespace: key.namespace.to_string(),
             name: key.name.to_string(),
             claims,
@@ -129,15 +130,47 @@ pub(crate) fn records(end: &View, now: &View, are_nodes_lost: bool) -> Vec<Chang
             pods.extend(ExclusivePod::of(&pod.key, &pod.to_value()));
         }
     }
-    let record = |(node, pods): (Text, BTreeSet<ExclusivePod>)| {
-        let record = NodeHandover {
-            pods: pods.into_iter().filter(|_| !are_nodes_lost).collect(),
+
+    let mut changes = Vec::new();
+    for (node, pods) in nodes {
+        if pods.is_empty() && is_lost(end, &node) {
+            let key = NodeHandover::key(&node);
+            if now.get(&key).is_some() {
+                changes.push(stored::remove(key));
+            }
+            continue;
+        }
+
+        let mut record = NodeHandover {
             had_node: now.get(&Key::node_object(node.clone())).is_some(),
             ..NodeHandover::default()
         };
-        record.change(&node)
+        if !are_nodes_lost {
+            record.pods = pods.into_iter().collect();
+        }
+        changes.push(record.change(&node));
+    }
+    changes
+}
+
+/// The nodes that have a record, and have not said what they run.
+pub(crate) fn awaited_nodes(view: &View) -> Vec<String> {
+    let unreported = NodeHandover::all(view).filter(|(_, record)| !record.is_reported);
+    unreported.map(|(node, _)| node.to_string()).collect()
+}
+
+/// Whether the old cluster had deleted the node or taken it for lost, and so has sent it no pod that the backup lacks.
+fn is_lost(end: &View, node: &Text) -> bool {
+    let Some(object) = end.get(&Key::node_object(node.clone())) else {
+        return true;
     };
-    nodes.into_iter().map(record).collect()
+    if end.session(node).is_some_and(|it| it.lost.is_some()) {
+        return true;
+    }
+
+    // A stock kubelet has no session, and a recovery opens one for every agent.
+    let value = object.to_value();
+    conditions::find(&value["status"], "Ready").is_some_and(|it| it["status"] == "Unknown")
 }
 
 fn is_simulated(node: &Object) -> bool {

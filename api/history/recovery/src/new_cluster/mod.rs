@@ -222,6 +222,7 @@ async fn restore_from_chains(
     writer.objects(records)?;
     if !asked.is_drill {
         writer.hand_over(&before, !asked.keep_workloads)?;
+        notes.awaited_nodes = handover::awaited_nodes(&store.view());
     }
     store.flush().map_err(failed)?;
     let now = store.view();

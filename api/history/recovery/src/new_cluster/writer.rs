@@ -194,7 +194,7 @@ pub(crate) fn roll_back(
     user: &str,
     keys: &SecretKeys,
 ) -> Result<Notes, ArchiveError> {
-    let ((steps, notes), end) = (super::plan::from_own_past(store, at, keys)?, store.view());
+    let ((steps, mut notes), end) = (super::plan::from_own_past(store, at, keys)?, store.view());
     let mut writer = Writer {
         store,
         outside,
@@ -206,5 +206,6 @@ pub(crate) fn roll_back(
     };
     writer.steps(steps)?;
     writer.hand_over(&end, false)?;
+    notes.awaited_nodes = super::handover::awaited_nodes(&store.view());
     Ok(notes)
 }

@@ -113,6 +113,7 @@ pub(super) fn recover(
     };
     Ok(Recovery {
         earlier: Some(earlier),
+        awaited_nodes: Vec::new(),
         ..Recovery::of(before, whose.cluster, next.as_ref())
     })
 }

@@ -133,6 +133,9 @@ pub struct Recovery {
     /// The PersistentVolumes whose claims are gone or going. Their reclaim policy is Retain.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub retained_volumes: Vec<String>,
+    /// The nodes for whose reports new stateful pods on other nodes wait. With `--at`, its notes have them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaited_nodes: Vec<String>,
     /// With `--at`.
     #[serde(flatten)]
     pub earlier: Option<earlier::Earlier>,
@@ -170,6 +173,7 @@ impl Recovery {
             goes_on_above: next.map_or(0, |next| next.revision),
             may_be_missing,
             retained_volumes: next.map_or_else(Vec::new, |next| next.retained_volumes.clone()),
+            awaited_nodes: next.map_or_else(Vec::new, |next| next.awaited_nodes.clone()),
             before,
         }
     }

@@ -33,6 +33,7 @@ pub(super) struct RecoveryEntries {
     /// How many are passed over.
     pub gap: u64,
     pub retained_volumes: Vec<String>,
+    pub awaited_nodes: Vec<String>,
 }
 
 /// `state`: with all of the log. `at`: where the members' entry stands. None: the cluster was never founded, and will be.
@@ -119,6 +120,7 @@ pub(super) fn recovery_entries(
         }
     }
     Ok(Some(RecoveryEntries {
+        awaited_nodes: handover::awaited_nodes(writer.state.view()),
         entries: writer.entries,
         revision: begins,
         gap: begins - ends,

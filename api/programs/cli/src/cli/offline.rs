@@ -117,6 +117,7 @@ fn recovered(made: &Recovery) -> String {
         goes_on_above,
         may_be_missing,
         retained_volumes,
+        awaited_nodes,
         earlier,
     } = made;
     let earlier = earlier.as_ref().map_or(String::new(), |it| {
@@ -156,14 +157,15 @@ fn recovered(made: &Recovery) -> String {
     });
     format!(
         "{name} is now the only member of cluster {cluster}.\nIt is at revision {revision}, written at {} (log entry \
-         {}).\n{uncertain}{earlier}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
+         {}).\n{uncertain}{earlier}{}{}{}{}\n\nStart it with its usual command. It rejects the other old servers. Never start those again where \
          clients can reach them,\nbecause they could form a separate cluster.\nThen add new servers with empty data directories: reckon \
          token create server\n",
         before.whole.time,
         before.whole.index,
         missing.unwrap_or_default(),
         passed_over.unwrap_or_default(),
-        super::recover::text::volumes(retained_volumes)
+        super::recover::text::volumes(retained_volumes),
+        super::recover::text::awaited(awaited_nodes)
     )
 }
 
@@ -274,6 +276,7 @@ This server is fenced and serves no requests, because its state diverged from th
                 goes_on_above: 1_027,
                 earlier: None,
                 retained_volumes: Vec::new(),
+                awaited_nodes: Vec::new(),
                 may_be_missing,
             };
             assert_eq!(

@@ -69,6 +69,15 @@ pub struct Notes {
     /// The workloads whose kept pods their controllers will not replace.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub not_rolling: Vec<Note<String>>,
+    /// The removed pods that keep a grace period of more than 30 s.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub slow_to_stop: Vec<Note<String>>,
+    /// The removed pods that write to an NFS path, for which no pod on another node waits.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub nfs_writers: Vec<Note<String>>,
+    /// The nodes for whose reports new stateful pods on other nodes wait.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub awaited_nodes: Vec<String>,
     /// The format level is too low for pods to wait for their predecessors on other nodes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_run_twice: bool,

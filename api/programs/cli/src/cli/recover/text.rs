@@ -1,11 +1,14 @@
 //! Describes a new cluster to the operator.
 
+use recovery::new_cluster::handover::warnings::some_of;
 use recovery::new_cluster::{MAY_COME_BACK, Note, Notes, RestoreOptions, Restored};
 
 /// Objects that are named as not rolled back. Credentials are always named in full.
 const MAX_NAMED: usize = 20;
 const MAY_RUN_TWICE: &str = "\nWarning: below format level 9, a pod may start while its successor still runs on another node. Stop the newer pods \
     of databases before you start the server.";
+const GRACE_PERIODS: &str = "\nA removed pod keeps its whole grace period if it has a claim or a StatefulSet's identity, and any other is \
+    killed after 30 s at most. 'reckon status' names those that still run.";
 
 pub(super) fn summary(restored: &Restored) -> String {
     let ends = match (restored.before_revision, restored.archive_revision) {
@@ -35,7 +38,11 @@ fn workloads(options: &RestoreOptions) -> &'static str {
 }
 
 pub(super) fn notes(options: &RestoreOptions, notes: &Notes) -> String {
-    workloads(options).to_owned() + &exceptions(notes)
+    let mut text = workloads(options).to_owned();
+    if !options.is_drill {
+        text += GRACE_PERIODS;
+    }
+    text + &exceptions(notes)
 }
 
 pub fn exceptions(notes: &Notes) -> String {
@@ -46,6 +53,15 @@ pub fn exceptions(notes: &Notes) -> String {
         "These resources are left out, because their history was pruned before it was backed up";
     let kept = "These objects follow the end of the backup, in whole or in part";
     let revived = "Warning: these credentials were deleted or changed after that moment, and are valid again; delete those that were revoked";
+    let disks = "Warning: these disks and snapshots changed after that moment, and their data is not rolled back";
+    let ignored = "Warning: only the built-in declarations of live state were used";
+    let interrupted = "Warning: these workloads will be interrupted";
+    let not_rolling = "Warning: these workloads keep newer pods, and will not roll by themselves";
+    let slow =
+        "These removed pods keep their whole grace period, and their successors wait for them";
+    let on_nfs = "Warning: a successor on another node does not wait for these removed pods; if their data allows only one writer, stop them \
+                  before you start the server";
+
     [
         line(&unreadable, &notes.unreadable),
         volumes(&notes.retained_volumes),
@@ -53,9 +69,19 @@ pub fn exceptions(notes: &Notes) -> String {
         line(missing, &notes.missing_secrets),
         line(pruned, &notes.missing_resources),
         list(kept, &notes.not_rolled_back, MAX_NAMED),
-        list("Warning: these disks and snapshots changed after that moment, and their data is not rolled back", &notes.changed_disks, usize::MAX), line("Warning: only the built-in declarations of live state were used", &notes.ignored), list("Warning: these workloads will be interrupted", &notes.interrupted, usize::MAX),
-        list("Warning: these workloads keep newer pods, and will not roll by themselves", &notes.not_rolling, usize::MAX),
-        if notes.may_run_twice { MAY_RUN_TWICE } else { "" }.to_owned(),
+        list(disks, &notes.changed_disks, usize::MAX),
+        line(ignored, &notes.ignored),
+        list(interrupted, &notes.interrupted, usize::MAX),
+        list(not_rolling, &notes.not_rolling, usize::MAX),
+        list(slow, &notes.slow_to_stop, usize::MAX),
+        list(on_nfs, &notes.nfs_writers, usize::MAX),
+        awaited(&notes.awaited_nodes),
+        if notes.may_run_twice {
+            MAY_RUN_TWICE
+        } else {
+            ""
+        }
+        .to_owned(),
         list(revived, &notes.credentials, usize::MAX),
     ]
     .concat()
@@ -65,6 +91,17 @@ pub fn volumes(retained: &[String]) -> String {
     let heading = "These PersistentVolumes have no claim in the new cluster, or one that is being deleted, and keep their data under the \
                    reclaim policy Retain";
     line(heading, retained)
+}
+
+pub fn awaited(nodes: &[String]) -> String {
+    if nodes.is_empty() {
+        return String::new();
+    }
+    format!(
+        "\nUntil these nodes have said what they run, no pod with a claim or a StatefulSet's identity starts on another node: {}. That \
+         wait ends with the node grace (--node-grace), unless the backup shows the pod's predecessor on such a node.",
+        some_of(nodes)
+    )
 }
 
 fn line(heading: &str, names: &[String]) -> String {

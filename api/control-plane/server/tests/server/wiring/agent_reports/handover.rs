@@ -57,10 +57,29 @@ async fn next_hold(agent: &mut Agent) -> String {
         .await
 }
 
+async fn warnings_after_recovery(server: &Server) -> Vec<String> {
+    let (_, status) = server.get("/reckon/v1/status").await;
+    let warnings = status["warnings"].as_array().unwrap().iter();
+    warnings
+        .filter_map(|it| it.as_str()?.strip_prefix("after the recovery, "))
+        .map(str::to_owned)
+        .collect()
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_report_of_the_current_session_ends_the_wait() {
     let server = server().await;
     let mut own = recovered(&server, "other").await;
+    wait_for(&server, "/reckon/v1/status", |status| {
+        let warning = "these nodes have not said what they run: other. Until";
+        status["warnings"].to_string().contains(warning)
+    })
+    .await;
+    assert_eq!(
+        warnings_after_recovery(&server).await[0],
+        "these removed pods may still run on node other, which has not said what it runs: default/newer"
+    );
+
     let other = Agent::open(&server, "other", false, json!({}))
         .await
         .unwrap();
@@ -88,8 +107,14 @@ async fn a_report_of_the_current_session_ends_the_wait() {
             .await
             .contains("the pod db is still stopping on node other")
     );
+    assert_eq!(
+        warnings_after_recovery(&server).await,
+        ["these removed pods still run on node other: default/db"]
+    );
+
     other.send(Up::UnassignedPods(empty));
     assert_eq!(next_hold(&mut own).await, "");
+    assert_eq!(warnings_after_recovery(&server).await, [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -10,10 +10,10 @@ use types::json::{ensure_list, items, text};
 use super::{PODS, Plan};
 use crate::history::Read;
 
-const SLICES: &str = "discovery.k8s.io/endpointslices";
+pub(super) const SLICES: &str = "discovery.k8s.io/endpointslices";
 
 /// None unless the built-in controller manages the slice.
-fn service_of(slice: &Object) -> Option<Key> {
+pub(super) fn service_of(slice: &Object) -> Option<Key> {
     let labels = &slice.to_value()["metadata"]["labels"];
     let is_managed =
         labels["endpointslice.kubernetes.io/managed-by"] == "endpointslice-controller.k8s.io";

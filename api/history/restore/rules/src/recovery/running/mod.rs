@@ -4,6 +4,8 @@
 
 mod endpoints;
 mod needs;
+mod removed;
+mod services;
 mod versions;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -100,6 +102,7 @@ pub(super) fn plan(plan: &mut Plan, pods: Pods) -> Read<()> {
             if let (Pods::Running(open), None) = (pods, &obstacle) {
                 obstacle = keep(plan, &key, &workload, open, &mut kept)?;
             }
+            removed::note(plan, &key, &workload);
             let ready = workload.last.iter().filter(|it| it.is_ready());
             let stopped = ready.clone().filter(|it| !it.stays(plan)).count();
             if stopped > 0 {
@@ -107,7 +110,7 @@ pub(super) fn plan(plan: &mut Plan, pods: Pods) -> Read<()> {
                     .as_deref()
                     .unwrap_or("they are newer than the moment, and --keep-running is not set");
                 let what = format!(
-                    "{stopped} of its {} ready pods will stop at once, because {cause}",
+                    "{stopped} of its {} ready pods will be stopped, because {cause}",
                     ready.count()
                 );
                 plan.notes.interrupted.push(Note {
@@ -118,6 +121,7 @@ pub(super) fn plan(plan: &mut Plan, pods: Pods) -> Read<()> {
         }
         endpoints::follow(plan, &namespace, &kept)?;
     }
+    services::note_interruptions(plan);
     Ok(())
 }
 

@@ -2,6 +2,7 @@
 
 mod exceptions;
 mod former_nodes;
+mod handover;
 mod random_histories;
 
 use crate::harness::entry::entry;
