@@ -17,32 +17,34 @@ from typing import Any
 import scenario
 import scenario_0_3
 import scenario_0_4
+import scenario_0_5
 from session import Session
 
 API = Path(__file__).resolve().parents[2]
 DATA = API / "tests/data/released/242065c4.tar.xz"
-COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa", "0.4": "e1447dfc"}
-SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4}
+COMMITS = {"0.2": "242065c4", "0.3": "ba7ad3fa", "0.4": "e1447dfc", "0.5": "e0069305"}
+SCENARIOS = {"0.2": scenario, "0.3": scenario_0_3, "0.4": scenario_0_4, "0.5": scenario_0_5}
 # What was added since each release. Any other new field is a difference, such as a null where the release sent nothing.
 NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
     "0.4": {"certificates", "resilience", "state", "repair", "run", "nearby", "otherFaults", "watched", "unknown", "stopped", "notBack", "rollout"},
+    "0.5": set(),
 }
 # Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 5.
 NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "15 objects changed"}
-# The releases advised deleting the failing object here. These values must now be null.
+# Releases before 0.5 advised deleting the failing object here. These values must now be null.
 WITHDRAWN_ADVICE = re.compile(r"\.GET (why|faults)\?\S*(at=260|name=pending)\S*\.diagnosis\.causes\[0]\.undo")
 # The answer to a conflict has gained these, which other answers of 0.4 had already.
 NEW_PATHS = {".POST restore #2.body.cures", ".POST restore #2.body.questions"}
 # The routes that the last release lacks, and those that only a mirror serves.
-UNCOMPARED_ROUTES = {"GET /reckon/v1/holders", "GET /reckon/v1/objects", "POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
+UNCOMPARED_ROUTES = {"POST /reckon/v1/source-audit", "POST /reckon/v1/source-admission"}
 
 
 def differences(path: str, old: Any, new: Any, new_fields: set[str]) -> Iterator[str]:
     old = NEW_VALUES.get(path, old)
     if WITHDRAWN_ADVICE.fullmatch(path):
-        old = "<NoneType>" if old == "<str>" else None
+        old = "<NoneType>" if old in ("<str>", "<NoneType>") else None
     if path in NEW_PATHS and old == "<absent>":
         return
     if isinstance(old, dict) and isinstance(new, dict):

@@ -1,5 +1,7 @@
 """The requests whose answers are compared with those of 0.4: all of `scenario_0_3.py`, and routes and parameters that 0.4 added."""
 
+from collections.abc import Callable
+
 import scenario_0_3
 from scenario import files, manifest
 from session import Session
@@ -8,9 +10,9 @@ from session import Session
 VARYING = "cures.command request.at"
 
 
-def run(session: Session) -> None:
+def run(session: Session, *more: Callable[[Session], None]) -> None:
     session.varying += VARYING.split()
-    scenario_0_3.run(session, investigation, undo)
+    scenario_0_3.run(session, investigation, undo, *more)
 
 
 def investigation(session: Session) -> None:

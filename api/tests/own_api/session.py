@@ -16,7 +16,7 @@ import launcher
 
 # The released membership has this port.
 PORT = 27443
-REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "searchedTo", "round", "world", "at", "from", "to", "after", "undone"}
+REVISION_FIELDS = {"revision", "revisions", "first", "changeRevision", "objectRevision", "lastRevision", "searchedTo", "round", "world", "at", "from", "to", "after", "undone"}
 
 
 class Session(contextlib.ExitStack):
