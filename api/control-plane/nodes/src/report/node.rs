@@ -2,11 +2,13 @@
 
 mod cloud;
 mod extended;
+mod pod_cidrs;
 
 use super::{ReportError, Writer, labels, validate};
 use agent_protocol::proto::{Hello, NodeStatus};
 use cloud::{Cloud, merge_status};
 use eventstore::{Expectation, Expected, Intent, Key, View};
+use pod_cidrs::Conflict;
 use recovery::new_cluster::fork;
 use serde_json::{Map, Value, json};
 use types::WIREGUARD_KEY;
@@ -116,7 +118,11 @@ impl Writer {
         if hello.simulated && !fork::is_fork(&self.replica.view()) {
             allowed.insert(labels::SIMULATED.to_owned(), json!("true"));
         }
-        let spec = validate::node_spec(&said["spec"])?;
+        let mut spec = validate::node_spec(&said["spec"])?;
+        let conflict = self.pod_cidr_conflict(hello, &spec);
+        if conflict.is_some() {
+            pod_cidrs::remove(&mut spec);
+        }
         let cloud = Cloud::of(&said);
         // A write makes an earlier decision of the node controller fail. `LateLoss` covers only sessions that register at once.
         let may_skip = hello.held.is_some() && !self.registers_later();
@@ -181,10 +187,24 @@ impl Writer {
             self.write_node_event(Severity::Warning, "Rebooted", &message, self.replica.now())
                 .await?;
         }
+        if let Some(conflict) = conflict {
+            let (message, now) = (conflict.message(), self.replica.now());
+            self.write_node_event(Severity::Warning, "PodCIDRTaken", &message, now)
+                .await?;
+        }
         for (name, value, why) in refused.into_iter().take(REFUSALS_MAX) {
             self.report_refused_label(name, value, &why).await?;
         }
         Ok(())
+    }
+
+    /// `None` for a stored Node, which keeps its ranges whatever its agent brings.
+    fn pod_cidr_conflict(&self, hello: &Hello, spec: &Value) -> Option<Conflict> {
+        let view = self.replica.view();
+        if hello.simulated || view.get(&self.node_key()).is_some() {
+            return None;
+        }
+        Conflict::find(&view, spec)
     }
 
     async fn report_refused_label(
