@@ -8,3 +8,5 @@ pub mod pods;
 pub mod policy;
 pub mod proxy;
 pub mod rule_monitor;
+mod stamp;
+pub mod tables;

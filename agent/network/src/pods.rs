@@ -9,15 +9,18 @@ mod netlink;
 pub mod plan;
 mod wireguard;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
 use sha2::{Digest, Sha256};
+use tokio::sync::Mutex;
 
 use crate::family::Family;
 use crate::nft;
+use crate::stamp::Stamp;
+use crate::tables::{self, TableFamily};
 use netlink::{Netlink, NextHop};
 use plan::Plan;
 pub use wireguard::KeyPair;
@@ -63,6 +66,8 @@ pub struct PodRoutes {
     config: PodRoutesConfig,
     mtu: u32,
     netlink: Netlink,
+    /// Of the table in each family that has a pod CIDR. Empty while the rules are unknown. It is locked during a write.
+    stamps: Mutex<BTreeMap<Family, Stamp>>,
 }
 
 /// The address of the bridge, which is the pods' default gateway.
@@ -96,6 +101,7 @@ impl PodRoutes {
             mtu: config.mtu.unwrap_or(detected),
             config,
             netlink,
+            stamps: Mutex::default(),
         })
     }
 
@@ -125,27 +131,66 @@ impl PodRoutes {
             .ensure_bridge(&self.config.bridge, mac(first.addr()))
             .await?;
         self.netlink.set_addresses(bridge, &addresses).await?;
-        let script = |subnet: &IpNet| {
-            masquerade::script(&self.config.table, *subnet, plan)
-                + &guard::script(&self.config, *subnet, plan)
-        };
-        let script: String = subnets.iter().map(script).collect();
-        nft::apply(&script).await?;
+        self.write_rules(subnets, plan).await?;
         self.set_peers(plan).await
     }
 
-    /// False after `nft flush ruleset`, `flush table` or `delete table`.
-    pub async fn is_intact(&self, subnets: &[IpNet]) -> io::Result<bool> {
-        for family in subnets.iter().map(|subnet| Family::of(subnet.addr())) {
-            let table = self.config.table.clone();
-            let count = move || {
-                crate::proxy::netlink::Netlink::of(family)?.count_rules(&table, "postrouting")
+    async fn write_rules(&self, subnets: &[IpNet], plan: Option<&Plan>) -> io::Result<()> {
+        let name = &self.config.table;
+        let mut stamps = self.stamps.lock().await;
+        stamps.clear();
+
+        let mut script = String::new();
+        let mut pending = BTreeMap::new();
+        for subnet in subnets {
+            let family = Family::of(subnet.addr());
+            pending.insert(family, Stamp::begin(TableFamily::Ip(family), name).await?);
+            script += &masquerade::script(name, *subnet, plan);
+            script += &guard::script(&self.config, *subnet, plan);
+        }
+        nft::apply(&script).await?;
+
+        for family in Family::ALL {
+            if let Some(stamp) = pending.remove(&family) {
+                stamps.insert(family, stamp.finish(masquerade::CHAIN).await?);
+            } else if let Some(unused) = tables::find(TableFamily::Ip(family), name).await? {
+                unused.delete().await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether the kernel has the tables that [`Self::set_local`] wrote, and no other. It does not after a flush, or the load of a
+    /// saved ruleset. True while nothing is written.
+    pub async fn is_intact(&self) -> io::Result<bool> {
+        let stamps = self.stamps.lock().await;
+        if stamps.is_empty() {
+            return Ok(true);
+        }
+
+        for family in Family::ALL {
+            let is_intact = match stamps.get(&family) {
+                Some(stamp) => stamp.rules() == masquerade::RULES && stamp.is_current().await?,
+                None => {
+                    let unused = tables::find(TableFamily::Ip(family), &self.config.table).await?;
+                    unused.is_none()
+                }
             };
-            if tokio::task::spawn_blocking(count).await?? == 0 {
+            if !is_intact {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    /// Takes the addresses of former pod CIDRs from the tunnel. The host would go on sending from them, and could not route to the
+    /// node that has them now.
+    pub async fn release(&self, former: &[IpNet]) -> io::Result<()> {
+        let Some(tunnel) = self.netlink.index(&self.config.tunnel).await? else {
+            return Ok(());
+        };
+        let keep = |held: IpNet| !former.iter().any(|subnet| subnet.contains(&held));
+        self.netlink.retain_addresses(tunnel, keep).await
     }
 
     /// Fails, so that no pod starts, unless pods' traffic to other nodes will be encrypted.

@@ -26,14 +26,16 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::task::AbortOnDropHandle;
 
+use self::conntrack::handshakes::{self, Sweeper};
 use self::health::HealthChecks;
 use self::host::Host;
 use self::listeners::Listeners;
 pub use self::listeners::Ports;
 use self::ruleset::{Ruleset, UdpTargets};
 use self::table::Table;
-use crate::cluster::{Cluster, ClusterWatch, Protocol};
+use crate::cluster::{Cluster, ClusterWatch, ObjectName, Protocol};
 use crate::family::Family;
+use crate::tables::{self, TableFamily};
 
 /// How often the node's interfaces and listeners are read.
 const CHECK_INTERVAL: Duration = Duration::from_secs(2);
@@ -68,12 +70,29 @@ pub async fn run(config: ProxyConfig, cluster: ClusterWatch) {
             now.as_ref()
                 .is_some_and(|now| uses_ipv6(now, &config.node_name))
         };
-        let is_needed = waiting.wait_for(needed).await.is_ok();
+        let is_needed = tokio::select! {
+            outcome = waiting.wait_for(needed) => outcome.is_ok(),
+            () = ipv6_table_appears(&config) => true,
+        };
         if is_needed {
             run_family(config.clone(), Family::V6, waiting).await;
         }
     };
     tokio::join!(run_family(config.clone(), Family::V4, cluster), ipv6);
+}
+
+/// A saved ruleset may bring back the rules of IPv6 Services that no longer exist.
+async fn ipv6_table_appears(config: &ProxyConfig) {
+    let mut checks = config.checks.clone();
+    loop {
+        let found = tables::find(TableFamily::Ip(Family::V6), &config.table).await;
+        if matches!(found, Ok(Some(_))) {
+            return;
+        }
+        if checks.changed().await.is_err() {
+            return std::future::pending().await;
+        }
+    }
 }
 
 /// An IPv4 cluster gets no IPv6 table, which the kernel may not even support.
@@ -90,11 +109,8 @@ async fn run_family(config: ProxyConfig, family: Family, mut cluster: ClusterWat
         "conntrack",
         conntrack::run(family, receiver),
     )));
-    let removals = watch::Sender::default();
-    let sweeping = conntrack::handshakes::run(family, removals.subscribe());
-    let _sweeper = AbortOnDropHandle::new(tokio::spawn(tasks::finite("handshakes", sweeping)));
     let mut proxy = Proxy {
-        removals,
+        handshakes: Sweeper::spawn(family),
         config,
         family,
         programmed: None,
@@ -151,8 +167,7 @@ struct Proxy {
     listeners: Option<Listeners>,
     next_check: Instant,
     udp_targets: watch::Sender<UdpTargets>,
-    /// Gets the pod CIDRs whenever rules have gone.
-    removals: watch::Sender<Vec<ipnet::IpNet>>,
+    handshakes: Sweeper,
 }
 
 impl Proxy {
@@ -164,10 +179,7 @@ impl Proxy {
         }
         let mut host = Host::new(&self.config, self.family, cluster, self.uplink);
         host.reserved = self.reserved(cluster).await?;
-        self.programmed = match self.update(cluster, &host).await {
-            Some(updated) => Some(updated),
-            None => Some(self.rewrite(cluster, &host).await?),
-        };
+        self.write(cluster, &host).await?;
         Ok(host)
     }
 
@@ -218,21 +230,46 @@ impl Proxy {
         }
     }
 
-    /// Writes only what has changed. Returns `None` if a full rewrite is needed instead.
-    async fn update(&mut self, cluster: &Cluster, host: &Host) -> Option<(Ruleset, Table)> {
-        let (mut ruleset, mut table) = self.programmed.take()?;
-        let changed = cluster.changed_services(ruleset.cluster());
-        if ruleset.host() != host || changed.len() > MAX_SERVICES_PER_UPDATE {
-            return None;
+    /// Writes only what has changed, if that is possible, and has the handshakes swept that the write outdates.
+    async fn write(&mut self, cluster: &Cluster, host: &Host) -> io::Result<()> {
+        if let Some((ruleset, table)) = self.programmed.take() {
+            let changed = cluster.changed_services(ruleset.cluster());
+            let removed =
+                handshakes::removed_endpoints(ruleset.cluster(), cluster, &changed, self.family);
+
+            let needs_rewrite = ruleset.host() != host || changed.len() > MAX_SERVICES_PER_UPDATE;
+            if !needs_rewrite {
+                self.programmed = self.update(ruleset, table, cluster, changed).await;
+            } else if table.is_intact(ruleset.host()).await.unwrap_or(false) {
+                drop(ruleset);
+                self.programmed = Some(self.rewrite(cluster, host).await?);
+            }
+
+            if self.programmed.is_some() {
+                self.handshakes.sweep_endpoints(removed);
+                return Ok(());
+            }
         }
+
+        // The kernel had unknown rules or none, so any flow may have gone astray.
+        self.programmed = Some(self.rewrite(cluster, host).await?);
+        self.handshakes.sweep_all(&host.pod_cidrs);
+        Ok(())
+    }
+
+    /// Returns `None` if the kernel refuses the change, so that a full rewrite is needed.
+    async fn update(
+        &self,
+        mut ruleset: Ruleset,
+        mut table: Table,
+        cluster: &Cluster,
+        changed: BTreeSet<ObjectName>,
+    ) -> Option<(Ruleset, Table)> {
         let change = ruleset.advance(cluster, changed);
         log_ignored(&change);
         if let Err(error) = table.update(&change).await {
             tracing::warn!(%error, "failed to update the Service rules; rewriting them");
             return None;
-        }
-        if !change.removed.is_empty() {
-            self.removals.send_replace(host.pod_cidrs.clone());
         }
         if change.udp_targets_changed {
             self.udp_targets.send_replace(ruleset.udp_targets().clone());
@@ -247,7 +284,6 @@ impl Proxy {
         log_ignored(&change);
         let table = Table::replace(&self.config.table, host, change).await?;
         self.udp_targets.send_replace(ruleset.udp_targets().clone());
-        self.removals.send_replace(host.pod_cidrs.clone());
         let services = cluster.services.len();
         tracing::info!(family = self.family.name(), services, elapsed = ?started.elapsed(), "wrote the Service rules");
         Ok((ruleset, table))

@@ -1,5 +1,5 @@
-//! Says when the node's firewall rules should be checked: after nftables has reported a removal, and periodically, because legacy
-//! iptables reports nothing.
+//! Says when the node's firewall rules should be checked: after nftables has reported a removal or the load of a ruleset, and
+//! periodically, because legacy iptables reports nothing.
 
 use std::io;
 use std::time::Duration;
@@ -16,7 +16,7 @@ const MAX_INTERVAL: Duration = Duration::from_secs(5);
 /// The agent's own writes are reported too.
 const MIN_INTERVAL: Duration = Duration::from_millis(500);
 const BUFFER_BYTES: usize = 64 << 10;
-/// A change of a chain's policy is reported as a new chain.
+/// A change of a chain's policy is reported as a new chain, and so is each base chain of a ruleset that is loaded.
 const REMOVALS: [i32; 4] = [
     NFT_MSG_DELTABLE,
     NFT_MSG_DELCHAIN,

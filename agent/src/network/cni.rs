@@ -26,6 +26,21 @@ pub struct CniDir {
     config_dir: PathBuf,
 }
 
+/// An address that a sandbox holds. host-local keeps one file for each, named after it.
+#[derive(Debug, Clone)]
+pub struct Reservation {
+    pub address: IpAddr,
+    pub file: PathBuf,
+}
+
+impl Reservation {
+    /// The sandbox's id, which is empty if a power cut has lost it.
+    pub fn sandbox(&self) -> io::Result<String> {
+        let text = fs::read_to_string(&self.file)?;
+        Ok(text.lines().next().unwrap_or_default().to_owned())
+    }
+}
+
 impl CniDir {
     pub fn open(path: &Path, config_dir: Option<&Path>) -> io::Result<Self> {
         let config_dir = config_dir.map_or_else(|| Ok(path.join("conf")), std::path::absolute)?;
@@ -57,14 +72,31 @@ impl CniDir {
         !self.reservations().is_empty()
     }
 
-    /// host-local keeps one file for each address, named after it. Its first line is the sandbox's id.
-    pub fn reservations(&self) -> Vec<PathBuf> {
+    pub fn reservations(&self) -> Vec<Reservation> {
         let entries = |dir: PathBuf| fs::read_dir(dir).into_iter().flatten().flatten();
         entries(self.path.join("addresses"))
             .flat_map(|network| entries(network.path()))
-            .filter(|file| file.file_name().to_string_lossy().parse::<IpAddr>().is_ok())
-            .map(|file| file.path())
+            .filter_map(|file| {
+                Some(Reservation {
+                    address: file.file_name().to_str()?.parse().ok()?,
+                    file: file.path(),
+                })
+            })
             .collect()
+    }
+
+    /// Whether a sandbox holds an address. An error means that this is unknown.
+    pub fn has_sandbox(&self, network: &str, id: &str) -> io::Result<bool> {
+        for entry in fs::read_dir(self.path.join("addresses").join(network))? {
+            match fs::read_to_string(entry?.path()) {
+                Ok(text) if text.lines().next() == Some(id) => return Ok(true),
+                Ok(_) => {}
+                // Another sandbox has just ended.
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(false)
     }
 
     pub fn configure(&self, names: &Names, subnets: &[IpNet], mtu: u32) -> io::Result<()> {

@@ -9,11 +9,13 @@ pub mod daemon;
 mod dns;
 mod host;
 pub mod pod_network;
+mod repair;
 mod route_table;
 mod watch;
 
 pub use route_table::{HostRoute, host_routes};
 
+use std::collections::BTreeSet;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
@@ -66,6 +68,8 @@ pub(crate) struct NodeNetwork {
     checks: Sender<()>,
     /// Makes the pod network write its rules again.
     reattach: tokio::sync::Notify,
+    /// The ids of the sandboxes that must be replaced, because their pod CIDR now belongs to another node.
+    pub displaced: Sender<BTreeSet<String>>,
 }
 
 impl NodeNetwork {
@@ -126,6 +130,7 @@ impl NodeNetwork {
             data_dir: data_dir.to_owned(),
             checks: Sender::default(),
             reattach: Default::default(),
+            displaced: Sender::default(),
             unsupported: Sender::new(false),
             attachment: Sender::new(Attachment::Waiting(
                 "the node has no pod CIDR yet".to_owned(),
@@ -175,7 +180,7 @@ impl NodeNetwork {
         }
     }
 
-    /// The pod CIDRs of an earlier run, separated by commas. A Node that is created anew must keep them.
+    /// The pod CIDRs of an earlier run, separated by commas. A Node that is created anew keeps them, unless another has taken one.
     pub fn pod_cidr(&self) -> Option<String> {
         let subnets = self.cni.subnets();
         (self.routes.is_some() && !subnets.is_empty()).then(|| cni::joined(&subnets))
@@ -240,20 +245,15 @@ impl NodeNetwork {
                 proxy::run(config, self.cluster.subscribe()),
             ));
         }
-        let table = self.names.policy_table();
-        match self.policies.clone() {
-            Some(policies) => tasks.spawn(tasks::endless("network-policy", policies.run(PolicyConfig {
-                table,
+        if let Some(policies) = self.policies.clone() {
+            let config = PolicyConfig {
+                table: self.names.policy_table(),
                 node_name: self.node_name.clone(),
                 bridge: self.routes.as_ref().map(|_| self.names.bridge()),
                 checks: self.checks.subscribe(),
-            }))),
-            None => tasks.spawn(tasks::finite("network-policy-removal", async move {
-                if let Err(error) = policy::delete_table(&table).await {
-                    tracing::warn!(%error, "failed to remove the NetworkPolicy rules of an earlier run");
-                }
-            })),
-        };
+            };
+            tasks.spawn(tasks::endless("network-policy", policies.run(config)));
+        }
         let network = self.clone();
         tasks.spawn(tasks::finite("network-daemon", async move {
             network.keep_daemon().await

@@ -4,6 +4,7 @@
 mod addresses;
 mod background;
 mod configz;
+mod displaced_pods;
 mod host_ports;
 mod kernel;
 mod node_config;

@@ -5,6 +5,10 @@ use ipnet::IpNet;
 use super::plan::Plan;
 use crate::family::Family;
 
+pub(super) const CHAIN: &str = "postrouting";
+/// How many rules [`CHAIN`] has.
+pub(super) const RULES: usize = 1;
+
 /// For the table of the subnet's family. Without a plan, the set of pod CIDRs keeps its elements.
 pub(super) fn script(table: &str, subnet: IpNet, plan: Option<&Plan>) -> String {
     let family = Family::of(subnet.addr());
@@ -16,9 +20,9 @@ pub(super) fn script(table: &str, subnet: IpNet, plan: Option<&Plan>) -> String 
     let mut script = format!(
         "add table {ip} {table}\n\
          add set {ip} {table} pod-cidrs {{ type {address}; flags interval; }}\n\
-         add chain {ip} {table} postrouting {{ type nat hook postrouting priority 100; }}\n\
-         flush chain {ip} {table} postrouting\n\
-         add rule {ip} {table} postrouting {ip} saddr {subnet} {ip} daddr != {subnet} {ip} daddr != {multicast} \
+         add chain {ip} {table} {CHAIN} {{ type nat hook postrouting priority 100; }}\n\
+         flush chain {ip} {table} {CHAIN}\n\
+         add rule {ip} {table} {CHAIN} {ip} saddr {subnet} {ip} daddr != {subnet} {ip} daddr != {multicast} \
          {ip} daddr != @pod-cidrs masquerade fully-random\n"
     );
     if let Some(plan) = plan {

@@ -53,6 +53,11 @@ impl Netlink {
         }
     }
 
+    /// `None` if there is no such link.
+    pub async fn index(&self, name: &str) -> io::Result<Option<u32>> {
+        Ok(self.link(name).await?.map(|link| link.header.index))
+    }
+
     /// Returns the index of the link.
     async fn create_link(&self, name: &str, link: LinkMessage) -> io::Result<u32> {
         match self.handle.link().add(link).execute().await.map_err(to_io) {

@@ -34,6 +34,14 @@ pub struct Plan {
     pub problems: Vec<String>,
 }
 
+impl Plan {
+    /// Whether any part of `range` belongs to another node.
+    pub fn is_taken(&self, range: IpNet) -> bool {
+        let mut others = self.remote.keys().chain(&self.local).chain(&self.refused);
+        others.any(|other| overlap(*other, range))
+    }
+}
+
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Peer {
     pub host: IpAddr,

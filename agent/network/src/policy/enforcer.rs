@@ -10,6 +10,8 @@ use tokio::time::{Instant, sleep};
 use super::rules::{self, Rules};
 use super::table::{self, Table};
 use super::{Enforcement, Inputs, PolicyConfig};
+use crate::stamp::Stamp;
+use crate::tables::{self, TableFamily};
 
 /// The guard goes this long before the table does, because it drops all that the table has not seen.
 const GUARD_MARGIN: Duration = Duration::from_secs(30);
@@ -24,9 +26,25 @@ struct Enforcer {
     config: PolicyConfig,
     /// The rules of the current inputs.
     rules: Option<Arc<Rules>>,
-    /// What the kernel holds: `Some(None)` for no table, and `None` if that is unknown.
-    written: Option<Option<Table>>,
+    written: Written,
     needed_until: Option<Instant>,
+}
+
+/// What the kernel holds.
+enum Written {
+    Unknown,
+    NoTable,
+    Table(Table, Stamp),
+}
+
+impl Written {
+    fn is(&self, wanted: Option<&Table>) -> bool {
+        match self {
+            Self::Unknown => false,
+            Self::NoTable => wanted.is_none(),
+            Self::Table(table, _) => wanted == Some(table),
+        }
+    }
 }
 
 pub(super) async fn run(
@@ -40,7 +58,7 @@ pub(super) async fn run(
     let mut enforcer = Enforcer {
         config,
         rules: None,
-        written: None,
+        written: Written::Unknown,
         needed_until: had_table.then(|| Instant::now() + LINGER),
     };
     let mut changed = true;
@@ -54,14 +72,14 @@ pub(super) async fn run(
         if changed {
             enforcer.rules = compute(&enforcer.config, &current).await;
         }
-        if current.has_unassigned_pods && matches!(enforcer.written, Some(Some(_))) {
+        if current.has_unassigned_pods && matches!(enforcer.written, Written::Table(..)) {
             enforcer.needed_until = Some(Instant::now() + LINGER);
         }
         let enforcement = enforcer.enforce(current.server_too_old, must_check).await;
         let has_problem = enforcement.problem.is_some();
-        if let Some(table) = &enforcer.written {
+        if !matches!(enforcer.written, Written::Unknown) {
             let stays = enforcer.needed_until > Some(Instant::now() + GUARD_MARGIN);
-            let is_needed = table.is_some() && stays;
+            let is_needed = matches!(enforcer.written, Written::Table(..)) && stays;
             needs_guard.send_if_modified(|held| held.replace(is_needed) != Some(is_needed));
         }
 
@@ -124,32 +142,61 @@ impl Enforcer {
 
     /// `check`: also verify what was written before.
     async fn write(&mut self, rules: &Rules, check: bool) -> io::Result<()> {
-        let (name, now) = (&self.config.table, Instant::now());
+        let now = Instant::now();
         if !rules.selected.is_empty() {
             self.needed_until = Some(now + LINGER);
         }
         let needed = self.needed_until.is_some_and(|until| now < until);
         let bridge = self.config.bridge.as_deref().filter(|_| needed);
         let wanted = bridge.map(|bridge| Table::new(bridge, rules));
-        if let Some(Some(written)) = &self.written
-            && check
-            && !written.is_intact(name).await?
-        {
-            tracing::warn!(table = %name, "another program changed the NetworkPolicy rules; rewriting them");
-            self.written = None;
+
+        // An update leaves alone what it takes for written, so a copy of an older table must be noticed first.
+        let will_write = !self.written.is(wanted.as_ref());
+        if (check || will_write) && !self.is_intact(check).await? {
+            tracing::warn!(table = %self.config.table, "another program changed the NetworkPolicy rules; rewriting them");
+            self.written = Written::Unknown;
         }
-        if self.written.as_ref() != Some(&wanted) {
-            let before = self.written.take().flatten();
-            match &wanted {
-                Some(wanted) => wanted.write(name, before.as_ref()).await?,
-                None if table::exists(name).await? => table::delete(name).await?,
-                None => {}
+
+        let has_table = wanted.is_some();
+        if !self.written.is(wanted.as_ref()) {
+            let before = std::mem::replace(&mut self.written, Written::Unknown);
+            self.written = replace(&self.config.table, before, wanted).await?;
+        }
+
+        if has_table {
+            table::filter_bridged_traffic()?;
+        }
+        Ok(())
+    }
+
+    /// Whether the kernel holds what was written. `every_chain`: also count the rules of each chain.
+    async fn is_intact(&self, every_chain: bool) -> io::Result<bool> {
+        let name = &self.config.table;
+        match &self.written {
+            Written::Unknown => Ok(true),
+            Written::NoTable => Ok(tables::find(TableFamily::Inet, name).await?.is_none()),
+            Written::Table(table, stamp) => {
+                Ok(stamp.is_current().await? && (!every_chain || table.is_intact(name).await?))
             }
-            self.written = Some(wanted);
-        }
-        match bridge {
-            Some(_) => table::filter_bridged_traffic(),
-            None => Ok(()),
         }
     }
+}
+
+async fn replace(name: &str, before: Written, wanted: Option<Table>) -> io::Result<Written> {
+    let Some(wanted) = wanted else {
+        if let Some(table) = tables::find(TableFamily::Inet, name).await? {
+            table.delete().await?;
+        }
+        return Ok(Written::NoTable);
+    };
+
+    if let Written::Table(before, stamp) = before {
+        wanted.write(name, Some(&before)).await?;
+        return Ok(Written::Table(wanted, stamp));
+    }
+
+    let stamp = Stamp::begin(TableFamily::Inet, name).await?;
+    wanted.write(name, None).await?;
+    let stamp = stamp.finish(table::FIXED_CHAIN).await?;
+    Ok(Written::Table(wanted, stamp))
 }

@@ -1,15 +1,20 @@
 //! Keeps pods isolated while their policy table is missing, as it is after `nft flush ruleset`.
 //!
 //! The policy table marks each packet that it has let through. A second table drops new connections of pods that lack the mark. That
-//! table belongs to a running `nft`, so no other program can remove it, and the kernel does so when the process ends.
+//! table belongs to a running `nft`, so no other program can remove it, and the kernel does so when the process ends. A holder
+//! that dies is replaced.
 
 use std::io;
 use std::process::Stdio;
 use std::time::Duration;
 
 use tokio::io::AsyncWriteExt;
-use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::process::{Child, ChildStdin, Command};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::AbortOnDropHandle;
+
+use crate::tables::{self, ListedTable, TableFamily};
 
 /// It is set and cleared within one hook.
 const MARK: u32 = 0x1000_0000;
@@ -17,6 +22,9 @@ const PRIORITY: i32 = 21;
 const HOOKS: [&str; 2] = ["input", "forward"];
 const START_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
+/// Between two starts of a holder. It doubles while they fail.
+const MIN_RESTART_INTERVAL: Duration = Duration::from_millis(250);
+const MAX_RESTART_INTERVAL: Duration = Duration::from_secs(60);
 
 /// A base chain of the policy table.
 pub(super) struct MarkChain {
@@ -42,29 +50,86 @@ pub(super) fn mark_chains() -> impl Iterator<Item = MarkChain> {
 }
 
 /// In force until it is released or dropped, or the process ends.
-pub struct Guard(Option<Child>);
+pub struct Guard {
+    released: CancellationToken,
+    keeper: AbortOnDropHandle<()>,
+}
+
+/// The `nft` that owns the table.
+struct Holder {
+    process: Child,
+    /// The process ends when this is closed.
+    _input: ChildStdin,
+}
 
 impl Guard {
-    /// A failure is only logged, because the policies work without the guard.
+    /// Returns after the first attempt. A failure is only logged and retried, because the policies work without the guard.
     pub async fn hold(bridge: &str) -> Self {
-        let warn = |error: &io::Error| {
-            tracing::warn!(%error, "failed to protect NetworkPolicies against a flush of the firewall; that needs Linux 5.13 and nft 0.9.9");
-        };
-        Self(start(bridge).await.inspect_err(warn).ok())
+        let first = start(bridge).await;
+        let released = CancellationToken::new();
+        let keeping = keep(bridge.to_owned(), first, released.clone());
+        let keeper = tokio::spawn(tasks::finite("policy-guard", keeping));
+        Self {
+            released,
+            keeper: AbortOnDropHandle::new(keeper),
+        }
     }
 
     /// Returns once the table is gone.
     pub async fn release(self) {
-        if let Some(mut owner) = self.0 {
-            // It fails if the process has ended.
-            let _ = owner.kill().await;
-        }
+        self.released.cancel();
+        // It fails only if the runtime shuts down, which also ends the holder.
+        let _ = self.keeper.await;
+    }
+
+    /// Whether a table is the copy of a guard that a saved ruleset has brought back. Without an owner it would stay for ever, and cut
+    /// off the bridge's pods once they have no policy table.
+    pub fn is_copy(bridge: &str, table: &ListedTable) -> bool {
+        let pid = table.name.strip_prefix(&table_prefix(bridge));
+        pid.is_some_and(|pid| pid.parse::<u32>().is_ok()) && !table.has_owner
     }
 }
 
-async fn start(bridge: &str) -> io::Result<Child> {
+fn table_prefix(bridge: &str) -> String {
+    format!("{bridge}-guard-")
+}
+
+async fn keep(bridge: String, mut attempt: io::Result<Holder>, released: CancellationToken) {
+    let mut interval = MIN_RESTART_INTERVAL;
+    loop {
+        let attempted = Instant::now();
+        match attempt {
+            Ok(mut holder) => {
+                let ending = holder.process.wait();
+                if released.run_until_cancelled(ending).await.is_none() {
+                    // It fails if the process has just ended.
+                    let _ = holder.process.kill().await;
+                    return;
+                }
+                tracing::warn!(
+                    "the nft process that holds the firewall guard has ended; starting another"
+                );
+                interval = MIN_RESTART_INTERVAL;
+            }
+            Err(error) => {
+                if interval == MIN_RESTART_INTERVAL {
+                    tracing::warn!(%error, "failed to protect NetworkPolicies against a flush of the firewall, which needs Linux 5.13 and nft 0.9.9; retrying");
+                }
+                interval = (interval * 2).min(MAX_RESTART_INTERVAL);
+            }
+        }
+
+        let pause = sleep_until(attempted + interval);
+        if released.run_until_cancelled(pause).await.is_none() {
+            return;
+        }
+        attempt = start(&bridge).await;
+    }
+}
+
+async fn start(bridge: &str) -> io::Result<Holder> {
     // Two guards overlap while one replaces the other.
-    let table = format!("{bridge}-guard-{}", std::process::id());
+    let table = format!("{}{}", table_prefix(bridge), std::process::id());
     let mut line = format!("add table inet {table} {{ flags owner; }}");
     for hook in HOOKS {
         line += &format!(
@@ -83,19 +148,30 @@ async fn start(bridge: &str) -> io::Result<Child> {
     let mut command = Command::new("nft");
     // It would save its history there.
     command.arg("--interactive").env("HOME", "/nonexistent");
-    let mut owner = command
+    let mut process = command
         .stdin(Stdio::piped())
         .stdout(Stdio::null())
         .kill_on_drop(true)
         .spawn()?;
-    if let Some(input) = &mut owner.stdin {
-        input.write_all(format!("{line}\n").as_bytes()).await?;
-    }
+    let mut input = process.stdin.take().expect("stdin was requested as a pipe");
+    input.write_all(format!("{line}\n").as_bytes()).await?;
+
     let created = async {
-        while !super::table::exists(&table).await? {
+        loop {
+            let found = tables::find(TableFamily::Inet, &table).await?;
+            if found.is_some_and(|found| found.has_owner) {
+                return Ok(());
+            }
+            if let Some(status) = process.try_wait()? {
+                return Err(io::Error::other(format!("nft has ended with {status}")));
+            }
             sleep(POLL_INTERVAL).await;
         }
-        Ok(owner)
     };
-    timeout(START_TIMEOUT, created).await?
+    timeout(START_TIMEOUT, created).await??;
+
+    Ok(Holder {
+        process,
+        _input: input,
+    })
 }

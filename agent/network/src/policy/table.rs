@@ -16,6 +16,9 @@ use super::rules::{Rules, Set, name_after};
 use crate::nft;
 use crate::proxy::netlink::{Inventory, Netlink};
 
+/// A base chain, whose rules are the same for all policies.
+pub(super) const FIXED_CHAIN: &str = "pod-forward";
+
 /// Without these, traffic between two pods of one bridge passes no hook. Pods have link-local IPv6 addresses in every cluster.
 const BRIDGE_FILTERS: [&str; 2] = [
     "/proc/sys/net/bridge/bridge-nf-call-iptables",
@@ -26,7 +29,7 @@ const BRIDGE_FILTERS: [&str; 2] = [
 const BASE_CHAINS: [(&str, &str, &str, &str); 3] = [
     ("pod-input", "input", "iifname", "pod-egress"),
     ("pod-forward-egress", "forward", "iifname", "pod-egress"),
-    ("pod-forward", "forward", "oifname", "pod-ingress"),
+    (FIXED_CHAIN, "forward", "oifname", "pod-ingress"),
 ];
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -154,7 +157,7 @@ impl Table {
 }
 
 pub(super) async fn exists(name: &str) -> io::Result<bool> {
-    Ok(count_rules(name, "pod-forward").await? > 0)
+    Ok(count_rules(name, FIXED_CHAIN).await? > 0)
 }
 
 /// It is no error if there is no such table.

@@ -15,6 +15,8 @@ pub const UNSERVED_NODE_PORTS: &str = "unserved-node-ports";
 pub const CLUSTER_IPS: &str = "cluster-ips";
 pub const HAIRPIN: &str = "hairpin";
 
+/// The chain that looks up the destination of a new connection.
+pub const SERVICES: &str = "services";
 /// Marks a connection to a cluster IP for masquerading, unless it comes from a pod.
 pub const MARK_NON_POD: &str = "mark-non-pod";
 pub const REFUSE: &str = "refuse";
@@ -133,7 +135,7 @@ pub fn fixed_chains(host: &Host) -> Vec<FixedChain> {
             ],
         ),
         base("filter-output", "filter hook output priority -10", &check),
-        chain("services", dispatch(host, ADDRESSES, NODE_PORTS)),
+        chain(SERVICES, dispatch(host, ADDRESSES, NODE_PORTS)),
         chain("unserved", unserved),
         chain("invalid-tcp", drop_for_pods(host)),
         chain(MARK_NON_POD, mark_non_pod(host)),

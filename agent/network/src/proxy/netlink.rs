@@ -11,7 +11,8 @@ use netlink_packet_core::{
 };
 use netlink_packet_netfilter::nftables::{
     ChainMessage, DataAttribute, ListAttribute, NfTablesMessage, RuleAttribute, RuleMessage,
-    SetElementAttribute, SetElementList, SetElementMessage, SetMessage,
+    SetElementAttribute, SetElementList, SetElementMessage, SetMessage, TableAttribute,
+    TableMessage,
 };
 use netlink_packet_netfilter::none::ControlMessage;
 use netlink_packet_netfilter::{
@@ -26,6 +27,7 @@ use nix::sys::time::TimeVal;
 use super::layout;
 use super::rules::Slot;
 use crate::family::Family;
+use crate::tables::{ListedTable, TableFamily};
 
 /// An element takes up to 64 bytes, and the list of them is one attribute of at most 64 kB.
 const SLOTS_PER_MESSAGE: usize = 1_000;
@@ -35,6 +37,10 @@ const RECEIVE_TIMEOUT_S: i64 = 10;
 const NETFILTER_HEADER_BYTES: usize = 4;
 
 // From linux/netfilter/nf_tables.h.
+const NFTA_TABLE_NAME: u16 = 1;
+const NFTA_TABLE_HANDLE: u16 = 4;
+const NFTA_TABLE_OWNER: u16 = 7;
+const NFTA_RULE_HANDLE: u16 = 3;
 const NFTA_CHAIN_TABLE: u16 = 1;
 const NFTA_CHAIN_NAME: u16 = 3;
 const NFTA_SET_TABLE: u16 = 1;
@@ -59,13 +65,34 @@ impl NetlinkDeserializable for Reply {
 }
 
 impl Reply {
-    fn string(&self, kind: u16) -> Option<String> {
+    fn attribute(&self, kind: u16) -> Option<Vec<u8>> {
         let attributes = NlasIterator::new(self.payload.get(NETFILTER_HEADER_BYTES..)?);
         let found = attributes
             .map_while(Result::ok)
             .find(|attribute| attribute.kind() == kind)?;
-        let text = found.value().split(|byte| *byte == 0).next()?;
+        Some(found.value().to_vec())
+    }
+
+    fn string(&self, kind: u16) -> Option<String> {
+        let value = self.attribute(kind)?;
+        let text = value.split(|byte| *byte == 0).next()?;
         Some(String::from_utf8_lossy(text).into_owned())
+    }
+
+    fn handle(&self, kind: u16) -> Option<u64> {
+        Some(u64::from_be_bytes(self.attribute(kind)?.try_into().ok()?))
+    }
+
+    /// `None` for a table of a family that the agent does not use.
+    fn table(&self) -> Option<ListedTable> {
+        let number = *self.payload.first()?;
+        let mut families = TableFamily::ALL.into_iter();
+        Some(ListedTable {
+            family: families.find(|family| u8::from(family.protocol()) == number)?,
+            name: self.string(NFTA_TABLE_NAME)?,
+            handle: self.handle(NFTA_TABLE_HANDLE).unwrap_or_default(),
+            has_owner: self.attribute(NFTA_TABLE_OWNER).is_some(),
+        })
     }
 }
 
@@ -85,10 +112,7 @@ pub struct Netlink {
 
 impl Netlink {
     pub fn of(family: Family) -> io::Result<Self> {
-        Self::open(match family {
-            Family::V4 => NetfilterProtoFamily::IPv4,
-            Family::V6 => NetfilterProtoFamily::IPv6,
-        })
+        Self::open(TableFamily::Ip(family).protocol())
     }
 
     pub fn open(family: NetfilterProtoFamily) -> io::Result<Self> {
@@ -174,17 +198,37 @@ impl Netlink {
         Ok(inventory)
     }
 
-    /// Zero if the table or the chain does not exist.
-    pub fn count_rules(&mut self, table: &str, chain: &str) -> io::Result<usize> {
+    /// The tables of the socket's family, or of all families if that is `Unspec`.
+    pub fn tables(&mut self) -> io::Result<Vec<ListedTable>> {
+        let mut tables = Vec::new();
+        let request = NfTablesMessage::GetTable(TableMessage { attributes: vec![] });
+        self.dump(request, |reply| tables.extend(reply.table()))?;
+        Ok(tables)
+    }
+
+    /// It is no error if the table exists.
+    pub fn add_table(&mut self, name: &str) -> io::Result<()> {
+        let attributes = vec![TableAttribute::Name(name.to_owned())];
+        self.transaction(NfTablesMessage::NewTable(TableMessage { attributes }))
+    }
+
+    /// Empty if the table or the chain does not exist.
+    pub fn rule_handles(&mut self, table: &str, chain: &str) -> io::Result<Vec<u64>> {
         let attributes = vec![
             RuleAttribute::Table(table.to_owned()),
             RuleAttribute::Chain(chain.to_owned()),
         ];
-        let mut count = 0;
-        self.dump(NfTablesMessage::GetRule(RuleMessage { attributes }), |_| {
-            count += 1
+        let mut handles = Vec::new();
+        let request = NfTablesMessage::GetRule(RuleMessage { attributes });
+        self.dump(request, |rule| {
+            handles.extend(rule.handle(NFTA_RULE_HANDLE))
         })?;
-        Ok(count)
+        Ok(handles)
+    }
+
+    /// Zero if the table or the chain does not exist.
+    pub fn count_rules(&mut self, table: &str, chain: &str) -> io::Result<usize> {
+        Ok(self.rule_handles(table, chain)?.len())
     }
 
     /// Adds elements to the `endpoints` maps, in many transactions.

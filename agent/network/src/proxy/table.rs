@@ -12,6 +12,8 @@ use super::script::{Script, chain_name};
 use super::{blocking, layout};
 use crate::family::Family;
 use crate::nft;
+use crate::stamp::Stamp;
+use crate::tables::TableFamily;
 
 pub struct Table {
     family: Family,
@@ -20,6 +22,7 @@ pub struct Table {
     generation: u32,
     /// Empty chains that nothing leads to.
     unused_chains: BTreeSet<String>,
+    stamp: Stamp,
 }
 
 impl Table {
@@ -41,7 +44,10 @@ impl Table {
         script.add_layout(host);
         script.add(items.iter());
         nft::apply(&script.text).await?;
+
+        let stamp = Stamp::begin(TableFamily::Ip(host.family), name).await?;
         Ok(Self {
+            stamp: stamp.finish(layout::SERVICES).await?,
             family: host.family,
             name: name.to_owned(),
             generation: 0,
@@ -53,6 +59,7 @@ impl Table {
     /// one transaction. The affinity sets of remaining endpoints keep their clients.
     async fn replace_in_place(name: &str, host: &Host, items: Arc<Vec<Item>>) -> io::Result<Self> {
         let (family, table) = (host.family, name.to_owned());
+        let stamp = Stamp::begin(TableFamily::Ip(family), name).await?;
         let mut existing = blocking(move || Netlink::of(family)?.inventory(&table)).await?;
         let generation = free_generation(&existing);
         let old_maps = existing
@@ -76,12 +83,7 @@ impl Table {
         let switch = async {
             let (script, unused_chains) = blocking(prepare).await?;
             nft::apply(&script).await?;
-            Ok(Self {
-                family,
-                name: name.to_owned(),
-                generation,
-                unused_chains,
-            })
+            io::Result::Ok(unused_chains)
         };
         let switched = switch.await;
         // The old maps go only after the switch. A packet that is still in the old rules would find them empty, and be refused.
@@ -99,7 +101,14 @@ impl Table {
             // If this fails, the next successful rewrite deletes the maps.
             let _ = nft::apply(&script.text).await;
         }
-        switched
+
+        Ok(Self {
+            family,
+            name: name.to_owned(),
+            generation,
+            unused_chains: switched?,
+            stamp: stamp.finish(layout::SERVICES).await?,
+        })
     }
 
     pub async fn update(&mut self, change: &Change) -> io::Result<()> {
@@ -117,8 +126,13 @@ impl Table {
         nft::apply(&script.text).await
     }
 
-    /// Whether the fixed chains have all their rules. They do not after `nft flush ruleset`, `flush table` or `delete table`.
+    /// Whether the kernel has the table that was written, with all rules of the fixed chains. It does not after a flush, or the load
+    /// of a saved ruleset.
     pub async fn is_intact(&self, host: &Host) -> io::Result<bool> {
+        if !self.stamp.is_current().await? {
+            return Ok(false);
+        }
+
         let (family, table) = (self.family, self.name.clone());
         let chains = layout::fixed_chains(host);
         blocking(move || {

@@ -4,7 +4,7 @@ use std::process::Command;
 
 use agent_network::family::Family;
 
-use super::Names;
+use super::{CniDir, Names};
 
 /// Docker and ufw set the policy of FORWARD to DROP, which an accepting rule in another nftables table cannot override.
 pub fn allow_forwarding(names: &Names, family: Family) {
@@ -39,6 +39,58 @@ pub fn allow_forwarding(names: &Names, family: Family) {
 pub fn remove_pod_masquerading(names: &Names) {
     let comment = format!("name: \"{}\"", names.network());
     remove_rules(Family::V4, "nat", |word| word.starts_with(&comment));
+}
+
+/// Removes the host ports of sandboxes that have gone. A saved ruleset brings them back, and they would win over those of the pods that
+/// have the ports now. A sandbox reserves its address before it gets its ports, and loses its ports first.
+pub fn remove_stale_host_ports(names: &Names, cni: &CniDir, family: Family) {
+    let network = names.network();
+    let prefix = format!("dnat name: \"{network}\" id: ");
+    remove_rules(family, "nat", |comment| {
+        let sandbox = comment.strip_prefix(&prefix).map(|id| id.trim_matches('"'));
+        sandbox.is_some_and(|id| matches!(cni.has_sandbox(&network, id), Ok(false)))
+    });
+}
+
+/// Deletes the NAT table if it has only the rules of host ports, and iptables cannot read them. That is so after `nft` has saved and
+/// loaded it, and the plugin can then neither add nor remove a port. Returns whether it was deleted.
+pub fn delete_unreadable_host_ports(family: Family) -> bool {
+    let table = ["table", family.keyword(), "nat"];
+    let listing = output("nft", &[&["--terse", "list"], &table[..]].concat());
+    if !listing.is_some_and(|listing| has_only_host_ports(&listing)) {
+        return false;
+    }
+
+    let mut read = Command::new(program(family));
+    let read = read.args(["-w", "5", "-t", "nat", "-S"]).output();
+    if !read.is_ok_and(|read| String::from_utf8_lossy(&read.stderr).contains("is incompatible")) {
+        return false;
+    }
+
+    output("nft", &[&["delete"], &table[..]].concat()).is_some()
+}
+
+/// Whether each rule in `nft`'s listing of a table is in a chain of the portmap plugin, or jumps to one.
+fn has_only_host_ports(listing: &str) -> bool {
+    let is_plugins =
+        |chain: &str| chain.starts_with("CNI-HOSTPORT-") || chain.starts_with("CNI-DN-");
+    let mut chain = "";
+    for line in listing.lines().map(str::trim) {
+        if let Some(name) = line.strip_prefix("chain ") {
+            chain = name;
+            continue;
+        }
+
+        let is_declaration = line.is_empty()
+            || line == "}"
+            || line.starts_with("table ")
+            || (line.starts_with("type nat hook ") && line.ends_with("policy accept;"));
+        let target = line.rsplit_once("jump ").map(|(_, target)| target);
+        if !(is_declaration || is_plugins(chain) || target.is_some_and(is_plugins)) {
+            return false;
+        }
+    }
+    listing.contains("chain CNI-HOSTPORT-DNAT ")
 }
 
 /// Also the rules of pods whose removal the plugins did not see.
@@ -174,6 +226,33 @@ fn output(program: &str, arguments: &[&str]) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_with_the_rules_of_another_program_is_kept() {
+        let table = |rule: &str| {
+            format!(
+                "table ip nat {{
+                    chain CNI-HOSTPORT-DNAT {{
+                        tcp dport 80 counter packets 0 bytes 0 jump CNI-DN-02e7
+                    }}
+
+                    chain CNI-DN-02e7 {{
+                        tcp dport 80 counter packets 0 bytes 0 dnat to 10.44.0.2:80
+                    }}
+
+                    chain PREROUTING {{
+                        type nat hook prerouting priority dstnat; policy accept;
+                        fib daddr type local counter packets 0 bytes 0 jump CNI-HOSTPORT-DNAT
+                        {rule}
+                    }}
+                }}"
+            )
+        };
+        assert!(has_only_host_ports(&table("")));
+        assert!(!has_only_host_ports(&table("jump DOCKER")));
+        assert!(!has_only_host_ports(&table("tcp dport 22 redirect")));
+        assert!(!has_only_host_ports("table ip nat {\n}"));
+    }
 
     #[test]
     fn a_quoted_comment_is_one_word() {

@@ -2,7 +2,6 @@
 //! dies while it creates a sandbox.
 
 use std::fs;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +10,7 @@ use agent_network::policy::Sandbox;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
-use crate::network::cni::CniDir;
+use crate::network::cni::{CniDir, Reservation};
 use crate::resources::admission::is_static_uid;
 use crate::runtime::{ContainerRuntime, RuntimeError};
 use crate::session::Seen;
@@ -59,9 +58,10 @@ pub(super) async fn run(
 
 async fn free_leaked(cni: &CniDir, runtime: &dyn ContainerRuntime) -> Result<(), RuntimeError> {
     let sandboxes = runtime.sandbox_ids().await?;
-    for file in cni.reservations() {
-        if settled_holder(&file).is_some_and(|id| !sandboxes.contains(&id))
-            && fs::remove_file(&file).is_ok()
+    for reservation in cni.reservations() {
+        let file = &reservation.file;
+        if settled_holder(&reservation).is_some_and(|id| !sandboxes.contains(&id))
+            && fs::remove_file(file).is_ok()
         {
             tracing::info!(file = %file.display(), "freed a pod address that no sandbox has");
         }
@@ -69,11 +69,11 @@ async fn free_leaked(cni: &CniDir, runtime: &dyn ContainerRuntime) -> Result<(),
     Ok(())
 }
 
-/// The sandbox's id, which is empty if a power cut has lost it.
-fn settled_holder(file: &Path) -> Option<String> {
-    let text = fs::read_to_string(file).ok()?;
-    let age = fs::metadata(file).ok()?.modified().ok()?.elapsed().ok()?;
-    (age > MIN_AGE).then(|| text.lines().next().unwrap_or_default().to_owned())
+/// The sandbox's id, unless the reservation is new.
+fn settled_holder(reservation: &Reservation) -> Option<String> {
+    let sandbox = reservation.sandbox().ok()?;
+    let modified = fs::metadata(&reservation.file).ok()?.modified().ok()?;
+    (modified.elapsed().ok()? > MIN_AGE).then_some(sandbox)
 }
 
 #[cfg(test)]

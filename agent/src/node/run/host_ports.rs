@@ -52,7 +52,7 @@ pub(super) async fn repair(context: &NodeContext, portmap: Option<&Portmap>) {
     }
 }
 
-fn uses_portmap(runtime: &str) -> bool {
+pub(super) fn uses_portmap(runtime: &str) -> bool {
     runtime == "containerd"
 }
 

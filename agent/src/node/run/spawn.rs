@@ -5,7 +5,8 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 
 use super::{
-    Agent, AgentError, background, configz, kernel, policy_events, registry_hosts, rule_repair,
+    Agent, AgentError, background, configz, displaced_pods, kernel, policy_events, registry_hosts,
+    rule_repair,
 };
 use crate::node::monitoring::{self, Monitor, listener, pod_resources};
 use crate::runtime::containerd;
@@ -49,6 +50,10 @@ impl Agent {
         tasks.spawn(tasks::endless(
             "rule-repair",
             rule_repair::run(self.context.clone(), self.network.clone()),
+        ));
+        tasks.spawn(tasks::finite(
+            "displaced-pods",
+            displaced_pods::run(self.context.clone(), self.network.displaced.subscribe()),
         ));
         tasks.spawn(tasks::finite(
             "policy-events",
