@@ -51,6 +51,7 @@ impl Host<'_> {
                 }
                 Role::Server => rows.push(disk::latency(part, self.limits)),
                 Role::Agent => {
+                    rows.extend(rules.check_saved(self.installation));
                     rows.extend(software::programs().await);
                     rows.extend(software::kernel(part));
                 }

@@ -3,6 +3,7 @@
 mod iptables;
 mod nftables;
 mod rules;
+mod saved;
 #[cfg(test)]
 mod tests;
 
@@ -14,6 +15,7 @@ use serde_json::Value;
 use super::ports::{Port, Source};
 use crate::cli::doctor::program;
 use crate::cli::doctor::report::{Check, Row};
+use crate::installation::Installation;
 use rules::{Decision, Packet};
 
 /// Stands for the pod bridge, whose name differs on each node.
@@ -69,6 +71,11 @@ impl Firewall {
             rows.push(Check::Firewall.ok(format!("the host's rules admit {admitted}")));
         }
         rows
+    }
+
+    /// Whether a saved ruleset has an agent's tables.
+    pub fn check_saved(&self, installation: &Installation) -> Vec<Row> {
+        saved::check(installation, self.nftables.as_ref().ok())
     }
 
     /// A drop is certain even if some rules are unreadable, and an acceptance is not.
