@@ -7,4 +7,5 @@ mod policy;
 mod proxy_benchmark;
 mod proxy_lifecycle;
 mod proxy_traffic;
+mod saved_ruleset;
 mod testbed;

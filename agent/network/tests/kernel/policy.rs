@@ -6,7 +6,11 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use agent_network::cluster::ObjectName;
-use agent_network::policy::{NAMESPACES, PODS, Policies, PolicyConfig, PolicyObjects, Sandbox};
+use agent_network::policy::{
+    Guard, NAMESPACES, PODS, Policies, PolicyConfig, PolicyObjects, Sandbox,
+};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use types::network_policy::RESOURCE;
@@ -56,7 +60,7 @@ impl<'a> Enforcer<'a> {
         }
     }
 
-    fn stop(self) {
+    pub fn stop(self) {
         drop(self.stop);
         self.thread.join().unwrap();
     }
@@ -89,7 +93,7 @@ impl<'a> Enforcer<'a> {
     }
 
     /// Sends the objects and waits until they are in force, which the admission of a new pod shows.
-    fn publish(&mut self) {
+    pub fn publish(&mut self) {
         self.version += 1;
         let marker = format!("markers/{}", self.version);
         self.pod(&marker, "a", &[]);
@@ -110,7 +114,7 @@ impl<'a> Enforcer<'a> {
 }
 
 /// With the pods `shop/a1`, `shop/a2` and `tools/b1`.
-fn enforcer(net: &Network) -> Enforcer<'_> {
+pub fn enforcer(net: &Network) -> Enforcer<'_> {
     let mut enforcer = Enforcer::start(&net.a, Some("pods1"));
     for (path, (ip, node)) in [("shop/a1", A1), ("shop/a2", A2), ("tools/b1", B1)] {
         enforcer.pod(path, node, &[ip]);
@@ -313,14 +317,97 @@ fn the_guard_isolates_pods_while_their_rules_are_flushed() {
     a.policy("a1", "ingress", json!([]));
     assert_eq!(*a.policies.needs_guard().borrow(), Some(true));
     a.stop();
-    let guard = net.a.block_on(agent_network::policy::Guard::hold("pods1"));
+    let guard = HeldGuard::start(&net.a);
     assert!(net.a1.tcp("10.244.1.12:8080").starts_with("a2"));
     net.a.nft("flush ruleset");
     check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
-    drop(guard);
-    eventually("the guard is gone", || {
-        net.a2.tcp("10.244.1.11:8080").starts_with("a1")
-    });
+    guard.release();
+    assert!(net.a2.tcp("10.244.1.11:8080").starts_with("a1"));
+}
+
+/// A guard of the bridge `pods1`, on a thread that runs it as the network daemon does.
+struct HeldGuard {
+    release: oneshot::Sender<()>,
+    thread: JoinHandle<()>,
+}
+
+impl HeldGuard {
+    fn start(host: &Namespace) -> Self {
+        let (held, is_held) = std::sync::mpsc::channel();
+        let (release, released) = oneshot::channel();
+        let thread = host.spawn(move || {
+            let mut runtime = tokio::runtime::Builder::new_current_thread();
+            runtime.enable_all().build().unwrap().block_on(async {
+                let guard = Guard::hold("pods1").await;
+                held.send(()).unwrap();
+                let _ = released.await;
+                guard.release().await;
+            });
+        });
+        is_held.recv().unwrap();
+        Self { release, thread }
+    }
+
+    fn release(self) {
+        drop(self.release);
+        self.thread.join().unwrap();
+    }
+}
+
+/// The child of this test that holds a guard in the host's namespace.
+fn guard_holder(host: &Namespace) -> Option<i32> {
+    let namespace = std::fs::read_link(host.path()).unwrap();
+    let is_holder = |process: &procfs::process::Process| {
+        let own = std::fs::read_link(format!("/proc/{}/ns/net", process.pid));
+        own.is_ok_and(|own| own == namespace)
+            && process
+                .stat()
+                .is_ok_and(|stat| stat.ppid == Pid::this().as_raw())
+            && process
+                .cmdline()
+                .is_ok_and(|line| line == ["nft", "--interactive"])
+    };
+    let mut processes = procfs::process::all_processes().unwrap().flatten();
+    processes.find(is_holder).map(|process| process.pid)
+}
+
+#[test]
+#[ignore = "system"]
+fn a_holder_of_the_guard_is_replaced_only_if_it_dies() {
+    let net = Network::new();
+    let guard = HeldGuard::start(&net.a);
+    let first = guard_holder(&net.a).unwrap();
+    check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
+    assert_eq!(guard_holder(&net.a), Some(first));
+
+    for _ in 0..2 {
+        let holder = guard_holder(&net.a).unwrap();
+        kill(Pid::from_raw(holder), Signal::SIGKILL).unwrap();
+        eventually("another process holds the guard", || {
+            guard_holder(&net.a).is_some_and(|now| now != holder)
+                && net.a.nft("list tables").contains("pods1-guard-")
+        });
+        check(&[(&net.a2, "10.244.1.11:8080", "dropped")]);
+    }
+
+    guard.release();
+    assert_eq!(guard_holder(&net.a), None);
+    assert_eq!(net.a.nft("list tables"), "");
+}
+
+#[test]
+#[ignore = "system"]
+fn only_a_guard_without_an_owner_is_a_copy() {
+    let host = Namespace::new();
+    let guard = HeldGuard::start(&host);
+    host.nft("add table inet pods1-guard-1; add table inet pods2-guard-1; add table inet pods1-guard-rail");
+
+    let mut tables = host.block_on(agent_network::tables::list()).unwrap();
+    assert_eq!(tables.len(), 4);
+    tables.retain(|table| Guard::is_copy("pods1", table));
+    let names = Vec::from_iter(tables.iter().map(ToString::to_string));
+    assert_eq!(names, ["inet pods1-guard-1"]);
+    guard.release();
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::Duration;
 
-use agent_network::cluster::SERVICES;
+use agent_network::cluster::{NODES, SERVICES};
 use serde_json::json;
 
 use crate::namespace::{Namespace, eventually};
@@ -310,4 +310,59 @@ fn a_reused_port_does_not_follow_an_unanswered_connection() {
     eventually("the new endpoint answers", || {
         server(&net.a1.tcp(WEB)) == "b1"
     });
+}
+
+/// The destinations of the TCP handshakes that conntrack has seen no answer to, sorted.
+fn unanswered(host: &Namespace) -> Vec<String> {
+    let read = || std::fs::read_to_string("/proc/thread-self/net/nf_conntrack").unwrap();
+    let flows = host.enter(read);
+    let destinations = flows
+        .lines()
+        .filter(|flow| flow.contains("SYN_SENT"))
+        .filter_map(|flow| flow.split(' ').find_map(|word| word.strip_prefix("dst=")));
+    let destinations = BTreeSet::from_iter(destinations.map(str::to_owned));
+    destinations.into_iter().collect()
+}
+
+#[test]
+#[ignore = "system"]
+fn only_handshakes_to_a_removed_endpoint_are_swept_unless_the_rules_were_flushed() {
+    const OUTSIDE: &str = "192.0.2.100";
+    let (net, mut objects) = (Network::new(), Objects::new());
+    for silent in [&net.a2, &net.b1, &net.outside] {
+        silent.nft("add table ip off; add chain ip off input { type filter hook input priority 0; policy drop; }");
+    }
+    let a = Proxy::start(&net.a, "a", A);
+    objects.service("slow", "10.96.0.1", json!({}), &[A2]);
+    objects.service("changing", "10.96.0.2", json!({}), &[B1]);
+    objects.publish(&[&a]);
+    // The sweep after the first write takes all handshakes.
+    std::thread::sleep(Duration::from_secs(2));
+    let connect = |address: &str| assert_eq!(net.a1.tcp(&format!("{address}:80")), "dropped");
+    connect("10.96.0.1");
+    connect(OUTSIDE);
+
+    // A new address of the node makes the proxy rewrite its table instead of updating it.
+    for node_changes in [false, true] {
+        objects.endpoints("changing", vec![ready(B1)]);
+        objects.publish(&[&a]);
+        connect("10.96.0.2");
+        assert_eq!(unanswered(&net.a), ["10.96.0.1", "10.96.0.2", OUTSIDE]);
+
+        if node_changes {
+            let addresses = json!([{"type": "InternalIP", "address": A}, {"type": "ExternalIP", "address": "198.51.100.9"}]);
+            let node =
+                json!({"spec": {"podCIDR": "10.244.1.0/24"}, "status": {"addresses": addresses}});
+            objects.set(NODES, "a", Some(node));
+        }
+        objects.endpoints("changing", vec![ready(A1)]);
+        objects.publish(&[&a]);
+        eventually("the removed endpoint's handshake is swept", || {
+            !unanswered(&net.a).contains(&"10.96.0.2".to_owned())
+        });
+        assert_eq!(unanswered(&net.a), ["10.96.0.1", OUTSIDE]);
+    }
+
+    net.a.nft("flush ruleset");
+    eventually("all handshakes are swept", || unanswered(&net.a).is_empty());
 }
