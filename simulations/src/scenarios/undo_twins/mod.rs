@@ -315,6 +315,7 @@ async fn run(seed: u64, score: &mut Score) {
         "{} {case}: back {is_back}, {said}, {differences:?}",
         if agrees { "agrees" } else { "differs" }
     );
+    println!("answer {seed}: {}", json!(result));
     if (result.is_complete() || is_back) && !differences.is_empty() {
         score
             .errors
