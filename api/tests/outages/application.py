@@ -19,6 +19,7 @@ Json = dict[str, Any]
 EXAMPLES = Path(__file__).resolve().parents[3] / "examples"
 DATABASES = ["local", "shared"]
 WEB_ADDRESS = "10.96.0.80"
+SHUTDOWN_S = 8
 # A client's name begins with the part of the application that it uses.
 CLIENTS = {
     "web.name": "new:web",
@@ -98,7 +99,7 @@ def webhook(folder: Path) -> list[Json]:
     ]
 
 
-def database(name: str, **claim: object) -> list[Json]:
+def database_pod() -> Json:
     container = {
         "name": "main",
         "image": "reckon.local/postgres:1",
@@ -109,7 +110,16 @@ def database(name: str, **claim: object) -> list[Json]:
     }
     security = {"runAsUser": 70, "runAsGroup": 70, "fsGroup": 70, "fsGroupChangePolicy": "OnRootMismatch"}
     # PostgreSQL serves kept connections for the whole grace period.
-    pod = {"containers": [container], "securityContext": security, "terminationGracePeriodSeconds": 8}
+    return {"containers": [container], "securityContext": security, "terminationGracePeriodSeconds": SHUTDOWN_S}
+
+
+def export(folder: Path, mode: str) -> Json:
+    spec = {"capacity": {"storage": "1Gi"}, "accessModes": [mode], "hostPath": {"path": f"{folder}/export"}, "storageClassName": "export"}
+    return named("v1", "PersistentVolume", "export", spec=spec)
+
+
+def database(name: str, **claim: object) -> list[Json]:
+    pod = database_pod()
     claim |= {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Gi"}}}
     return [
         workload("StatefulSet", name, pod, serviceName=name, volumeClaimTemplates=[{"metadata": {"name": "data"}, "spec": claim}]),
@@ -137,8 +147,7 @@ def apply(cluster: Cluster, *objects: Json) -> None:
 
 def deploy(cluster: Cluster) -> None:
     folder = cluster.folder
-    export = {"capacity": {"storage": "1Gi"}, "accessModes": ["ReadWriteOnce"], "hostPath": {"path": f"{folder}/export"}, "storageClassName": "export"}
-    apply(cluster, named("v1", "PersistentVolume", "export", spec=export), *database("local"), *database("shared", storageClassName="export"))
+    apply(cluster, export(folder, "ReadWriteOnce"), *database("local"), *database("shared", storageClassName="export"))
     apply(cluster, *web_tier(folder), *webhook(folder), clients(folder, "client", CLIENTS), clients(folder, "intruder", INTRUDERS))
     # Operations crash this container.
     apply(cluster, workload("DaemonSet", "worker", python_pod(folder, "worker")))
@@ -156,7 +165,16 @@ def forbid_intruders(cluster: Cluster) -> None:
 
 
 def query(cluster: Cluster, name: str, sql: str) -> list[str]:
-    return cluster.kubectl(f"exec {name}-0 -- psql -Atc '{sql}'").split()
+    return cluster.kubectl(f"exec service/{name} -- psql -Atc '{sql}'").split()
+
+
+def items(cluster: Cluster, words: str) -> list[Json]:
+    """Unlike `Cluster.get`, it waits for a server."""
+    return list(json.loads(cluster.kubectl(f"get {words} -o json"))["items"])
+
+
+def is_ready(pod: Json) -> bool:
+    return any((it["type"], it["status"]) == ("Ready", "True") for it in pod["status"].get("conditions", []))
 
 
 def pods(cluster: Cluster) -> list[Json]:
@@ -167,6 +185,5 @@ def is_rolled_out(cluster: Cluster) -> bool:
     web = cluster.get("/apis/apps/v1/namespaces/default/deployments/web")
     is_current = web["status"].get("observedGeneration") == web["metadata"]["generation"] and web["status"].get("updatedReplicas") == 2
     present = pods(cluster)
-    ready = [pod for pod in present for it in pod["status"].get("conditions", []) if (it["type"], it["status"]) == ("Ready", "True")]
-    staying = [pod for pod in ready if "deletionTimestamp" not in pod["metadata"]]
+    staying = [pod for pod in present if is_ready(pod) and "deletionTimestamp" not in pod["metadata"]]
     return is_current and len(staying) == len(present) == 2 + len(DATABASES) + 4 * len(cluster.nodes)

@@ -66,15 +66,20 @@ class Cluster:
         threading.Thread(target=serve_outside_names, args=(listener,), daemon=True).start()
         programs.Server((OUTSIDE, programs.WEB_PORT), programs.Web).start()
 
-    def request(self, path: str, body: object = None) -> tuple[http.client.HTTPResponse, str]:
-        """Passes over servers that are down, as a load balancer does."""
+    def request(self, path: str, body: object = None, may_repeat: bool = True) -> tuple[http.client.HTTPResponse, str]:
+        """Passes over servers that are down, as a load balancer does. Without `may_repeat`, at most one server gets the request."""
         for server in self.servers:
             connection = http.client.HTTPSConnection(server.ip, 6443, timeout=12, context=self.tls)
+            is_sent = False
             with contextlib.suppress(OSError, http.client.HTTPException), contextlib.closing(connection):
+                connection.connect()
+                is_sent = True
                 connection.request("POST" if body else "GET", path, json.dumps(body) if body else None, {"Content-Type": "application/json"})
                 response = connection.getresponse()
                 if response.status != 503:
                     return response, response.read().decode()
+            if is_sent and not may_repeat:
+                break
         raise Failure("no server answers")
 
     def get(self, path: str) -> Any:
@@ -121,6 +126,9 @@ class Cluster:
         first = self.servers[0]
         shell(f"""cd {self.folder}
             ./reckon recover --backup=file://$PWD/archive --recovery-key-file=recovery.key --data-dir={first.data} {flags} >>recover.log""")
+        for node in self.nodes:
+            if node.before_connecting:
+                node.before_connecting()
         first.start("--init")
         first.wait_until_ready()
         self.join(*self.servers[1:])

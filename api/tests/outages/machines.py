@@ -85,6 +85,9 @@ class Node:
         self.mac = f"02:00:00:00:00:0{number}"
         self.folder = folder
         self.data = folder / self.name
+        self.flags: tuple[str, ...] = ()
+        # Called before the agent starts, and before it meets a recovered cluster.
+        self.before_connecting: Callable[[], object] | None = None
         self.cleanup = contextlib.ExitStack()
 
     def spawn(self, *command: str) -> subprocess.Popen[bytes]:
@@ -107,14 +110,19 @@ class Node:
         self.start_agent()
 
     def start_agent(self) -> None:
+        if self.before_connecting:
+            self.before_connecting()
         servers = ",".join(f"https://10.0.0.{number}:6443" for number in (1, 2, 3))
         command = f"""{self.folder}/reckon agent --name={self.name} --server={servers} --token-file={self.folder}/agent-token
             --data-dir={self.data} --images={self.folder}/images --resolv-conf={self.folder}/resolv.conf"""
-        self.agent = self.spawn(*self.enter, *command.split())
+        self.agent = self.spawn(*self.enter, *command.split(), *self.flags)
 
-    def restart_agent(self, number: int = signal.SIGTERM, pause_s: float = 0) -> None:
+    def stop_agent(self, number: int = signal.SIGTERM) -> None:
         os.kill(child_of(self.agent), number)
         self.agent.wait(launcher.STOP_LIMIT_S)
+
+    def restart_agent(self, number: int = signal.SIGTERM, pause_s: float = 0) -> None:
+        self.stop_agent(number)
         time.sleep(pause_s)
         self.start_agent()
 

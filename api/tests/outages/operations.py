@@ -1,14 +1,17 @@
 """What can be done to a cluster, and what each operation may cost the application. docs/operate/outages.md has the table of these declarations."""
 
 import contextlib
+import os
 import signal
 import time
 import uuid
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
+from . import application, record
 from .cluster import Cluster
 from .machines import NODE_GRACE_S, Failure, Node, Server, shell, until
+from .shapes import Shape, node_of, shared_pod, shared_pods
 
 PARTS = {"web": "Web tier", "egress": "Calls to the outside", "database": "Single database", "webhook": "API writes"}
 
@@ -21,7 +24,12 @@ class Target:
     node: Node
     server: Server
     # The revision before the round's preparations.
-    moment: int = 0
+    moment: int
+    shape: Shape
+    # From a deletion to its undo.
+    delay_s: int
+    # Set by an operation that goes on to wait for the database. Its costs count from here, so that a needless wait does not excuse itself.
+    end: float | None = None
 
 
 Step = Callable[[Target], None]
@@ -37,6 +45,10 @@ class Operation:
     # Two operations overlap only if they need different things. `node` stands for the target's node, which differs within a pair.
     needs: set[str]
     prepare: Step | None
+    # The database's successor waits for its shutdown, so a slower one adds to the cost.
+    awaits_shutdown: bool
+    # Of the two databases, it may interrupt only `shared`.
+    spares_local: bool
 
     def can_overlap(self, other: "Operation") -> bool:
         if "nodes" in self.needs | other.needs and "node" in self.needs | other.needs:
@@ -47,9 +59,9 @@ class Operation:
 OPERATIONS: dict[str, Operation] = {}
 
 
-def operation(title: str, needs: str, prepare: Step | None = None, **costs: int) -> Callable[[Step], Step]:
+def operation(title: str, needs: str, prepare: Step | None = None, awaits_shutdown: bool = False, spares_local: bool = False, **costs: int) -> Callable[[Step], Step]:
     def register(run: Step) -> Step:
-        OPERATIONS[run.__name__] = Operation(run.__name__, title, run, costs, set(needs.split()), prepare)
+        OPERATIONS[run.__name__] = Operation(run.__name__, title, run, costs, set(needs.split()), prepare, awaits_shutdown, spares_local)
         return run
 
     return register
@@ -81,18 +93,44 @@ def crash_worker(node: Node) -> None:
 
 
 def replace_pods(target: Target) -> None:
-    """Rolls out the web tier, replaces one database's pod on its node, and moves the other's."""
+    """Rolls out the web tier, replaces one database's pod on its node, and moves the other's if its volume allows that."""
     cluster = target.cluster
-    node = cluster.kubectl("get pod shared-0 -o jsonpath={.spec.nodeName}")
-    cluster.kubectl(f"cordon {node}")
+    node = node_of(cluster, shared_pod(cluster))
+    if target.shape.can_move:
+        cluster.kubectl(f"cordon {node.name}")
     rollout(target)
-    uids = "-o jsonpath='{.items[*].metadata.uid}'"
-    old = set(cluster.kubectl(f"get pods local-0 shared-0 {uids}").split())
+
+    def uids() -> set[str]:
+        return {pod["metadata"]["uid"] for pod in application.items(cluster, "pods -l 'app in (local,shared)'")}
+
+    def scale(replicas: int) -> None:
+        cluster.kubectl(f"""patch {target.shape.resource} --type=merge -p '{{"spec": {{"replicas": {replicas}}}}}'""")
+
+    old = uids()
     # kubectl's own wait never ends if a pod of the same name appears between its read and its watch.
-    cluster.kubectl("delete pod local-0 shared-0 --wait=false")
-    until("the end of the old pods", lambda: old.isdisjoint(cluster.kubectl(f"get pods {uids}").split()))
-    until("the move", lambda: cluster.kubectl("get pod shared-0 -o jsonpath={.spec.nodeName}"))
-    cluster.kubectl(f"uncordon {node}")
+    cluster.kubectl("delete pod local-0 --wait=false")
+    if target.shape.workload == "stateful_set":
+        cluster.kubectl("delete pod shared-0 --wait=false")
+    else:
+        # These workloads would start the successor of a deleted pod beside it.
+        scale(0)
+    until("the end of the old pods", lambda: old.isdisjoint(uids()))
+
+    scale(1)
+    shared_pod(cluster)
+    cluster.kubectl(f"uncordon {node.name}")
+
+
+def delete_and_remedy(target: Target, remedy: str) -> None:
+    """Repeats the remedy until it reports success, because it gives up on a pod whose node is lost or whose runtime hangs."""
+    cluster = target.cluster
+    cluster.kubectl(f"delete {target.shape.resource} --wait=false --ignore-not-found")
+    time.sleep(target.delay_s)
+
+    target.end = time.time()
+    cluster.reckon(f"{remedy} --yes >>{cluster.folder}/remedies.log 2>&1")
+    if not cluster.kubectl(f"get {target.shape.resource} --ignore-not-found"):
+        raise Failure(f"reckon {remedy} reported success, and the workload is not back")
 
 
 @operation("A rolling update of the web tier", "web")
@@ -124,6 +162,39 @@ def drain(target: Target) -> None:
 @operation("A forced deletion of the database's pod, whose volume is on its node", "database", database=40)
 def forced_deletion(target: Target) -> None:
     target.cluster.kubectl("delete pod local-0 --force --grace-period=0")
+
+
+@operation("A deletion of the database's workload, and its undo", "shared", awaits_shutdown=True, spares_local=True, database=30)
+def deletion_undone(target: Target) -> None:
+    delete_and_remedy(target, f"undo {target.shape.resource} --since={target.moment} --verb=delete")
+
+
+@operation("The same deletion, and a restore of the workload", "shared", awaits_shutdown=True, spares_local=True, database=30)
+def deletion_restored(target: Target) -> None:
+    delete_and_remedy(target, f"restore {target.shape.resource} --at={target.moment}")
+
+
+@operation("A failover by hand, while the agent of the database's node is down", "shared node cordon firewall", database=40)
+def failover(target: Target) -> None:
+    """The administrator kills PostgreSQL, deletes its pod by force, and starts the agent once the database runs on the other node."""
+    cluster = target.cluster
+    old = shared_pod(cluster)["metadata"]
+    target.node.stop_agent(signal.SIGKILL)
+    try:
+        def servers() -> list[record.DatabaseServer]:
+            return [it for it in record.database_servers(cluster) if it.directory.parent.name == "export"]
+
+        for server in servers():
+            os.kill(int(server.first_pid), signal.SIGKILL)
+        until("the end of the old server", lambda: not servers())
+
+        cluster.kubectl(f"cordon {target.node.name}")
+        cluster.kubectl(f"delete pod {old['name']} --force --grace-period=0 --wait=false --ignore-not-found")
+        target.end = time.time()
+        until("the database on the other node", lambda: any(application.is_ready(it) for it in shared_pods(cluster) if it["metadata"]["uid"] != old["uid"]))
+    finally:
+        target.node.start_agent()
+        cluster.kubectl(f"uncordon {target.node.name}")
 
 
 @operation("An agent is restarted", "node")
@@ -199,32 +270,34 @@ def upgrade(target: Target) -> None:
         time.sleep(3)
 
 
-@operation("A recovery, if no pod was replaced after the moment", "servers web cordon", webhook=15)
+@operation("A recovery, if no pod was replaced after the moment", "servers shared web cordon", webhook=15)
 def recovery_of_same_pods(target: Target) -> None:
     target.cluster.recover(f"--at={target.moment}")
 
 
-@operation("A recovery, if pods were replaced after the moment", "servers", replace_pods, web=40, database=40, webhook=15)
+@operation("A recovery, if pods were replaced after the moment", "servers shared", replace_pods, awaits_shutdown=True, web=40, database=40, webhook=15)
 def recovery(target: Target) -> None:
     target.cluster.recover(f"--at={target.moment}")
 
 
-@operation("The same with `--keep-running`", "servers", replace_pods, webhook=15)
+@operation("The same with `--keep-running`", "servers shared", replace_pods, webhook=15)
 def recovery_keeping_pods(target: Target) -> None:
     target.cluster.recover(f"--at={target.moment} --keep-running")
 
 
-@operation("A recovery while the database's new node is unplugged", "servers nodes cordon", replace_pods, web=40, egress=10, database=40, webhook=30)
+@operation("A recovery while the database's new node is unplugged", "servers shared nodes cordon", replace_pods, awaits_shutdown=True, web=40, egress=10, database=40, webhook=30)
 def recovery_with_silent_node(target: Target) -> None:
     cluster = target.cluster
-    node = cluster.kubectl("get pod shared-0 -o jsonpath={.spec.nodeName}")
+    newer = shared_pod(cluster)
+    node = newer["spec"]["nodeName"]
     shell(f"ip link set {node} nomaster")
     try:
         recovery(target)
         time.sleep(NODE_GRACE_S + 10)
-        for words in (f"the backup shows the pod shared-0 on node {node}", "kubectl annotate"):
-            if words not in " ".join(cluster.reckon("why pod/shared-0").split()):
-                raise Failure(f"reckon why does not say '{words}'")
+        answer = " ".join(cluster.reckon(f"why pod/{shared_pod(cluster)['metadata']['name']}").split())
+        for words in (f"the backup shows the pod {newer['metadata']['name']} on node {node}", "kubectl annotate"):
+            if words not in answer:
+                raise Failure(f"reckon why does not say '{words}': {answer}")
     finally:
         shell(f"ip link set {node} master lan")
 

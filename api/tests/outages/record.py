@@ -33,12 +33,34 @@ class Request:
 
 @dataclass
 class Allowance:
+    # A part such as `database`, or a narrower start of clients' names such as `database.shared`.
     part: str
     begin: float
     end: float
 
     def covers(self, request: Request) -> bool:
-        return request.part == self.part and self.begin - REQUEST_TIMEOUT_S <= request.begin <= self.end
+        return request.client.startswith(f"{self.part}.") and self.begin - REQUEST_TIMEOUT_S <= request.begin <= self.end
+
+
+@dataclass
+class DatabaseServer:
+    directory: Path
+    # The oldest of its processes, by its id outside the nodes.
+    first_pid: str
+
+
+def database_servers(cluster: Cluster) -> list[DatabaseServer]:
+    """One for each container whose PostgreSQL processes work in a data directory."""
+    directories = {path.stat().st_ino: path for pattern in ("export/postgres", "node-?/volumes/*/postgres") for path in cluster.folder.glob(pattern)}
+    processes: dict[tuple[Path, str], dict[str, str]] = collections.defaultdict(dict)
+    for pid in filter(str.isdigit, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            directory = directories.get(os.stat(f"/proc/{pid}/cwd").st_ino)
+            if directory and Path(f"/proc/{pid}/comm").read_text() == "postgres\n":
+                parent = Path(f"/proc/{pid}/stat").read_text().split()[3]
+                processes[directory, os.readlink(f"/proc/{pid}/ns/pid")][pid] = parent
+
+    return [DatabaseServer(directory, next(pid for pid in parents if parents[pid] not in parents)) for (directory, _), parents in processes.items()]
 
 
 def failures(requests: Iterable[Request]) -> list[Request]:
@@ -92,17 +114,9 @@ class Record:
             self.requests.append(Request(begin, "webhook.write", False, str(error)))
 
     def count_writers(self) -> None:
-        """Counts the containers whose PostgreSQL processes work in each data directory."""
-        folder = self.cluster.folder
-        directories = [path.stat().st_ino for pattern in ("export/postgres", "node-?/volumes/*/postgres") for path in folder.glob(pattern)]
-        containers = collections.defaultdict(set)
-        for pid in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError):
-                directory = os.stat(f"/proc/{pid}/cwd").st_ino
-                if directory in directories and Path(f"/proc/{pid}/comm").read_text() == "postgres\n":
-                    containers[directory].add(os.readlink(f"/proc/{pid}/ns/pid"))
-        self.writers = sum(map(len, containers.values()))
-        self.has_seen_two_writers |= self.writers > len(containers)
+        servers = database_servers(self.cluster)
+        self.writers = len(servers)
+        self.has_seen_two_writers |= len(servers) > len({server.directory for server in servers})
 
     def since(self, begin: float) -> list[Request]:
         *lines, self.unfinished_line = (self.unfinished_line + self.log.read()).split("\n")
@@ -122,10 +136,15 @@ class Record:
             raise Failure("; ".join(problems))
         return self.writers == len(application.DATABASES)
 
-    def damage(self) -> list[str]:
-        """What has happened to the data since the last call."""
+    def two_writers(self) -> list[str]:
+        """The part of `damage` that needs no running database."""
         found = ["two PostgreSQL servers ran on one volume"] if self.has_seen_two_writers else []
         self.has_seen_two_writers = False
+        return found
+
+    def damage(self) -> list[str]:
+        """What has happened to the data since the last call."""
+        found = self.two_writers()
         for name, acknowledged in self.rows.items():
             if lost := acknowledged - set(application.query(self.cluster, name, "select id from rows")):
                 found.append(f"the database {name} lost {len(lost)} of {len(acknowledged)} acknowledged rows")
