@@ -4,6 +4,7 @@
 //! With `?lines=true` the response streams a JSON line after each event. An interrupted restore is resumed by passing its `id`.
 
 mod rehearsal;
+mod waiting;
 
 use super::{goal, stored_history};
 use eventstore::Facts;
@@ -16,7 +17,7 @@ use super::sandbox::Sandbox;
 use super::sink::Sink;
 use super::terminating::Wait;
 use restore_rules::report::Report;
-use restore_rules::step::{Action, Note, Plan, Step};
+use restore_rules::step::{Action, Plan, Step};
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 
 use super::manifests::Mirrored;
@@ -45,6 +46,7 @@ use tokio::time::{Instant, timeout};
 use tracing::Instrument;
 use types::error::StatusError;
 use uuid::Uuid;
+use waiting::Patience;
 
 pub use restore_rules::batch::MAX_CHANGES;
 
@@ -129,6 +131,7 @@ pub async fn serve(
         written: BTreeSet::new(),
 
         wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
+        patience: Patience::new(body.wait_seconds, goal.is_mirror),
         run: Run::new(
             stored_history::of(call.replica().store()),
             &view,
@@ -177,6 +180,7 @@ struct Restore {
     /// The objects of its events so far.
     written: BTreeSet<Key>,
     wait: Wait,
+    patience: Patience,
 
     revisions: Vec<u64>,
     /// It broke off before. Who was asked then may have been at one more event when it was asked for again.
@@ -262,8 +266,8 @@ impl Restore {
                 self.wait.allow_grace(plan.grace_s);
             }
             if plan.steps.is_empty() {
-                if !plan.terminating.is_empty() && !self.wait.is_over() {
-                    self.wait_for(plan.terminating, &view).await?;
+                if let Some(awaited) = self.awaited(&plan) {
+                    self.wait_for(awaited, &view).await?;
                     continue;
                 }
                 if self.run.must_watch() {
@@ -300,31 +304,6 @@ impl Restore {
         Err(StatusError::internal(&format!(
             "the restore did not finish within {MAX_EVENTS} events"
         )))
-    }
-
-    /// Waits until it is worth planning again. A dry run goes on as if the objects were gone.
-    async fn wait_for(&mut self, objects: Vec<Note>, view: &View) -> Result<(), StatusError> {
-        if self.run.request.dry_run {
-            let gone = self.sink.assume_gone(self.run.goal.at, &objects);
-            gone.map_err(propose_error)?;
-            self.events += 1;
-            // The restore's own deletions are among its items already.
-            let others = objects
-                .into_iter()
-                .filter(|note| !self.run.restored.contains_key(&note.key));
-            self.run
-                .notes
-                .warnings
-                .extend(others.map(|note| self.wait.assumed_gone(note)));
-            return Ok(());
-        }
-        let mut line = self.progress(objects.len());
-        line.waiting_for = Some(objects.iter().map(|note| note.key.to_string()).collect());
-        self.send(line).await;
-        self.wait
-            .until_changed(self.call.replica(), view, &objects)
-            .await;
-        self.check_client_connected()
     }
 
     /// A plan of the writes that the user may make.

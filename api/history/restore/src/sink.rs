@@ -11,7 +11,6 @@ use restore_rules::batch::MAX_CHANGES;
 use restore_rules::copy_state;
 use restore_rules::dependents::owner_uids;
 use restore_rules::desired::with_body;
-use restore_rules::step::Note;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
@@ -62,14 +61,11 @@ impl Sink {
     }
 
     /// Completes deletions in a dry run's copy of the state, where no controller or agent does. A namespace goes with its contents.
-    pub fn assume_gone(&mut self, at: u64, objects: &[Note]) -> Result<(), ProposeError> {
+    pub fn assume_gone(&mut self, at: u64, gone: &BTreeSet<&Key>) -> Result<(), ProposeError> {
         let Self::DryRun(state, request) = self else {
             return Ok(());
         };
-        objects
-            .iter()
-            .for_each(|note| orphan_dependents(state, &note.key));
-        let gone: BTreeSet<&Key> = objects.iter().map(|note| &note.key).collect();
+        gone.iter().for_each(|key| orphan_dependents(state, key));
         let is_gone = |key: &&Key| {
             gone.contains(key) || gone.contains(&Key::namespace_object(key.namespace.clone()))
         };

@@ -31,21 +31,13 @@ impl Wait {
         }
     }
 
-    pub fn is_over(&mut self) -> bool {
-        Instant::now() >= self.deadline()
+    /// The next wait has the whole limit again.
+    pub fn restart(&mut self) {
+        self.deadline = None;
     }
 
-    /// Returns when one of the objects differs from its version in `view`, or the time is up.
-    pub async fn until_changed(&mut self, replica: &Replica, view: &View, objects: &[Note]) {
-        let revision = |view: &View, key: &Key| view.get(key).map(|object| object.revision());
-        while !self.is_over() {
-            sleep(POLL_INTERVAL).await;
-            let now = replica.view();
-            let has_changed = |note: &Note| revision(&now, &note.key) != revision(view, &note.key);
-            if objects.iter().any(has_changed) {
-                return;
-            }
-        }
+    pub fn is_over(&mut self) -> bool {
+        Instant::now() >= self.deadline()
     }
 
     /// The reason to report for an object that is still there.
@@ -62,8 +54,21 @@ impl Wait {
         Note { key, why }
     }
 
-    fn deadline(&mut self) -> Instant {
+    pub fn deadline(&mut self) -> Instant {
         let limit = Duration::from_secs(self.limit_s);
         *self.deadline.get_or_insert_with(|| Instant::now() + limit)
+    }
+}
+
+/// Returns when one of the objects differs from its version in `view`, or after the deadline.
+pub(super) async fn until_changed(replica: &Replica, view: &View, keys: &[Key], deadline: Instant) {
+    let revision = |view: &View, key: &Key| view.get(key).map(|object| object.revision());
+    loop {
+        sleep(POLL_INTERVAL).await;
+        let now = replica.view();
+        let has_changed = |key: &Key| revision(&now, key) != revision(view, key);
+        if Instant::now() >= deadline || keys.iter().any(has_changed) {
+            return;
+        }
     }
 }

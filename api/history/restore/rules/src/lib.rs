@@ -17,6 +17,7 @@ pub mod desired;
 pub mod diff;
 mod finalizers;
 mod history;
+pub mod hold;
 mod inputs;
 mod late_cleanup;
 mod live_state;

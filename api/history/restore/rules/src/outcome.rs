@@ -24,7 +24,11 @@ pub fn of(mut all: Plan, commands: &Commands, caller: &dyn Caller) -> RestoreRes
     let is_stopped = all.is_stopped();
     let mut asked = BTreeMap::<Ask, Vec<Note>>::new();
     let mut open_conflicts = Vec::new();
-    let mut left = [all.terminating, all.skipped, all.waiting].concat();
+    let held = Vec::from_iter(all.holds.iter().map(|hold| hold.not_back(caller)));
+    // A pod that waits for its namesake is in both lists.
+    all.terminating
+        .retain(|note| held.iter().all(|other| other.key != note.key));
+    let mut left = [held, all.terminating, all.skipped, all.waiting].concat();
     for (ask, note) in BTreeSet::from_iter(all.questions) {
         match ask {
             Ask::Object(_, Obstacle::Conflict) => open_conflicts.push(note.clone()),

@@ -2,6 +2,7 @@
 
 use crate::answers::Answers;
 use crate::diff::{full_diff, without_noise};
+use crate::hold::Hold;
 use admission::write::Write;
 use eventstore::{Change, Expectation, Key, Mutation, encode};
 use eventstore::{Expected, Object, Text, Time, View};
@@ -27,6 +28,8 @@ pub struct Plan {
     pub waiting: Vec<Note>,
     /// Live objects that are being deleted, and must be gone before their past versions are created.
     pub terminating: Vec<Note>,
+    /// Returning workloads that are not written, because a pod of their predecessor may still write to their storage.
+    pub holds: Vec<Hold>,
     /// Objects that are written, and yet not back, such as a Service without its address.
     pub lost: Vec<Note>,
     /// Objects that stay as they are in whole or in part, by a rule.
@@ -145,6 +148,7 @@ impl Plan {
         self.skipped.extend(other.skipped);
         self.waiting.extend(other.waiting);
         self.terminating.extend(other.terminating);
+        self.holds.extend(other.holds);
         self.warnings.extend(other.warnings);
         self.notices.extend(other.notices);
         self.without_data.extend(other.without_data);

@@ -8,7 +8,7 @@ use restore_rules::trial::{Harm, Untried};
 use restore_rules::{Run, copy_state};
 use types::error::StatusError;
 
-use super::{Restore, now};
+use super::{Patience, Restore, now};
 use crate::sink::Sink;
 use crate::terminating::Wait;
 
@@ -64,6 +64,7 @@ impl Restore {
             sandbox: self.sandbox.clone(),
             written: BTreeSet::new(),
             wait: Wait::new(MAX_WAIT_S),
+            patience: Patience::Rehearsal,
             revisions: Vec::new(),
             is_resumed: false,
             events: 0,

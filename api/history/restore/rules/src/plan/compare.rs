@@ -21,13 +21,14 @@ impl Planner<'_> {
             BTreeSet::from_iter(lists.iter().copied().flatten().map(|note| note.key.clone()))
         };
         let asked = Vec::from_iter(self.plan.questions.iter().map(|(_, note)| note.clone()));
-        let failed = keys(&[
+        let mut failed = keys(&[
             &asked,
             &self.plan.skipped,
             &self.plan.waiting,
             &self.plan.terminating,
             &self.plan.lost,
         ]);
+        failed.extend(self.plan.holds.iter().map(|hold| hold.workload.clone()));
         let explained = keys(&[&self.plan.kept, &self.plan.live_state]);
         let compared = std::mem::take(&mut self.compared);
         for (kind, past, live) in &compared {

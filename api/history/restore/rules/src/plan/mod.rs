@@ -2,7 +2,8 @@
 //!
 //! A live object keeps its uid and status (`update`). A deleted one returns (`create`, `identity`, `cancel`), and a newer one is
 //! deleted. What the cluster itself wrote is left alone (`observed`, `managed`), and so is `live_state`. An owner and its dependents
-//! return together (`family`). A plan without steps ends with a comparison (`compare`). Later plans replace `pods`.
+//! return together (`family`), and a workload waits for the pods of its `predecessors`. A plan without steps ends with a comparison
+//! (`compare`). Later plans replace `pods`.
 
 mod admit;
 mod cancel;
@@ -19,6 +20,7 @@ mod managed;
 mod needed_claims;
 mod observed;
 mod pods;
+mod predecessors;
 mod replace;
 mod secrets;
 mod update;
@@ -171,6 +173,7 @@ impl<'a> Planner<'a> {
 
     fn finish(mut self) -> Result<Plan, StatusError> {
         self.guard_against_operators()?;
+        self.hold_returning_workloads()?;
         self.plan.cures.append(&mut self.findings.cures);
         for (claim, note) in std::mem::take(&mut self.findings.harm) {
             self.plan

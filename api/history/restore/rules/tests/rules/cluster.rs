@@ -14,7 +14,7 @@ use protocol::RestoreResult;
 use restore_rules::definitions::RestoreCatalog;
 use restore_rules::{History, Moment};
 use serde_json::{Value, json};
-use types::deletion::DeleteOptions;
+use types::deletion::{DeleteOptions, Propagation};
 use types::json::ensure_map;
 use types::write::Operation;
 use uuid::Uuid;
@@ -49,6 +49,13 @@ fn merge(object: &mut Value, patch: Value) {
             merge(&mut object[name], value);
         }
     }
+}
+
+fn propagated(propagation: Propagation) -> Operation {
+    Operation::Delete(DeleteOptions {
+        propagation: Some(propagation),
+        ..DeleteOptions::default()
+    })
 }
 
 fn word(text: &str) -> (&str, &str) {
@@ -266,6 +273,8 @@ impl Cluster {
             "patch" => (Intent::Update, Operation::Update(object)),
             "status" => (Intent::Status, Operation::Status(object)),
             "delete" => (deletion, Operation::Delete(DeleteOptions::default())),
+            "foreground" => (deletion, propagated(Propagation::Foreground)),
+            "orphan" => (deletion, propagated(Propagation::Orphan)),
             "remove" => (deletion, Operation::Delete(DeleteOptions::immediately())),
             other => panic!("unknown verb {other}"),
         };

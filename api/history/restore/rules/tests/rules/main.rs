@@ -3,13 +3,14 @@
 //! | Line | Meaning |
 //! |---|---|
 //! | `== TITLE` | a new cluster, at level 7 if the title begins with `Level 7` |
-//! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `remove` (no grace period) or `find` (as an import does) |
+//! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `foreground` and `orphan` (its other policies), `remove` (no grace period) or `find` (as an import does) |
 //! | `define GROUP KIND SCOPE`, `bind CLAIM VOLUME [YAML]` | a definition; a claim with a built-in or, if it is named `csi`, another volume |
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
 //! | `run YAML`, `yes`, `no`, `cure` | a request for the namespace `default`; the last result's first answer, or its cures |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
 //! | `ready pods/NAME [YAML]` | a ready pod on the node `n`, whose uid becomes `$uid` |
+//! | `let NAME TEXT` | `$NAME` becomes the text, in this and all later clusters of the script |
 //! | `show KIND/NAME POINTER…` | which of the name's uids the object has, and these fields |
 //! | `> TEXT` | the result of the line before |
 //!
@@ -24,9 +25,20 @@ fn check(name: &str) {
     let path = format!("{}/tests/scripts/{name}.txt", env!("CARGO_MANIFEST_DIR"));
     let (script, mut cluster, mut result) =
         (std::fs::read_to_string(&path).unwrap(), None, String::new());
+    let mut texts = Vec::new();
     for line in script.lines().filter(|line| !line.starts_with('>')) {
         println!("{line}");
         result += &format!("{line}\n");
+        if let Some((name, text)) = line.strip_prefix("let ").and_then(|it| it.split_once(' ')) {
+            texts.push((format!("${name}"), text));
+            continue;
+        }
+
+        let mut line = line.to_owned();
+        for (name, text) in texts.iter().rev() {
+            line = line.replace(name, text);
+        }
+        let line = line.as_str();
         match line.strip_prefix("== ") {
             Some(title) => {
                 cluster = Some(cluster::Cluster::new(if title.starts_with("Level 7") {
@@ -77,5 +89,6 @@ scripts!(
     keep_running,
     answers,
     merging,
-    pods
+    pods,
+    predecessors
 );

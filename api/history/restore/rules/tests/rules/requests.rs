@@ -6,6 +6,7 @@ use std::sync::Arc;
 use admission::write::Origin;
 use eventstore::Command;
 use protocol::{RestoreRequest, UndoSelection};
+use restore_rules::hold::Hold;
 use restore_rules::scope::Scope;
 use restore_rules::step::Step;
 use restore_rules::undo::{Selector, Undo};
@@ -150,7 +151,9 @@ impl Cluster {
             );
             if steps.is_empty()
                 && !self.meanwhile.is_empty()
-                && (run.must_watch() || !plan.terminating.is_empty())
+                && (run.must_watch()
+                    || !plan.terminating.is_empty()
+                    || plan.holds.iter().any(Hold::is_worth_waiting))
             {
                 for line in std::mem::take(&mut self.meanwhile) {
                     self.line(&line);

@@ -8,6 +8,7 @@ mod hooks;
 mod jobs;
 mod live_state;
 mod owned;
+mod predecessors;
 mod properties;
 mod reallocate;
 mod replace;
