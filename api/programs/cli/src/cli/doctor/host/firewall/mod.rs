@@ -10,7 +10,8 @@ mod tests;
 use std::io::{self, ErrorKind};
 use std::net::IpAddr;
 
-use serde_json::Value;
+use serde_json::{Value, json};
+use types::json::items;
 
 use super::ports::{Port, Source};
 use crate::cli::doctor::program;
@@ -22,20 +23,31 @@ use rules::{Decision, Packet};
 const POD_BRIDGE: &str = "reckon00000000";
 
 pub struct Firewall {
+    /// As `nft --json list ruleset` prints it, without the agents' tables.
     nftables: io::Result<Value>,
+    has_agent_tables: bool,
     /// The output of `iptables -S` and of `ip6tables -S`.
     iptables: [io::Result<String>; 2],
 }
 
 impl Firewall {
     pub async fn read() -> Self {
-        let json = program::output("nft", &["--json", "list", "ruleset"]).await;
+        let tables = program::output("nft", &["list", "tables"]).await;
+        let has_agent_tables = tables
+            .as_ref()
+            .is_ok_and(|tables| saved::declared_tables(tables).any(saved::is_agents));
+        let nftables = match tables {
+            Ok(tables) => read_other_tables(&tables).await,
+            Err(error) => Err(error),
+        };
+
         let mut iptables = [Ok(String::new()), Ok(String::new())];
         for (rules, name) in iptables.iter_mut().zip(["iptables", "ip6tables"]) {
             *rules = program::output(name, &["-w", "5", "-S"]).await;
         }
         Self {
-            nftables: json.and_then(|json| Ok(serde_json::from_str(&json)?)),
+            nftables,
+            has_agent_tables,
             iptables,
         }
     }
@@ -75,7 +87,7 @@ impl Firewall {
 
     /// Whether a saved ruleset has an agent's tables.
     pub fn check_saved(&self, installation: &Installation) -> Vec<Row> {
-        saved::check(installation, self.nftables.as_ref().ok())
+        saved::check(installation, self.has_agent_tables)
     }
 
     /// A drop is certain even if some rules are unreadable, and an acceptance is not.
@@ -99,6 +111,25 @@ impl Firewall {
             (decision, _) => Ok(decision),
         }
     }
+}
+
+/// `tables` is the output of `nft list tables`. They are read one by one, because nft 1.0.6 may print no JSON at all for a ruleset
+/// that has the guard of the NetworkPolicies.
+async fn read_other_tables(tables: &str) -> io::Result<Value> {
+    let mut objects = Vec::new();
+    for line in tables.lines() {
+        let ["table", family, name] = Vec::from_iter(line.split_whitespace())[..] else {
+            continue;
+        };
+        if saved::is_agents(name) {
+            continue;
+        }
+
+        let json = program::output("nft", &["--json", "list", "table", family, name]).await?;
+        let table: Value = serde_json::from_str(&json)?;
+        objects.extend_from_slice(items(&table["nftables"]));
+    }
+    Ok(json!({"nftables": objects}))
 }
 
 fn dropped(port: &Port, interface: &str, by: &str) -> Row {

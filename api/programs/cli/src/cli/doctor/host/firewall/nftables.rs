@@ -22,7 +22,7 @@ pub fn tables(ruleset: &Value, packet: &Packet, has_iptables: bool) -> Vec<Table
             flag.is_string() && flag != "owner" && flag != "persist"
         });
         let applies = head["family"] == family || head["family"] == "inet";
-        if !applies || is_dormant || name.starts_with("reckon-") {
+        if !applies || is_dormant {
             continue;
         }
         let own = |kind| {

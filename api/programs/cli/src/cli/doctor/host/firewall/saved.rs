@@ -3,9 +3,6 @@
 use std::fs;
 use std::path::PathBuf;
 
-use serde_json::Value;
-use types::json::{items, text};
-
 use crate::cli::doctor::report::{Check, Row};
 use crate::installation::Installation;
 
@@ -21,8 +18,8 @@ const FILES: [&str; 3] = [
 /// Where those files usually include others from.
 const DIRECTORIES: [&str; 2] = ["/etc/nftables", "/etc/nftables.d"];
 
-/// `ruleset` is the output of `nft --json list ruleset`.
-pub(super) fn check(installation: &Installation, ruleset: Option<&Value>) -> Vec<Row> {
+/// `has_agent_tables`: the kernel has some, so a ruleset that is saved now would too.
+pub(super) fn check(installation: &Installation, has_agent_tables: bool) -> Vec<Row> {
     let mut rows = Vec::new();
     for file in files(installation) {
         let content = match fs::read(&file) {
@@ -54,11 +51,7 @@ pub(super) fn check(installation: &Installation, ruleset: Option<&Value>) -> Vec
         ));
     }
 
-    let objects = ruleset.map_or(&[][..], |ruleset| items(&ruleset["nftables"]));
-    let has_tables = objects
-        .iter()
-        .any(|it| is_agents(text(&it["table"]["name"])));
-    if rows.is_empty() && has_tables {
+    if rows.is_empty() && has_agent_tables {
         rows.push(Check::Firewall.ok(format!(
             "the usual nftables files have none of Reckon's tables; to save the ruleset without them, use the output of {SAVE}"
         )));
@@ -79,7 +72,7 @@ fn files(installation: &Installation) -> Vec<PathBuf> {
 }
 
 /// The names in lines such as `table inet filter {`.
-fn declared_tables(content: &str) -> impl Iterator<Item = &str> {
+pub(super) fn declared_tables(content: &str) -> impl Iterator<Item = &str> {
     content.lines().filter_map(|line| {
         let declaration = line.trim_start().strip_prefix("table ")?;
         declaration.split_whitespace().nth(1)
@@ -87,7 +80,7 @@ fn declared_tables(content: &str) -> impl Iterator<Item = &str> {
 }
 
 /// `reckon-services-ID`, `reckonID-guard-PID` and the like: the names that [`SAVE`] leaves out.
-fn is_agents(table: &str) -> bool {
+pub(super) fn is_agents(table: &str) -> bool {
     let Some(rest) = table.strip_prefix("reckon") else {
         return false;
     };
