@@ -72,7 +72,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "history",
-        "apiserver archive audit eventstore eventstore-disk kinds protocol reconcilers replay replica restore seams types why",
+        "apiserver archive audit eventstore eventstore-disk kinds protocol reconcilers recovery replay replica restore seams types why",
     ),
     (
         "security",
