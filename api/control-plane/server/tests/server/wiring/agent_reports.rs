@@ -3,6 +3,7 @@
 mod handover;
 mod kept_volumes;
 mod mirror_pods;
+mod pod_cidrs;
 mod resume;
 mod unreadable_secrets;
 
