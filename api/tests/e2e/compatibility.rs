@@ -54,6 +54,12 @@ fn released_data_directories_and_backups_open() {
 
 #[test]
 #[ignore = "system"]
+fn an_archive_of_0_5_is_recovered_and_continued() {
+    passes("compatibility/released_archive.py", &[reckon(), "e0069305"]);
+}
+
+#[test]
+#[ignore = "system"]
 fn an_archive_of_0_4_is_recovered_and_continued() {
     passes("compatibility/released_archive.py", &[reckon(), "e1447dfc"]);
 }

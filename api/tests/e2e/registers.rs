@@ -18,8 +18,19 @@ fn full_requests_are_linearizable_under_faults() {
 
 #[test]
 #[ignore = "long"]
-fn full_requests_are_linearizable_during_an_upgrade_from_0_4() {
-    let Some(released) = prerequisites::build("released", "RECKON_RELEASED_0_4") else {
+fn full_requests_are_linearizable_during_an_upgrade_of_0_5() {
+    check_upgrade("RECKON_RELEASED_0_5");
+}
+
+#[test]
+#[ignore = "long"]
+fn full_requests_are_linearizable_during_an_upgrade_of_0_4() {
+    check_upgrade("RECKON_RELEASED_0_4");
+}
+
+/// `variable` names the released program.
+fn check_upgrade(variable: &str) {
+    let Some(released) = prerequisites::build("released", variable) else {
         return;
     };
     passes(SCRIPT, &[reckon(), "240", "2", "--upgrade-from", &released]);

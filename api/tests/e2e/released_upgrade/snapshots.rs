@@ -1,4 +1,4 @@
-//! The last release and this program send each other snapshots and leadership, under writes, during an upgrade and its rollback.
+//! A release and this program send each other snapshots and leadership, under writes, during an upgrade and its rollback.
 
 use super::load::Load;
 use super::{Release, SERVERS, command, json_of};
@@ -15,8 +15,18 @@ const FLAGS: [&str; 4] = [
 
 #[test]
 #[ignore = "long"]
+fn full_servers_of_0_5_send_and_receive_snapshots() {
+    exchange_snapshots(Release::V0_5);
+}
+
+#[test]
+#[ignore = "long"]
 fn full_servers_of_0_4_send_and_receive_snapshots() {
-    let Some(old) = &Release::V0_4.program() else {
+    exchange_snapshots(Release::V0_4);
+}
+
+fn exchange_snapshots(release: Release) {
+    let Some(old) = &release.program() else {
         return;
     };
     let cluster = Networked::new(&SERVERS);
