@@ -55,15 +55,15 @@ pub fn remove_stale_host_ports(names: &Names, cni: &CniDir, family: Family) {
 /// Deletes the NAT table if it has only the rules of host ports, and iptables cannot read them. That is so after `nft` has saved and
 /// loaded it, and the plugin can then neither add nor remove a port. Returns whether it was deleted.
 pub fn delete_unreadable_host_ports(family: Family) -> bool {
-    let table = ["table", family.keyword(), "nat"];
-    let listing = output("nft", &[&["--terse", "list"], &table[..]].concat());
-    if !listing.is_some_and(|listing| has_only_host_ports(&listing)) {
-        return false;
-    }
-
     let mut read = Command::new(program(family));
     let read = read.args(["-w", "5", "-t", "nat", "-S"]).output();
     if !read.is_ok_and(|read| String::from_utf8_lossy(&read.stderr).contains("is incompatible")) {
+        return false;
+    }
+
+    let table = ["table", family.keyword(), "nat"];
+    let listing = output("nft", &[&["--terse", "list"], &table[..]].concat());
+    if !listing.is_some_and(|listing| has_only_host_ports(&listing)) {
         return false;
     }
 
