@@ -38,6 +38,9 @@ def dead_node(cluster: Cluster, _: list[Node]) -> Iterator[None]:
     node = Node(cluster.folder, len(cluster.nodes) + 1)
     node.flags = ("--taint=spare:NoSchedule",)
     condition = f"""get node {node.name} --ignore-not-found -o jsonpath='{{.status.conditions[?(@.type=="Ready")].status}}'"""
+
+    # A recovery in an earlier round has revoked the first token.
+    (cluster.folder / "agent-token").write_text(cluster.reckon("token create agent").split()[-1])
     node.boot()
     try:
         until("the third node", lambda: cluster.kubectl(condition) == "True")
