@@ -64,6 +64,7 @@ mod monitoring;
 mod network_policy;
 mod no_majority;
 mod node_benchmark;
+mod node_cases;
 mod node_lease;
 mod node_lost;
 mod outages;

@@ -1,0 +1,43 @@
+"""Each node has a pod range of its own."""
+
+import ipaddress
+
+from outages import programs
+from outages.application import service
+from outages.machines import Node, until
+
+from .case import case, expect
+from .clients import Clients
+from .cluster import SmallCluster
+from .manifests import web_deployment
+
+
+def pod_range(cluster: SmallCluster, node: Node) -> ipaddress.IPv4Network:
+    return ipaddress.IPv4Network(cluster.kubectl(f"get node {node.name} -o jsonpath={{.spec.podCIDR}}"))
+
+
+@case
+def returning_node_gets_a_free_pod_range(cluster: SmallCluster) -> None:
+    """The newest Node is deleted while its machine is off. Another machine joins and gets its range, and then the first boots again."""
+    other, returning = sorted(cluster.nodes, key=lambda node: pod_range(cluster, node))
+    other_range = pod_range(cluster, other)
+    taken_range = pod_range(cluster, returning)
+    cluster.apply(web_deployment(cluster.folder, returning, "web"), service("web", {"port": programs.WEB_PORT}))
+    clients = Clients(cluster, other, {"web.name": "new:web"})
+    clients.wait_until_served()
+
+    returning.power_off()
+    try:
+        cluster.kubectl(f"delete node {returning.name}")
+        newcomer = cluster.add_node()
+        expect(pod_range(cluster, newcomer) == taken_range, "the new node has another range, so this run shows nothing")
+    finally:
+        returning.boot()
+    until(f"{returning.name} to be ready", lambda: cluster.is_node_ready(returning))
+
+    new_range = pod_range(cluster, returning)
+    expect(new_range not in (other_range, taken_range), f"{returning.name} has the range {new_range}, which another node has too")
+    clients.wait_until_served(90)
+    address = ipaddress.IPv4Address(cluster.wait_for_pod("web")["status"]["podIP"])
+    expect(address in new_range, f"the pod's address {address} is not in its node's range {new_range}")
+    expect(pod_range(cluster, other) == other_range and pod_range(cluster, newcomer) == taken_range, "a stored Node was renumbered")

@@ -1,0 +1,65 @@
+"""A restore, an undo or a recovery brings a database back while its other pod still serves a client."""
+
+import json
+
+from outages.machines import until
+
+from . import database
+from .case import case, expect
+from .cluster import SmallCluster
+from .database import Database
+from .manifests import claim, claim_volume, host_volume
+
+
+def last_change(cluster: SmallCluster, target: str) -> int:
+    history = json.loads(cluster.reckon(f"history {target} -o json"))
+    return max(int(it["revision"]) for it in history["items"])
+
+
+def delete_and_bring_back(cluster: SmallCluster, remedy: str) -> None:
+    """In `remedy`, {deletion} stands for the revision of the Deployment's deletion."""
+    client_node, node = cluster.nodes
+    cluster.apply(claim("data"))
+    db = Database(cluster, database.deployment(node, claim_volume("data")), client_node)
+    old_pod = cluster.wait_for_pod(database.NAME)
+
+    cluster.kubectl(f"delete deployment {database.NAME}")
+    deletion = last_change(cluster, f"deployment/{database.NAME}")
+    until("the old pod to terminate", lambda: "deletionTimestamp" in cluster.pods(database.NAME)[0]["metadata"])
+    expect(database.servers_on(node) == 1, "the old server has stopped before the remedy, so this run shows nothing")
+    print(cluster.run_once(remedy.format(deletion=deletion)))
+
+    cluster.wait_for_pod(database.NAME, other_than=old_pod)
+    db.expect_back_and_whole()
+
+
+@case
+def restore_waits_for_the_deleted_database(cluster: SmallCluster) -> None:
+    delete_and_bring_back(cluster, f"reckon restore deployment/{database.NAME} --before {{deletion}} --yes")
+
+
+@case
+def undo_waits_for_the_deleted_database(cluster: SmallCluster) -> None:
+    delete_and_bring_back(cluster, "reckon undo {deletion} --yes")
+
+
+@case
+def recovery_waits_for_the_database_on_a_host_path(cluster: SmallCluster) -> None:
+    """The pod was replaced after the moment. It shares neither a name nor a claim with the recovered one."""
+    client_node, node = cluster.nodes
+    db = Database(cluster, database.deployment(node, host_volume(cluster.folder / "export")), client_node)
+    first_pod = cluster.wait_for_pod(database.NAME)
+    moment = cluster.revision()
+
+    cluster.kubectl(f"rollout restart deployment/{database.NAME}")
+    # Only saves time.
+    cluster.kubectl(f"delete pod {first_pod['metadata']['name']} --grace-period=1 --wait=false")
+    newer_pod = cluster.wait_for_pod(database.NAME, other_than=first_pod)
+    db.clients.wait_until_served()
+    [newer_server] = database.postmasters(node)
+
+    cluster.lose_server()
+    cluster.recover_server(f"--at={moment}")
+    until("the newer server's end", lambda: newer_server not in database.postmasters(node))
+    cluster.wait_for_pod(database.NAME, other_than=newer_pod)
+    db.expect_back_and_whole()
