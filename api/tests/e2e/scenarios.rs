@@ -33,6 +33,7 @@ scenarios! {
     a_restore_keeps_an_autoscalers_replica_count: "39-restore-under-autoscaler.sh" with simulated_nodes;
     a_restore_across_a_recreated_statefulset_keeps_its_pods: "44-restore-across-regrown-set.sh" with simulated_nodes;
     a_restore_leaves_a_lock_with_its_holder: "restore-moves-a-lock.sh" with simulated_nodes;
+    the_printed_commands_bring_back_a_held_workload: "restore-waits-for-a-pod.sh" with simulated_nodes;
     a_restore_can_be_taken_back: "undo-a-restore.sh" with simulated_nodes;
     a_restored_custom_resource_has_its_status: "custom-status-restored.sh" with simulated_nodes;
     a_restore_keeps_an_object_whose_past_a_policy_denies: "restore-deletes.sh" with simulated_nodes;
