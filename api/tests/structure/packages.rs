@@ -36,13 +36,14 @@ const LAYERS: &[(&str, &str)] = &[
         "apiserver",
         "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks types",
     ),
+    ("past", "eventstore kinds protocol schema types"),
     (
         "restore-rules",
-        "admission encoding eventstore kinds protocol schema types",
+        "admission encoding eventstore kinds past protocol schema types",
     ),
     (
         "diagnosis",
-        "admission eventstore kinds protocol restore-rules types",
+        "admission eventstore kinds past protocol types",
     ),
     ("release-gate", "protocol"),
     ("archive-planner", "eventstore"),
@@ -52,23 +53,23 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "audit",
-        "admission apiserver encoding eventstore eventstore-disk kinds protocol reconcilers replica restore-rules schema seams types",
+        "admission apiserver encoding eventstore eventstore-disk kinds past protocol reconcilers replica schema seams types",
     ),
     (
         "replay",
-        "apiserver archive audit eventstore eventstore-disk kinds protocol raft-storage reconcilers restore-rules seams shares types",
+        "apiserver archive audit eventstore eventstore-disk kinds past protocol raft-storage reconcilers seams shares types",
     ),
     (
         "restore",
-        "admission apiserver archive audit encoding eventstore eventstore-disk kinds protocol raft-storage replica restore-rules schema seams types",
+        "admission apiserver archive audit encoding eventstore eventstore-disk kinds past protocol raft-storage replica restore-rules schema seams types",
     ),
     (
         "why",
-        "apiserver audit diagnosis eventstore eventstore-disk kinds protocol reconcilers replay replica restore-rules seams shares types",
+        "apiserver audit diagnosis eventstore eventstore-disk kinds past protocol reconcilers replay replica seams shares types",
     ),
     (
         "recovery",
-        "admission apiserver archive eventstore eventstore-disk outbound raft raft-storage reconcilers replica restore restore-rules seams types",
+        "admission apiserver archive audit eventstore eventstore-disk outbound raft raft-storage reconcilers replica restore-rules seams types",
     ),
     (
         "history",

@@ -2,7 +2,7 @@
 
 use super::viewer::Viewer;
 use eventstore::{Operation, sentences};
-use restore_rules::diff::diff;
+use past::diff::diff;
 
 use eventstore::{
     Actor, Certainty, Envelope, EventKind, Intent, Key, Object, Outcome, ProposalId, Text,

@@ -19,6 +19,7 @@ pub mod query;
 pub mod resource;
 pub mod retention_syntax;
 pub mod rights;
+pub mod stored_history;
 pub mod unseen;
 pub mod verify;
 pub mod viewer;

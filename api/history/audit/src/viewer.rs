@@ -153,7 +153,7 @@ impl Viewer {
         self.sees_at(&record.key, record.revision)
     }
 
-    fn is_predecessors(&self, key: &Key, revision: u64) -> bool {
+    pub(crate) fn is_predecessors(&self, key: &Key, revision: u64) -> bool {
         let unseen = self.unseen_predecessors(&key.resource, namespace_of(key));
         unseen.is_some_and(|found| found.held_name_at(revision))
     }

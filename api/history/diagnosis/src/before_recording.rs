@@ -1,8 +1,8 @@
 //! What the objects still tell about the time before a mirror or an import began: the times of conditions, and old ReplicaSets.
 
 use eventstore::Time;
+use past::diff;
 use protocol::{Certainty, ChangeType, Culprit, Link, SourceTime};
-use restore_rules::diff;
 use serde_json::{Value, json};
 use types::json::text;
 

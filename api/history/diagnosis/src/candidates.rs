@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use eventstore::{Envelope, Folded, Intent, Key};
+use past::{Version, diff};
 use protocol::{ChangeType, FieldChange, UnseenReason};
-use restore_rules::{Version, diff};
 use serde_json::Value;
 
 use crate::fields;
@@ -142,7 +142,7 @@ pub fn of(scene: Scene, hop: &Hop) -> Vec<Candidate> {
         } else {
             window
         };
-        if window.start + 1 < records.horizon(&key.resource) {
+        if window.start + 1 < scene.reader.past.horizon(&key.resource) {
             scene.reader.miss_pruned(&key);
         }
         found.extend(of_object(scene, &key, &dependency, window));
@@ -176,12 +176,7 @@ fn consumers(scene: Scene, hop: &Hop) -> Option<Vec<Edge>> {
         _ => return None,
     };
     let tested = hop.onset.tested?;
-    let event = scene
-        .reader
-        .records
-        .events(None, tested..=tested)
-        .ok()?
-        .pop()?;
+    let event = scene.reader.past.event(tested).ok()??;
     Some(facts::consumers(scene, namespace, event.time))
 }
 
@@ -216,7 +211,7 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
         .tested
         .or_else(|| Some(created()?.event.last))
         .unwrap_or(window.start)
-        .max(scene.reader.records.horizon(PODS));
+        .max(scene.reader.past.horizon(PODS));
     let moments =
         std::collections::BTreeSet::from([before, hop.onset.good.unwrap_or(before), scene.at]);
     while let Some((key, from)) = queue.pop_front() {
@@ -344,7 +339,7 @@ fn read(
         );
         return None;
     }
-    let objects = reader.retained(key, reader.records.change(&version.record))?;
+    let objects = reader.retained(key, reader.past.change(&version.record))?;
     let (mut event, mut lines, mut other_lines) = (version.event.clone(), Vec::new(), Vec::new());
     let mut is_unlikely = false;
     let change = match (
@@ -439,7 +434,7 @@ fn still_stands(scene: Scene, candidate: &mut Candidate, good: u64, onset: u64) 
         (ChangeType::Deleted, ..) => !is_same,
         // Comparing a Secret's versions would let its writer test guesses of an earlier value.
         (ChangeType::Updated, Some(now), Some(before), Some(after)) if key.resource != SECRETS => {
-            let first = (good >= scene.reader.records.horizon(&key.resource).max(1))
+            let first = (good >= scene.reader.past.horizon(&key.resource).max(1))
                 .then(|| scene.earlier(good).get(key))
                 .flatten();
             let lasting = differences(

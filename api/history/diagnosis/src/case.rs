@@ -3,11 +3,11 @@
 use std::collections::BTreeSet;
 
 use eventstore::Key;
+use past::{Read, diff};
 use protocol::{
     Certainty, ChangeType, Culprit, Diagnosis, HealthState, Link, PathStep, Repair, RepairKind,
     Unseen,
 };
-use restore_rules::{Read, diff};
 use types::error::shortened;
 
 use crate::candidates::{self, Candidate, Timing};

@@ -27,7 +27,7 @@ pub fn of(scene: Scene, hop: &Hop, candidate: &Candidate) -> Vec<String> {
         let last = scene
             .reader
             .changes(program.key(), 0, candidate.event.first - 1)
-            .find(restore_rules::Version::is_edit);
+            .find(past::Version::is_edit);
         let last = last.map(|it| {
             format!(
                 "; its own last change was revision {}, by {}",

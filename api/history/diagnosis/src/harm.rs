@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use eventstore::Key;
+use past::trial::{Harm, Trial};
 use protocol::Health;
-use restore_rules::trial::{Harm, Trial};
 
 use crate::forecast::{self, NewFault};
 use crate::graph;
@@ -20,7 +20,7 @@ pub fn of(scene: Scene, before: &dyn Sandbox, trial: &Trial) -> Option<Vec<Harm>
     let mut after = before.fork();
     after.advance(&trial.objects, &[]).then_some(())?;
     let written = BTreeSet::from_iter(trial.objects.iter().map(|(key, _)| key.clone()));
-    let mut namespaces = BTreeSet::from_iter(written.iter().map(restore_rules::namespace_of));
+    let mut namespaces = BTreeSet::from_iter(written.iter().map(past::namespace_of));
     if namespaces.contains("") {
         namespaces = [""].into();
     }
@@ -73,7 +73,7 @@ fn counts(scene: Scene, trial: &Trial, fault: &NewFault) -> bool {
         }
         None => {
             let creation = scene.reader.creation(&object, scene.at);
-            creation.is_none_or(|it| !trial.has_created(&fault.key, it.event.last))
+            creation.is_none_or(|it| !(trial.has_created)(&fault.key, it.event.last))
         }
     }
 }

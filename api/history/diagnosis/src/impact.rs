@@ -35,7 +35,7 @@ impl<'a> Impact<'a> {
     pub fn of(scene: Scene<'a>, events: &[Envelope], baseline: Option<u64>) -> Option<Self> {
         let event = events.first()?;
         let changes = events.iter().flat_map(|it| it.happened.changes());
-        let seen = changes.filter(|it| scene.reader.records.sees(&it.key, it.revision));
+        let seen = changes.filter(|it| scene.reader.may_see(&it.key, it.revision));
         Some(Self {
             scene,
             before: Scene {

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use eventstore::{Envelope, Folded, Intent};
-use restore_rules::desired::{desired_state, with_body};
-use restore_rules::revert;
+use past::desired::{desired_state, with_body};
+use past::revert;
 
 use crate::records::Replacement;
 use crate::resources::SECRETS;
@@ -37,7 +37,7 @@ pub fn of_event(scene: Scene, event: &Envelope, only_fields: &[String]) -> Optio
             .then_some(())?;
         let change = scene
             .reader
-            .retained(&record.key, scene.reader.records.change(record))?;
+            .retained(&record.key, scene.reader.past.change(record))?;
         inverse.has_conflict |= has_conflict(scene, &change);
         inverse
             .objects

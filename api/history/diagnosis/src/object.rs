@@ -49,7 +49,7 @@ impl Decoded {
 
     /// Whether its JSON has this text, which needs no parsing.
     pub fn mentions(&self, text: &str) -> bool {
-        restore_rules::desired::contains(&self.stored, text)
+        past::desired::contains(&self.stored, text)
     }
 
     pub fn controller(&self) -> Option<&Value> {

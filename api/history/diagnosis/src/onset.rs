@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use eventstore::{Envelope, Intent, Key, Time};
+use past::Version;
 use protocol::{Health, HealthSpan, Point};
-use restore_rules::Version;
 use types::json::text;
 
 use crate::before_recording;
@@ -106,9 +106,9 @@ impl Onset {
 fn of_time(scene: Scene, time: Time) -> Onset {
     let records = scene.reader.records;
     let revision = records.revision_at(time).clamp(1, scene.at);
-    let first = records.events(None, revision..=revision).ok();
+    let first = scene.reader.past.event(revision).ok().flatten();
     Onset {
-        first: first.into_iter().flatten().next().map(Arc::new),
+        first,
         good: Some(revision),
         tested: Some(revision),
         dated: Some(time),
@@ -197,10 +197,7 @@ fn of_status(scene: Scene, object: &Decoded) -> Onset {
         // A workload's status lags behind its pods.
         if ready.is_empty()
             && status::number(&version["status"]["availableReplicas"]) > 0
-            && scene
-                .reader
-                .records
-                .sees(&version.sibling(PODS, ""), event.last)
+            && scene.reader.may_see(&version.sibling(PODS, ""), event.last)
             && has_pod_spec(object.resource())
         {
             continue;

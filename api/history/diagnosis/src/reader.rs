@@ -1,12 +1,12 @@
-//! Reads history for one answer, and notes what it could not see. A read that fails gives nothing, and fails the answer at its end.
+//! Decodes and caches what one answer reads of history, and notes what it could not see. A read that fails gives nothing, and fails the answer at its end.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eventstore::{Key, Object};
+use past::{Bounds, Cut, Read, Version};
 use protocol::{Unseen, UnseenReason};
-use restore_rules::{Read, Version};
 use types::error::StatusError;
 
 use crate::object::Decoded;
@@ -20,6 +20,7 @@ const MAX_UNSEEN: usize = 20;
 
 pub struct Reader<'a> {
     pub(crate) records: &'a dyn Records,
+    pub(crate) past: past::Reader,
     unseen: RefCell<BTreeSet<(String, String)>>,
     failure: RefCell<Option<StatusError>>,
     cache: RefCell<Cache>,
@@ -44,8 +45,11 @@ impl Cache {
 
 impl<'a> Reader<'a> {
     pub fn new(records: &'a dyn Records) -> Self {
+        let past = records.past();
+        let versions = past.bounds().versions.min(MAX_CHANGES);
         Self {
             records,
+            past: past.with_bounds(Bounds { versions }),
             unseen: RefCell::default(),
             failure: RefCell::default(),
             cache: RefCell::default(),
@@ -55,6 +59,15 @@ impl<'a> Reader<'a> {
 
     /// What was left out since the last call.
     pub fn take_unseen(&self) -> Read<Vec<Unseen>> {
+        for cut in self.past.take_cuts() {
+            match cut {
+                Cut::EarlierVersions(key) => {
+                    self.miss(&UnseenReason::Limit, format!("earlier changes of {key}"));
+                }
+                Cut::PreviousOwner(resource) => self.miss(&UnseenReason::Rights, &*resource),
+            }
+        }
+
         let unseen = self.unseen.take().into_iter().map(|(reason, what)| Unseen {
             reason: reason.as_str().into(),
             what,
@@ -82,8 +95,13 @@ impl<'a> Reader<'a> {
         !is_late
     }
 
+    /// Like `sees`, but missing rights are not noted.
+    pub(crate) fn may_see(&self, key: &Key, at: u64) -> bool {
+        self.records.sees(key) && self.past.reaches(key, at)
+    }
+
     pub(crate) fn sees(&self, key: &Key, at: u64) -> bool {
-        let sees = self.records.sees(key, at);
+        let sees = self.may_see(key, at);
         if !sees {
             self.miss(&UnseenReason::Rights, &*key.resource);
         }
@@ -107,7 +125,7 @@ impl<'a> Reader<'a> {
             &UnseenReason::Pruned,
             format!(
                 "changes before revision {}",
-                self.records.horizon(&key.resource)
+                self.past.horizon(&key.resource)
             ),
         );
     }
@@ -132,7 +150,7 @@ impl<'a> Reader<'a> {
         if let Some(known) = cache.lists.get(&place) {
             return known.clone();
         }
-        let Some(listed) = self.retained(prefix, self.records.list(prefix, at, limit)) else {
+        let Some(listed) = self.retained(prefix, self.past.list_at(prefix, at, limit)) else {
             return Vec::new();
         };
         cache.charge(listed.iter().map(|it| it.bytes.len()).sum());
@@ -145,37 +163,16 @@ impl<'a> Reader<'a> {
         &'s self,
         key: &'s Key,
         after: u64,
-        mut to: u64,
+        to: u64,
     ) -> impl Iterator<Item = Version> + 's {
-        let from = (after + 1).max(self.records.horizon(&key.resource));
-        let (mut batch, mut count) = (VecDeque::new(), 0);
-        let sees = move |at| key.hidden() || self.sees(key, at);
+        let is_empty = (after + 1).max(self.past.horizon(&key.resource)) > to;
+        let may_read = !is_empty && (key.hidden() || self.sees(key, to));
+        let mut walk = self.past.indexed_changes(key, after, to);
         std::iter::from_fn(move || {
-            if batch.is_empty() && from <= to && sees(to) && self.has_time() {
-                for event in self
-                    .retained(key, self.records.events(Some(key), from..=to))?
-                    .into_iter()
-                    .map(Arc::new)
-                {
-                    let records = event
-                        .happened
-                        .changes()
-                        .iter()
-                        .rev()
-                        .filter(|it| it.key == *key);
-                    batch.extend(records.map(|it| Version {
-                        event: event.clone(),
-                        record: it.clone(),
-                    }));
-                    to = event.first - 1;
-                }
-            }
-            count += 1;
-            if count > MAX_CHANGES {
-                self.miss(&UnseenReason::Limit, format!("earlier changes of {key}"));
+            if !may_read || !self.has_time() {
                 return None;
             }
-            batch.pop_front().filter(|it| sees(it.record.revision))
+            self.retained(key, walk.next()?)
         })
     }
 
@@ -193,7 +190,7 @@ impl<'a> Reader<'a> {
 
     /// The object as a change left it.
     pub(crate) fn after(&self, version: &Version) -> Option<Decoded> {
-        let change = self.retained(&version.record.key, self.records.change(&version.record))?;
+        let change = self.retained(&version.record.key, self.past.change(&version.record))?;
         change.after.map(Decoded::new)
     }
 }

@@ -1,25 +1,18 @@
 //! What a diagnosis needs from a server: its history as one caller sees it, and a copy of the cluster to try changes in.
 
-use std::ops::RangeInclusive;
 use std::sync::Arc;
 
-use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Time, View};
+use eventstore::{Envelope, Folded, Key, Object, Time, View};
 use kinds::catalog::Catalog;
+use past::{Read, Version};
 use protocol::LogEvent;
-use restore_rules::{Read, Version};
 use serde_json::Value;
 
 /// A read of history that was pruned or lost fails with the code 410.
 pub trait Records {
     fn catalog(&self) -> &Catalog;
-    fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>>;
-    /// The objects whose names start with that of `prefix`. An empty namespace stands for all.
-    fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>>;
-    /// Some of the events of the range that changed the key, or of all, newest first. Empty only if there are none.
-    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>>;
-    fn change(&self, record: &ChangeRecord) -> Read<Folded>;
-    /// The oldest retained revision.
-    fn horizon(&self, resource: &str) -> u64;
+    /// A reader of history with the caller's limit.
+    fn past(&self) -> past::Reader;
     /// The last revision up to a time, or 0.
     fn revision_at(&self, time: Time) -> u64;
     /// The user's request that led to a controller's deletion.
@@ -34,7 +27,7 @@ pub trait Records {
     fn is_recorded(&self, key: &Key) -> bool;
 
     /// An empty name stands for the whole collection.
-    fn sees(&self, key: &Key, at: u64) -> bool;
+    fn sees(&self, key: &Key) -> bool;
     fn is_administrator(&self) -> bool;
     /// The versions before and after, without a Secret's values. An absent one is null.
     fn masked(&self, change: &Folded) -> (Value, Value);

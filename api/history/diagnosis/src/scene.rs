@@ -54,7 +54,7 @@ impl<'a> Scene<'a> {
         let stored = match self.view {
             _ if !key.well_formed() || !reader.sees(key, self.at) => return None,
             Some(view) => view.get(key).cloned(),
-            None => reader.retained(key, reader.records.object(key, self.at))?,
+            None => reader.retained(key, reader.past.object_at(key, self.at))?,
         };
         if stored.is_none() && !reader.records.is_recorded(key) {
             reader.miss(&UnseenReason::Scope, &*key.resource);
@@ -125,7 +125,7 @@ impl<'a> Scene<'a> {
         }
         // An authorizer may deny one namespace to a caller who may list them all.
         found.retain(|it| it.key.namespace == *namespace || reader.sees(&it.key, self.at));
-        found.retain(|it| text.is_empty() || restore_rules::desired::contains(it, text));
+        found.retain(|it| text.is_empty() || past::desired::contains(it, text));
         found.into_iter().map(|it| reader.decode(it))
     }
 

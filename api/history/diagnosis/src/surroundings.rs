@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use eventstore::{Intent, Key};
+use past::Version;
 use protocol::{PathStep, UnseenReason};
-use restore_rules::Version;
 
 use crate::candidates::{self, Candidate};
 use crate::graph::selectors;
@@ -20,6 +20,7 @@ const MAX_FAULTS: usize = 8;
 const MAX_EXAMINED: usize = 32;
 /// Some of them may be among the suspects.
 const MAX_CHANGES: usize = 8;
+const BATCH_BYTES: usize = 2 << 10;
 const MAX_EVENTS: usize = 2_000;
 const BEFORE_MS: i64 = 15 * 60_000;
 /// A mirror's source has controllers that count as users.
@@ -71,7 +72,7 @@ pub fn changes(scene: Scene, hop: &Hop, is_shown: &dyn Fn(u64) -> bool) -> Vec<C
     let start = reader
         .records
         .revision_at(hop.onset.time(scene).plus_ms(-BEFORE_MS));
-    let from = (start + 1).max(reader.records.horizon(PODS));
+    let from = (start + 1).max(reader.past.horizon(PODS));
     let mut to = hop.onset.revision(scene);
     let mut found = Vec::new();
     let mut count = 0;
@@ -80,7 +81,7 @@ pub fn changes(scene: Scene, hop: &Hop, is_shown: &dyn Fn(u64) -> bool) -> Vec<C
             reader.miss(&UnseenReason::Limit, "earlier changes in the namespace");
             break;
         }
-        let batch = reader.retained(&hop.key, reader.records.events(None, from..=to));
+        let batch = reader.retained(&hop.key, reader.past.newest_events(from..=to, BATCH_BYTES));
         let Some(batch) = batch.filter(|it| !it.is_empty()) else {
             break;
         };
@@ -92,9 +93,7 @@ pub fn changes(scene: Scene, hop: &Hop, is_shown: &dyn Fn(u64) -> bool) -> Vec<C
             }
             let records = event.happened.changes().iter().filter(|it| {
                 let is_object = !it.key.hidden() && !BOOKKEEPING.contains(&&*it.key.resource);
-                is_object
-                    && it.key.namespace == *namespace
-                    && reader.records.sees(&it.key, it.revision)
+                is_object && it.key.namespace == *namespace && reader.may_see(&it.key, it.revision)
             });
             let versions = records.map(|record| Version {
                 event: event.clone(),

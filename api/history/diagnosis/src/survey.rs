@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use eventstore::{Envelope, Key};
+use past::Read;
 use protocol::{Faults, HealthState, PathStep, UnseenReason, Watched};
-use restore_rules::Read;
 
 use crate::case::{self, Case, Context};
 use crate::health::{self, defects};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use eventstore::Key;
+use past::desired::with_body;
 use protocol::{ChangeType, FieldChange, UnseenReason};
-use restore_rules::desired::with_body;
 use serde_json::Value;
 
 use crate::candidates::{Candidate, Timing};

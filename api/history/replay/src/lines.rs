@@ -7,11 +7,11 @@ use eventstore::{Key, Time};
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
 use kinds::mask;
+use past::diff::{full_diff, without_noise};
 use protocol::{
     Comparison, Draft, Expectation, NotComparable, Round, Trigger, Write, WriteOperation,
 };
 use reconcilers::{Decision, World};
-use restore_rules::diff::{full_diff, without_noise};
 use serde_json::Value;
 use types::write::Operation;
 

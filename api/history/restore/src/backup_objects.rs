@@ -3,9 +3,9 @@
 use archive::{Archive, ArchiveError, Chains, Moment, Progress, Until, select_cluster};
 use eventstore::{Key, Object, View};
 use kinds::kind::Nature;
+use past::desired::contains;
 use raft_storage::FileDirectory;
 use restore_rules::dependents::{Dependents, RECORDS, owner_uids};
-use restore_rules::desired::contains;
 use restore_rules::{definitions, needs};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -72,12 +72,8 @@ fn select(view: &View, selection: &Selection) -> Result<Vec<Arc<Object>>, Archiv
                 .collect()
         }
         Selection::Object(_) => {
-            let found = Dependents::default().of(
-                &catalog,
-                &restore_rules::Moment::now(view.clone()),
-                root,
-                false,
-            );
+            let found =
+                Dependents::default().of(&catalog, &past::Moment::now(view.clone()), root, false);
             let found = found.map_err(|error| ArchiveError::Refused(error.message))?;
             Vec::from_iter(
                 found

@@ -3,11 +3,12 @@
 
 use super::request::check_exists;
 use super::rights::Rights;
+use super::selection;
 use super::upload;
-use super::{selection, stored_history};
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
+use audit::stored_history;
 use eventstore::{Key, View};
 use kinds::catalog::Catalog;
 use protocol::RestoreRequest;
@@ -28,7 +29,7 @@ pub(super) async fn of(
     view: &View,
 ) -> Result<Goal, StatusError> {
     let store = call.replica().store();
-    let history = &stored_history::of(store);
+    let reader = &stored_history::reader(store, &rights.viewer);
     let catalogs = call.api.catalogs();
     let mut catalog = RestoreCatalog::new(catalogs.base(), catalogs.definitions());
     let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))? {
@@ -46,7 +47,7 @@ pub(super) async fn of(
             )?;
             loop {
                 let undo =
-                    blocking(|| Undo::new(history, &mut catalog, rights, request, &selector, at));
+                    blocking(|| Undo::new(reader, &mut catalog, rights, request, &selector, at));
                 if !rights.viewer.confirm().await {
                     break Some(undo?);
                 }
@@ -60,8 +61,8 @@ pub(super) async fn of(
     let (read, past) = (
         past.clone(),
         match past {
-            Moment::Now(view) => restore_rules::Moment::now(view),
-            Moment::Past { revision, .. } => restore_rules::Moment::at(history, revision),
+            Moment::Now(view) => past::Moment::now(view),
+            Moment::Past { revision, .. } => past::Moment::at(reader, revision),
         },
     );
     let known = blocking(|| catalog.build(&past, view, None))?;
@@ -135,7 +136,7 @@ async fn authorize(
     catalog: &Catalog,
 ) -> Result<(), StatusError> {
     let reverted = BTreeSet::from_iter(request.revert.iter().map(Key::from));
-    for namespace in BTreeSet::from_iter(reverted.iter().map(restore_rules::namespace_of)) {
+    for namespace in BTreeSet::from_iter(reverted.iter().map(past::namespace_of)) {
         rights.check_namespace(namespace).await?;
     }
     for key in &reverted {

@@ -14,6 +14,5 @@ mod rights;
 pub mod sandbox;
 mod selection;
 mod sink;
-pub mod stored_history;
 mod terminating;
 pub mod upload;

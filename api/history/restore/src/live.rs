@@ -6,11 +6,12 @@
 mod rehearsal;
 mod waiting;
 
-use super::{goal, stored_history};
+use super::goal;
 use eventstore::Facts;
+use past::copy_state;
+use restore_rules::Run;
 use restore_rules::batch::{detach, next_event};
 use restore_rules::step::MAX_WAIT_S;
-use restore_rules::{Run, copy_state};
 
 use super::rights::Rights;
 use super::sandbox::Sandbox;
@@ -28,6 +29,7 @@ use apiserver::filters::mirror;
 use apiserver::request::RequestContext;
 use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, propose_error, unavailable};
+use audit::stored_history;
 use audit::viewer::Viewer;
 use bytes::Bytes;
 use eventstore::{Key, Rejection, View};
@@ -116,6 +118,7 @@ pub async fn serve(
     .into();
     let call = &call.with(request);
     let own = call.with(call.request());
+    let reader = stored_history::reader(call.replica().store(), &rights.viewer);
     let mut restore = Restore {
         sink: match &mirrored {
             Some(it) => Sink::DryRun(Box::new(copy_state(it.before.clone())), call.request()),
@@ -132,12 +135,7 @@ pub async fn serve(
 
         wait: Wait::new(body.wait_seconds.unwrap_or(MAX_WAIT_S)),
         patience: Patience::new(body.wait_seconds, goal.is_mirror),
-        run: Run::new(
-            stored_history::of(call.replica().store()),
-            &view,
-            body,
-            goal,
-        )?,
+        run: Run::new(reader, &view, body, goal)?,
         revisions: Vec::new(),
         is_resumed: false,
         events: 0,

@@ -7,7 +7,7 @@ use admission::write::{Origin, Overlay, Prepared, Transaction, Write};
 use apiserver::request::RequestContext;
 use apiserver::response::propose_error;
 use eventstore::{Change, Key, Mutation, View};
-use restore_rules::desired::with_body;
+use past::desired::with_body;
 use restore_rules::step::{Action, Step};
 use std::collections::BTreeSet;
 use types::error::StatusError;

@@ -1,8 +1,8 @@
 //! The body of a request for a live restore, and its checks.
 
 use eventstore::View;
+use past::Moment;
 use protocol::{RestoreRequest, RestoreTarget};
-use restore_rules::Moment;
 use restore_rules::scope::Scope;
 use restore_rules::step::MAX_WAIT_S;
 use types::error::StatusError;

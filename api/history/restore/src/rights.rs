@@ -146,10 +146,6 @@ impl Caller for Rights {
         self.viewer.sees(key)
     }
 
-    fn sees_at(&self, key: &Key, revision: u64) -> bool {
-        self.viewer.sees_at(key, revision)
-    }
-
     fn masks(&self, key: &Key) -> bool {
         self.viewer.masks(key)
     }

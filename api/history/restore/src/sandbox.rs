@@ -3,7 +3,7 @@
 use apiserver::request::RequestContext;
 use audit::viewer::Viewer;
 use futures::future::BoxFuture;
-pub use restore_rules::trial::{Harm, Trial, Untried};
+pub use past::trial::{Harm, Trial, Untried};
 
 pub trait Sandbox: Send + Sync {
     fn find_harm<'a>(

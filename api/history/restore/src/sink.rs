@@ -6,11 +6,11 @@ use eventstore::{
     Change, Entry, Intent, Key, Mutation, Outcome, Position, Proposal, ProposalId, Salt, State,
     View,
 };
+use past::copy_state;
+use past::desired::with_body;
 use replica::{Draft, ProposeError, Request};
 use restore_rules::batch::MAX_CHANGES;
-use restore_rules::copy_state;
 use restore_rules::dependents::owner_uids;
-use restore_rules::desired::with_body;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -2,7 +2,7 @@
 //!
 //! A list item is named by its keys where the schema has them (`containers[name=web]`), so inserting an item does not move the others.
 
-use restore_rules::described::{Described, item_name};
+use past::described::{Described, item_name};
 use schema::Schema;
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -2,8 +2,8 @@
 //!
 //! It reads every path that a diff prints. A list without an index, or with `[*]`, stands for all its items.
 
+use past::diff::Place;
 use protocol::FieldChange;
-use restore_rules::diff::Place;
 use serde_json::Value;
 use types::error::StatusError;
 

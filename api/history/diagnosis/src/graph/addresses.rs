@@ -44,7 +44,7 @@ pub fn services(scene: Scene, workload: &Decoded) -> Vec<Edge> {
     }
     let edge = |address: &Address| {
         // Only an address that cannot be an outside host is reported as unreadable.
-        let is_known = |key: &Key| match scene.reader.records.sees(key, scene.at) {
+        let is_known = |key: &Key| match scene.reader.may_see(key, scene.at) {
             true => {
                 scene.get(key).is_some()
                     || (!address.is_bare && scene.reader.changes(key, 0, scene.at).next().is_some())

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use admission::write::mutations;
 use eventstore::{Actor, Intent, Key, Time};
-use restore_rules::Version;
+use past::Version;
 use types::json::{items, text};
 
 use super::edge::{Edge, Relation};
@@ -107,8 +107,7 @@ pub fn preemptor(scene: Scene, then: Scene, workload: &Decoded) -> Option<Edge> 
 pub fn consumers(scene: Scene, namespace: &str, since: Time) -> Vec<Edge> {
     let may_list = scene
         .reader
-        .records
-        .sees(&Key::new(PODS, namespace, ""), scene.at);
+        .may_see(&Key::new(PODS, namespace, ""), scene.at);
     let pods = may_list
         .then(|| scene.list(PODS, namespace))
         .into_iter()

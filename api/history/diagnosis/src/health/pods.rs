@@ -199,7 +199,7 @@ fn examine(scene: Scene, pod: &Decoded, mut fault: Fault) -> Fault {
     );
     // Most users may not read nodes, and most faults are not a node's.
     let is_lost = || {
-        scene.reader.records.sees(&node, scene.at)
+        scene.reader.may_see(&node, scene.at)
             && scene
                 .get(&node)
                 .is_some_and(|it| holds(&it["status"], "Ready").is_none())

@@ -9,8 +9,8 @@ use eventstore::{
     Mutation, Object, Outcomes, Position, Proposal, ProposalId, Salt, State, Time, View,
 };
 use kinds::catalog::Catalog;
+use past::{History, Read, Version};
 use protocol::LogEvent;
-use restore_rules::{Read, Version};
 use serde_json::Value;
 use types::json::entries;
 use uuid::Uuid;
@@ -54,26 +54,45 @@ pub fn apply(
 }
 
 impl Memory {
-    fn view_at(&self, revision: u64) -> Option<&View> {
-        let mut views = self.events.iter().map(|(_, view)| view);
-        views.rfind(|view| view.revision <= revision)
-    }
-
     fn envelopes(&self) -> impl DoubleEndedIterator<Item = &Envelope> {
         self.events.iter().map(|(event, _)| &event.envelope)
     }
 }
 
-impl Records for Memory {
-    fn catalog(&self) -> &Catalog {
-        &self.catalog
+/// A copy of the events, each with the view after it.
+struct Log(Vec<(Arc<Event>, View)>);
+
+impl Log {
+    fn view_at(&self, revision: u64) -> Option<&View> {
+        let mut views = self.0.iter().map(|(_, view)| view);
+        views.rfind(|view| view.revision <= revision)
     }
 
-    fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>> {
+    /// Those of the range that changed the key, or all, oldest first.
+    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Vec<&Envelope> {
+        let is_in_range = |it: &&Envelope| it.last >= *range.start() && it.first <= *range.end();
+        let has_key = |it: &&Envelope| {
+            key.is_none_or(|key| it.happened.changes().iter().any(|it| it.key == *key))
+        };
+        let envelopes = self.0.iter().map(|(event, _)| &event.envelope);
+        envelopes.filter(is_in_range).filter(has_key).collect()
+    }
+
+    fn changes(&self) -> impl DoubleEndedIterator<Item = &Folded> {
+        self.0.iter().flat_map(|(event, _)| &event.objects)
+    }
+}
+
+impl History for Log {
+    fn view(&self) -> View {
+        self.view_at(u64::MAX).unwrap().clone()
+    }
+
+    fn object_at(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>> {
         Ok(self.view_at(at).and_then(|view| view.get(key).cloned()))
     }
 
-    fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
+    fn list_at(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
         let namespace = Some(&*prefix.namespace).filter(|it| !it.is_empty());
         let all = self
             .view_at(at)
@@ -83,31 +102,48 @@ impl Records for Memory {
         Ok(named.take(limit).cloned().collect())
     }
 
-    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
-        let is_in_range = |it: &&Envelope| it.last >= *range.start() && it.first <= *range.end();
-        let has_key = |it: &&Envelope| {
-            key.is_none_or(|key| it.happened.changes().iter().any(|it| it.key == *key))
-        };
-        Ok(self
-            .envelopes()
-            .rev()
-            .filter(is_in_range)
-            .filter(has_key)
-            .take(3)
-            .cloned()
-            .collect())
+    fn last_change(&self, key: &Key, at: u64) -> Read<Option<u64>> {
+        let last = self
+            .changes()
+            .rfind(|it| it.key == *key && it.revision <= at);
+        Ok(last.map(|it| it.revision))
+    }
+
+    fn event_at(&self, revision: u64) -> Read<Option<Envelope>> {
+        Ok(self.events(None, revision..=revision).pop().cloned())
+    }
+
+    fn oldest_event(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Option<Envelope>> {
+        Ok(self.events(Some(key), range).first().copied().cloned())
+    }
+
+    fn newest_events(
+        &self,
+        key: Option<&Key>,
+        range: RangeInclusive<u64>,
+        _: usize,
+    ) -> Read<Vec<Envelope>> {
+        let events = self.events(key, range).into_iter();
+        Ok(events.rev().take(3).cloned().collect())
     }
 
     fn change(&self, record: &ChangeRecord) -> Read<Folded> {
-        let mut changes = self.events.iter().flat_map(|(event, _)| &event.objects);
-        Ok(changes
-            .find(|it| it.revision == record.revision)
-            .unwrap()
-            .clone())
+        let change = self.changes().find(|it| it.revision == record.revision);
+        Ok(change.unwrap().clone())
     }
 
-    fn horizon(&self, _: &str) -> u64 {
-        0
+    fn accepted(&self, _: Uuid) -> Read<Option<Vec<u64>>> {
+        Ok(None)
+    }
+}
+
+impl Records for Memory {
+    fn catalog(&self) -> &Catalog {
+        &self.catalog
+    }
+
+    fn past(&self) -> past::Reader {
+        past::Reader::new(Arc::new(Log(self.events.clone())))
     }
 
     fn revision_at(&self, time: Time) -> u64 {
@@ -140,7 +176,7 @@ impl Records for Memory {
         true
     }
 
-    fn sees(&self, key: &Key, _: u64) -> bool {
+    fn sees(&self, key: &Key) -> bool {
         !self.hidden.iter().any(|it| key.resource == *it)
     }
 

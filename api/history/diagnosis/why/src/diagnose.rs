@@ -9,8 +9,8 @@ use apiserver::response::Reply;
 use diagnosis::{Case, Reader, Sandbox, Scene, survey};
 use eventstore::Key;
 use futures::future::{join, join_all};
+use past::Read;
 use protocol::{Diagnosis, FaultGroup};
-use restore_rules::Read;
 use seams::blocking;
 use tokio::time::Instant;
 

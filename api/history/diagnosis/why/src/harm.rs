@@ -5,7 +5,7 @@ use std::time::Duration;
 use apiserver::request::RequestContext;
 use audit::viewer::Viewer;
 use diagnosis::{Reader, Scene};
-use restore_rules::trial::{Harm, Trial, Untried};
+use past::trial::{Harm, Trial, Untried};
 use seams::blocking;
 use tokio::time::Instant;
 

@@ -1,6 +1,5 @@
 //! A server's history as one caller sees it, for the package `diagnosis`.
 
-use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
 use apiserver::access_log;
@@ -10,22 +9,20 @@ use apiserver::response::past_error;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use diagnosis::Records;
-use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Time};
+use eventstore::{Envelope, Folded, Key, Object, Time};
 use eventstore_disk::Store;
 use kinds::catalog::Catalog;
+use past::{Read, Version};
 use protocol::{AccessVerb, LogEvent};
 use reconcilers::{Config, Reconcilers, Waiting, World};
-use restore_rules::{Read, Version};
-use seams::Order;
 use serde_json::Value;
 use tokio::time::Instant;
 use types::json::entries;
 
 use audit::changes::deleter::Deleters;
 use audit::event_json;
+use audit::stored_history;
 use audit::viewer::{Viewer, access_to};
-
-const BATCH_BYTES: usize = 2 << 10;
 
 pub struct Stored<'a> {
     call: &'a RequestContext,
@@ -83,51 +80,8 @@ impl Records for Stored<'_> {
         &self.call.catalog
     }
 
-    fn object(&self, key: &Key, at: u64) -> Read<Option<Arc<Object>>> {
-        self.store.object_at(key, at).map_err(past_error)
-    }
-
-    fn list(&self, prefix: &Key, at: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
-        let Key {
-            resource,
-            namespace,
-            name,
-        } = prefix;
-        let range = match name.is_empty() {
-            true => (Bound::Unbounded, Bound::Unbounded),
-            false => (
-                Bound::Included((namespace.clone(), name.clone())),
-                Bound::Excluded((namespace.clone(), format!("{name}{}", char::MAX).into())),
-            ),
-        };
-        let page = self.store.list_at(
-            resource,
-            Some(&**namespace).filter(|it| !it.is_empty()),
-            at,
-            range,
-            limit,
-        );
-        Ok(page.map_err(past_error)?.objects)
-    }
-
-    fn events(&self, key: Option<&Key>, range: RangeInclusive<u64>) -> Read<Vec<Envelope>> {
-        let batch = self
-            .store
-            .scan_events(key, range, Order::Descending, BATCH_BYTES);
-        Ok(batch
-            .map_err(past_error)?
-            .events
-            .into_iter()
-            .map(|it| it.envelope)
-            .collect())
-    }
-
-    fn change(&self, record: &ChangeRecord) -> Read<Folded> {
-        self.store.change_objects(record).map_err(past_error)
-    }
-
-    fn horizon(&self, resource: &str) -> u64 {
-        self.store.view().retention.horizon_of(resource)
+    fn past(&self) -> past::Reader {
+        stored_history::reader(self.store, self.viewer)
     }
 
     fn revision_at(&self, time: Time) -> u64 {
@@ -181,8 +135,8 @@ impl Records for Stored<'_> {
         self.mirror.as_ref().is_none_or(|it| it.records(key))
     }
 
-    fn sees(&self, key: &Key, at: u64) -> bool {
-        self.viewer.sees_at(key, at)
+    fn sees(&self, key: &Key) -> bool {
+        self.viewer.sees(key)
     }
 
     fn is_administrator(&self) -> bool {

@@ -5,10 +5,10 @@ use crate::new_cluster::failed;
 use apiserver::secrets::{SEALED, SECRETS};
 use archive::ArchiveError;
 use archive::secret_keys::{SecretKeys, names};
+use audit::stored_history;
 use eventstore::Change;
 use eventstore::{Object, View};
 use eventstore_disk::Store;
-use restore::stored_history;
 use restore_rules::recovery::{self, PastObjects, Plan, Pods};
 pub use restore_rules::recovery::{Note, Notes, Step, never_goes_back, timers};
 use std::sync::Arc;
@@ -29,8 +29,15 @@ pub(super) fn from_backup(
         (true, false) => Pods::OfMoment,
         (true, true) => Pods::Running(&open),
     };
-    recovery::from_backup(&stored_history::of(store), at, then, latest, pods, &secrets)
-        .map_err(|error| failed(error.message))
+    recovery::from_backup(
+        &stored_history::unrestricted(store),
+        at,
+        then,
+        latest,
+        pods,
+        &secrets,
+    )
+    .map_err(|error| failed(error.message))
 }
 
 pub(super) fn from_own_past(
@@ -40,7 +47,7 @@ pub(super) fn from_own_past(
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
     let secrets = |plan: &mut Plan, end: &View| make_readable(plan, end, keys);
     recovery::from_own_past(
-        &stored_history::of(store),
+        &stored_history::unrestricted(store),
         at,
         super::past::as_of(store, at)?,
         &secrets,

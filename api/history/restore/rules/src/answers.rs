@@ -6,7 +6,7 @@ use eventstore::Key;
 use protocol::RestoreRequest;
 use types::error::StatusError;
 
-use crate::history::Read;
+use past::Read;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Side {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use admission::write::{Refusal, Write};
-use eventstore::{ChangeRecord, Key, Object};
+use eventstore::{Key, Object};
 use serde_json::Value;
 
 pub const SECRET_NEEDS_RIGHT: &str =
@@ -18,9 +18,6 @@ pub trait Caller {
 
     fn sees(&self, key: &Key) -> bool;
 
-    /// For the object that had this key at a revision.
-    fn sees_at(&self, key: &Key, revision: u64) -> bool;
-
     /// Whether the object has values that the caller may not see.
     fn masks(&self, key: &Key) -> bool;
 
@@ -31,17 +28,4 @@ pub trait Caller {
 
     /// In plaintext. None if it is masked, or cannot be decrypted.
     fn open(&self, object: &Arc<Object>) -> Option<Value>;
-
-    fn sees_change(&self, record: &ChangeRecord) -> bool {
-        self.sees_at(&record.key, record.revision)
-    }
-}
-
-/// As in the Kubernetes API, a Namespace counts as being in itself.
-pub fn namespace_of(key: &Key) -> &str {
-    if key.resource == "namespaces" {
-        &key.name
-    } else {
-        &key.namespace
-    }
 }

@@ -12,13 +12,14 @@ use kinds::catalog::Catalog;
 use crate::answers::Answers;
 use crate::caller::Caller;
 use crate::dependents::RECORDS;
-use crate::desired::with_body;
-use crate::history::Read;
+use crate::finalizers;
 use crate::related::Related;
 use crate::step::{Note, Plan};
 use crate::volumes::{CLAIMS, VOLUMES};
-use crate::writers::{MAX_VERSIONS, RECENT_VERSIONS, Version, Writers};
-use crate::{finalizers, owners, scan};
+use past::Read;
+use past::desired::with_body;
+use past::owners;
+use past::{Reader, Version};
 
 /// Objects with finalizers that each other's clean-up deletes, as applications of applications do.
 pub const MAX_DEPTH: usize = 8;
@@ -50,14 +51,14 @@ pub struct Period {
 impl Cleanup {
     /// `returning` has versions from before their deletions.
     pub fn find(
-        writers: &Writers,
+        reader: &Reader,
         catalog: &Catalog,
         caller: &dyn Caller,
         returning: &[Arc<Object>],
         answers: &Answers,
     ) -> Read<Self> {
-        let mut found = Self::under_finalizers(writers, catalog, caller, returning, answers)?;
-        let mut later = crate::late_cleanup::find(writers, catalog, caller, returning)?;
+        let mut found = Self::under_finalizers(reader, catalog, caller, returning, answers)?;
+        let mut later = crate::late_cleanup::find(reader, catalog, caller, returning)?;
         let is_among = |all: &[Deleted], one: &Deleted| {
             all.iter()
                 .any(|it| it.version.record.revision == one.version.record.revision)
@@ -69,7 +70,7 @@ impl Cleanup {
     }
 
     fn under_finalizers(
-        writers: &Writers,
+        reader: &Reader,
         catalog: &Catalog,
         caller: &dyn Caller,
         returning: &[Arc<Object>],
@@ -77,7 +78,7 @@ impl Cleanup {
     ) -> Read<Self> {
         let mut all = Vec::new();
         for object in returning {
-            all.extend(periods(writers, object)?);
+            all.extend(periods(reader, object)?);
         }
         all.retain(|it| !it.holders.is_empty());
         let (first, last) = (
@@ -93,7 +94,7 @@ impl Cleanup {
             });
             Vec::from_iter(open.map(|it| it.root.clone()))
         };
-        let mut others = deletions(writers, catalog, caller, first..=last, roots)?;
+        let mut others = deletions(reader, catalog, caller, first..=last, roots)?;
         let mut related = Related::default();
         returning.iter().for_each(|it| related.insert(it));
         let mut included = related.absorb(&mut others, |it| &it.object);
@@ -140,7 +141,7 @@ impl Cleanup {
 /// The deletions in a range for which `roots` gives any. It leaves out what controllers replace by themselves, and volumes, which
 /// follow their claims.
 pub fn deletions(
-    writers: &Writers,
+    reader: &Reader,
     catalog: &Catalog,
     caller: &dyn Caller,
     range: RangeInclusive<u64>,
@@ -152,14 +153,12 @@ pub fn deletions(
             && !RECORDS.contains(&&*it.record.key.resource)
             && ![LEASES, VOLUMES].contains(&&*it.record.key.resource)
     };
-    let versions = scan::changes(&**writers.store, range, |it| {
+    let versions = reader.scan_changes(range, |it| {
         Ok(is_wanted(it) && it.user().is_some_and(|user| !roots(&user, it).is_empty()))
     })?;
     let mut found = Vec::new();
     for version in versions.into_iter().rev() {
-        if let Some((user, object)) = version
-            .user()
-            .zip(writers.store.change(&version.record)?.before)
+        if let Some((user, object)) = version.user().zip(reader.change(&version.record)?.before)
             && !object.is_terminating()
             && !owners::is_left_to_controller(catalog, &object.key, &object.to_value())
         {
@@ -183,8 +182,8 @@ pub fn deletions(
 }
 
 /// Those after this version.
-pub fn periods(writers: &Writers, object: &Object) -> Read<Vec<Period>> {
-    let mut later = writers.after(object, MAX_VERSIONS)?;
+pub fn periods(reader: &Reader, object: &Object) -> Read<Vec<Period>> {
+    let mut later = reader.later(object).collect::<Read<Vec<_>>>()?;
     later.reverse();
     let (mut periods, mut runs) = (
         Vec::new(),
@@ -197,7 +196,7 @@ pub fn periods(writers: &Writers, object: &Object) -> Read<Vec<Period>> {
         if start.hash.is_none() || start.deletion.is_none() {
             continue;
         }
-        let Some(marked) = writers
+        let Some(marked) = reader
             .object(&start.key, start.revision)?
             .filter(|it| !finalizers::foreign(it).is_empty())
         else {
@@ -206,12 +205,12 @@ pub fn periods(writers: &Writers, object: &Object) -> Read<Vec<Period>> {
         let end = match (last.hash, runs.peek()) {
             (None, _) => last.revision,
             (_, Some(cancelled)) => cancelled[0].record.revision,
-            _ => writers.store.view().revision,
+            _ => reader.view().revision,
         };
         periods.push(Period {
             root: start.key.clone(),
             revisions: start.revision + 1..=end,
-            holders: holders(writers, &marked, run)?,
+            holders: holders(reader, &marked, run)?,
         });
     }
     Ok(periods)
@@ -219,10 +218,10 @@ pub fn periods(writers: &Writers, object: &Object) -> Read<Vec<Period>> {
 
 /// The users who removed a finalizer. While the deletion is pending, or if a person ended it, also those who may hold one: they added
 /// it, report the object's status, or are service accounts that update it.
-fn holders(writers: &Writers, marked: &Object, terminating: &[Version]) -> Read<BTreeSet<Text>> {
+fn holders(reader: &Reader, marked: &Object, terminating: &[Version]) -> Read<BTreeSet<Text>> {
     let changes_finalizers = |version: &Version| -> Read<bool> {
-        let before = writers.object(&marked.key, version.record.revision - 1)?;
-        let after = writers.object(&marked.key, version.record.revision)?;
+        let before = reader.object(&marked.key, version.record.revision - 1)?;
+        let after = reader.object(&marked.key, version.record.revision)?;
         Ok(before.is_some_and(|it| {
             finalizers::foreign(&it) != after.map_or(Vec::new(), |it| finalizers::foreign(&it))
         }))
@@ -242,8 +241,8 @@ fn holders(writers: &Writers, marked: &Object, terminating: &[Version]) -> Read<
     if is_complete {
         return Ok(holders);
     }
-    for version in writers
-        .up_to(marked, 0, RECENT_VERSIONS)?
+    for version in reader
+        .recent(marked)?
         .iter()
         .skip(1)
         .chain(&terminating[1..])

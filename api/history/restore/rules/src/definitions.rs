@@ -2,14 +2,14 @@
 //!
 //! A definition and its custom resources can therefore come back in one event, and a dry run needs no controller.
 
-use crate::moment::Moment;
 use crate::scope::Scope;
-use eventstore::{Key, Object, View};
+use eventstore::{Object, View};
 use kinds::catalog::{Catalog, Definitions};
 use kinds::kind::Kind;
+use past::Moment;
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use types::definition::{DEFINITIONS, name_of};
+use types::definition::DEFINITIONS;
 use types::error::StatusError;
 use types::json::text;
 
@@ -61,12 +61,6 @@ pub fn of_objects<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Catalog
         objects.filter(|one| &*one.key.resource == DEFINITIONS && !one.is_terminating());
     let definitions = Definitions::fold(&Vec::from_iter(definitions.cloned()), &[]);
     Catalog::builtin().with_kinds(definitions.all())
-}
-
-/// The key of a custom kind's definition.
-pub fn definition_key(kind: &Kind) -> Option<Key> {
-    let name = name_of(&kind.resource()).filter(|_| kind.definition.is_some())?;
-    Some(Key::new(DEFINITIONS, "", name))
 }
 
 /// The kind through which a past object is written. A restore calls no conversion webhook, so an object of a kind that has one stays in

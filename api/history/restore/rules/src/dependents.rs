@@ -1,9 +1,9 @@
 //! Finds the objects that are deleted with another: what it owns, a definition's custom resources, and a namespace's contents.
 
-use crate::desired::contains;
-use crate::moment::Moment;
 use eventstore::{Folded, Key, Object, Text};
 use kinds::catalog::Catalog;
+use past::Moment;
+use past::desired::contains;
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;

@@ -4,7 +4,7 @@ use eventstore::Object;
 use types::deletion::{FOREGROUND, ORPHAN};
 use types::json::{items, text};
 
-use crate::desired::contains;
+use past::desired::contains;
 
 /// Holds a claim that a restore replaces until its pods have stopped, so that no controller can take its name in between.
 pub const REPLACING: &str = "reckon.dev/replace-claim";

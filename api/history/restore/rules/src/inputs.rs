@@ -12,12 +12,12 @@ use crate::caller::Caller;
 use crate::cleanup::Cleanup;
 use crate::finalizers;
 use crate::live_state::LiveState;
-use crate::moment::Moment;
 use crate::programs::Programs;
 use crate::scope::Scope;
 use crate::step::Restored;
 use crate::volumes::{SNAPSHOTS, VOLUMES};
-use crate::writers::Writers;
+use past::Moment;
+use past::Reader;
 
 #[derive(Clone, Copy)]
 pub struct Inputs<'a> {
@@ -41,7 +41,7 @@ pub struct Inputs<'a> {
     pub merged: &'a BTreeSet<Key>,
     /// The objects that stay as a program left them, without an open question.
     pub settled: &'a BTreeSet<Key>,
-    pub writers: &'a Writers<'a>,
+    pub reader: &'a Reader,
     pub programs: &'a Programs<'a>,
     pub table: &'a LiveState,
     pub cleanup: &'a Cleanup,

@@ -10,16 +10,16 @@ use kinds::catalog::Catalog;
 use crate::caller::Caller;
 use crate::cleanup::{Deleted, deletions};
 use crate::finalizers;
-use crate::history::Read;
 use crate::related::Related;
-use crate::writers::{MAX_VERSIONS, RECENT_VERSIONS, Version, Writers};
+use past::Read;
+use past::{Reader, Version};
 
 /// Bounds the search after each removal. A claim that went later still keeps the resource from returning without it.
 const MAX_REVISIONS: u64 = 10_000;
 
 /// The deletions of objects that belong with a returning resource, by a service account that had written it or one of them.
 pub fn find(
-    writers: &Writers,
+    reader: &Reader,
     catalog: &Catalog,
     caller: &dyn Caller,
     returning: &[Arc<Object>],
@@ -31,7 +31,7 @@ pub fn find(
             .is_some_and(|kind| kind.definition.is_some())
             && finalizers::foreign(object).is_empty()
         {
-            absent.extend(absence(writers, object)?.map(|revisions| (object, revisions)));
+            absent.extend(absence(reader, object)?.map(|revisions| (object, revisions)));
         }
     }
     absent.sort_by_key(|(_, revisions)| *revisions.start());
@@ -49,7 +49,7 @@ pub fn find(
     for (_, revisions) in &absent {
         if *revisions.end() >= next {
             candidates.extend(deletions(
-                writers,
+                reader,
                 catalog,
                 caller,
                 next.max(*revisions.start())..=*revisions.end(),
@@ -71,7 +71,7 @@ pub fn find(
         let own = related.absorb(&mut own, |it| &it.object);
         let mut operators = BTreeSet::new();
         for object in own.iter().map(|it| &it.object).chain([root]) {
-            let versions = writers.up_to(object, 0, RECENT_VERSIONS)?;
+            let versions = reader.recent(object)?;
             operators.extend(
                 versions
                     .iter()
@@ -80,7 +80,7 @@ pub fn find(
             );
         }
         for deleted in own.into_iter().filter(|it| operators.contains(&it.user)) {
-            if writers
+            if reader
                 .object(&deleted.object.key, revisions.start() - 1)?
                 .is_some_and(|it| it.uid() == deleted.object.uid())
             {
@@ -95,12 +95,12 @@ pub fn find(
 }
 
 /// From the object's deletion until its name is used again.
-fn absence(writers: &Writers, object: &Object) -> Read<Option<RangeInclusive<u64>>> {
-    let Some(start) = writers.deletion(object)?.map(|it| it.record.revision) else {
+fn absence(reader: &Reader, object: &Object) -> Read<Option<RangeInclusive<u64>>> {
+    let Some(start) = reader.deletion(object)?.map(|it| it.record.revision) else {
         return Ok(None);
     };
-    let mut end = writers.store.view().revision.min(start + MAX_REVISIONS);
-    for version in writers.changes(&object.key, start, end).take(MAX_VERSIONS) {
+    let mut end = reader.view().revision.min(start + MAX_REVISIONS);
+    for version in reader.changes(&object.key, start, end) {
         let version = version?;
         if version.is_alive() {
             end = version.record.revision;

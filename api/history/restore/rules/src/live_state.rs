@@ -7,10 +7,10 @@ use serde_json::Value;
 use types::error::StatusError;
 use types::json::{ensure_map, entries, items, take_from, text};
 
-use crate::desired::contains;
-use crate::history::Read;
 use crate::step::Note;
-use crate::writers::Version;
+use past::Read;
+use past::Version;
+use past::desired::contains;
 
 const MAX_POINTER_BYTES: usize = 512;
 

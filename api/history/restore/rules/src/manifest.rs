@@ -9,8 +9,8 @@ use schema::Field;
 use serde_json::{Value, json};
 use types::json::{ensure_map, entries, items, take_from, text};
 
-use crate::described::Described;
-use crate::desired::{LAST_APPLIED, written_fields};
+use past::described::Described;
+use past::desired::{LAST_APPLIED, written_fields};
 
 /// These have the patch strategy `retainKeys`, so kubectl clears what a manifest leaves out of them.
 const UNIONS: [&str; 3] = ["strategy", "volumes", "resourceClaims"];

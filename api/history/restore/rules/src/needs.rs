@@ -1,8 +1,8 @@
 //! Which cluster-scoped objects belong with namespaced ones: those that they name, and those that name them.
 
-use crate::desired::contains;
 use crate::volumes::VOLUMES;
 use eventstore::{Key, Object};
+use past::desired::contains;
 use serde_json::Value;
 use types::json::{entries, items, text};
 use types::references::class_named_by;

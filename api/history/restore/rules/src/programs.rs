@@ -8,17 +8,16 @@ use std::sync::Arc;
 use eventstore::{ChangeRecord, Object, PODS, Text};
 
 use crate::dependents::RECORDS;
-use crate::history::{Read, retained};
 use crate::live_state::LiveState;
-use crate::moment::Moment;
-use crate::scan;
-use crate::writers::{RECENT_VERSIONS, SERVICE_ACCOUNT, Version, Writers};
+use past::Moment;
+use past::{Read, retained};
+use past::{Reader, SERVICE_ACCOUNT, Version};
 
 /// The events that are searched for pods and locks that came and went. If there are more, any service account may have had one.
 const MAX_EVENTS: usize = 200_000;
 
 pub struct Programs<'a> {
-    writers: &'a Writers<'a>,
+    reader: &'a Reader,
     table: &'a LiveState,
     moment: &'a Moment,
     /// The user who runs the restore is never asked about itself.
@@ -37,13 +36,13 @@ struct Cache {
 
 impl<'a> Programs<'a> {
     pub fn new(
-        writers: &'a Writers<'a>,
+        reader: &'a Reader,
         table: &'a LiveState,
         moment: &'a Moment,
         caller: &'a str,
     ) -> Self {
         Self {
-            writers,
+            reader,
             table,
             moment,
             caller,
@@ -97,8 +96,7 @@ impl<'a> Programs<'a> {
     fn now_and_then(&self, resource: &str, namespace: Option<&str>) -> Read<Vec<Arc<Object>>> {
         let mut objects = retained(self.moment.list(resource, namespace))?.unwrap_or_default();
         objects.extend(
-            self.writers
-                .store
+            self.reader
                 .view()
                 .list(resource, namespace)
                 .filter(|it| it.revision() > self.moment.revision())
@@ -108,7 +106,7 @@ impl<'a> Programs<'a> {
     }
 
     fn lock_writers(&self, namespace: Option<&str>) -> Read<BTreeSet<Text>> {
-        let view = self.writers.store.view();
+        let view = self.reader.view();
         let resources = view.resources().filter(|it| match namespace {
             Some(_) => !it.starts_with('~') && !RECORDS.contains(&it.as_str()),
             None => self.table.lock_resources().any(|lock| *lock == ***it),
@@ -120,7 +118,7 @@ impl<'a> Programs<'a> {
                 {
                     continue;
                 }
-                let mut versions = self.writers.up_to(&object, 0, RECENT_VERSIONS)?;
+                let mut versions = self.reader.recent(&object)?;
                 // A switchover by hand does not make a program of that user.
                 versions.retain(|it| {
                     self.counts(it)
@@ -157,14 +155,14 @@ impl<'a> Programs<'a> {
                 true => {
                     key.namespace == namespace
                         && self
-                            .writers
+                            .reader
                             .object(key, *revision)?
                             .is_none_or(|pod| is_its_pod(&pod))
                 }
                 false => {
                     version.user().as_ref() == Some(user)
                         && self
-                            .writers
+                            .reader
                             .object(key, *revision)?
                             .is_some_and(|it| self.table.holder(&it).is_some())
                 }
@@ -177,26 +175,26 @@ impl<'a> Programs<'a> {
     }
 
     fn creations(&self) -> Read<(Vec<Version>, bool)> {
-        let (history, mut found, mut count) = (&**self.writers.store, Vec::new(), 0);
-        let view = history.view();
+        let mut found = Vec::new();
+        let mut count = 0;
+        let view = self.reader.view();
         let is_wanted = |it: &Version| {
             it.record.key.resource == PODS
                 || it.is_by_service_account()
                     && !RECORDS.contains(&&*it.record.key.resource)
                     && self.counts(it)
         };
-        let scanned = scan::backwards(
-            history,
-            self.moment.revision() + 1..=view.revision,
-            |event| {
-                found.extend(
-                    scan::versions_of(&Arc::new(event))
-                        .filter(|it| it.record.before == 0 && is_wanted(it)),
-                );
-                count += 1;
-                Ok(count < MAX_EVENTS)
-            },
-        );
+        let scanned =
+            self.reader
+                .scan_events(self.moment.revision() + 1..=view.revision, |event| {
+                    found.extend(
+                        self.reader
+                            .versions_of(&event)
+                            .filter(|it| it.record.before == 0 && is_wanted(it)),
+                    );
+                    count += 1;
+                    Ok(count < MAX_EVENTS)
+                });
         Ok((found, retained(scanned)?.is_some() && count < MAX_EVENTS))
     }
 }

@@ -9,9 +9,9 @@ use types::json::{entries, items, text};
 use uuid::Uuid;
 
 use crate::dependents::owner_uids;
-use crate::desired::LAST_APPLIED;
-use crate::set_claims;
 use crate::volumes::CLAIMS;
+use past::desired::LAST_APPLIED;
+use past::set_claims;
 
 #[derive(Default)]
 pub struct Related {

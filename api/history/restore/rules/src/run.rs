@@ -15,23 +15,25 @@ use serde_json::json;
 use types::error::StatusError;
 
 use crate::answers::Answers;
-use crate::caller::{Caller, namespace_of};
+use crate::caller::Caller;
 use crate::cleanup::{self, Cleanup};
 use crate::command::Commands;
 use crate::definitions::RestoreCatalog;
-use crate::history::{History, Read};
 use crate::inputs::Inputs;
 use crate::live_state::LiveState;
-use crate::moment::{Moment, Replacements};
 use crate::programs::Programs;
 use crate::related::Related;
 use crate::scope::Scope;
 use crate::step::{Action, Cure, Note, Obstacle, Plan, Restored, Step};
 use crate::target::{self, Target};
-use crate::trial::{self, Harm, Trial};
 use crate::undo::Undo;
-use crate::writers::{MAX_VERSIONS, Version, Writers};
-use crate::{outcome, plan, reallocate, stale};
+use crate::{outcome, plan, reallocate};
+use past::Read;
+use past::namespace_of;
+use past::stale;
+use past::trial::{Harm, HasCreated, Trial};
+use past::{Moment, Replacements};
+use past::{Reader, Version};
 
 #[derive(Clone)]
 pub struct Goal {
@@ -79,7 +81,7 @@ pub struct Run {
     pub restored: Restored,
     /// What earlier plans have found, and a later one cannot.
     pub notes: Plan,
-    history: Arc<dyn History>,
+    reader: Reader,
     table: LiveState,
     answers: Answers,
     /// What the sandbox has found.
@@ -98,12 +100,7 @@ pub struct Run {
 
 impl Run {
     /// `view` is from before `goal` was computed.
-    pub fn new(
-        history: Arc<dyn History>,
-        view: &View,
-        request: RestoreRequest,
-        mut goal: Goal,
-    ) -> Read<Self> {
+    pub fn new(reader: Reader, view: &View, request: RestoreRequest, mut goal: Goal) -> Read<Self> {
         let sets_stamps = view.level >= VERSION_FACTS && !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
             return Err(StatusError::bad_request(format!(
@@ -114,7 +111,7 @@ impl Run {
         let table = LiveState::of(view, &goal.catalog.build(&goal.past, view, None)?)?;
         let own_past = match &goal.source {
             Some(_) if goal.since == 0 || goal.since > view.revision => Moment::now(view.clone()),
-            Some(_) => Moment::at(&history, goal.since),
+            Some(_) => Moment::at(&reader, goal.since),
             None => goal.past.clone(),
         };
         Ok(Self {
@@ -130,7 +127,7 @@ impl Run {
             request,
             goal,
             restored: Restored::new(),
-            history,
+            reader,
             sets_stamps,
             began: view.revision,
             own_past,
@@ -157,31 +154,40 @@ impl Run {
     /// For a rehearsal that has written these objects, and ended with this view.
     pub fn trial(&self, written: &BTreeSet<Key>, after: &View) -> Trial {
         let object = |key: &Key| after.get(key).filter(|it| !it.is_terminating()).cloned();
+        let since = self.goal.since;
+        let has_created: HasCreated = match &self.goal.undo {
+            Some(undo) => {
+                let events = undo.events.clone();
+                Box::new(move |_, event| events.contains(&event))
+            }
+            None => {
+                let scope = self.goal.scope.clone();
+                Box::new(move |key, event| event > since && scope.covers(key))
+            }
+        };
+
         Trial {
             objects: written
                 .iter()
                 .map(|key| (key.clone(), object(key)))
                 .collect(),
             since: self.goal.since,
-            change: match &self.goal.undo {
-                Some(undo) => trial::Change::Events(undo.events.clone()),
-                None => trial::Change::Everything(Box::new(self.goal.scope.clone())),
-            },
+            has_created,
         }
     }
 
     /// Harm stops the run, unless the request reverts the object behind it by name.
     pub fn add_harm(&mut self, harm: Harm) {
         if self.answers.reverts(&harm.culprit) {
-            return self.notes.warnings.push(harm.note());
+            return self.notes.warnings.push(harm_note(&harm));
         }
-        self.harm.ask(Obstacle::Harm, harm.note());
+        self.harm.ask(Obstacle::Harm, harm_note(&harm));
         self.harm.cures.extend(harm.missing.map(Cure::Revert));
     }
 
     /// Shows, in the question about a conflict, what the earlier version would break.
     pub fn add_harm_of_conflict(&mut self, harm: &Harm) {
-        self.harm.ask(Obstacle::Conflict, harm.note());
+        self.harm.ask(Obstacle::Conflict, harm_note(harm));
     }
 
     pub fn has_reached_pods(&self) -> bool {
@@ -204,11 +210,7 @@ impl Run {
     }
 
     pub fn plan(&mut self, env: &Environment, caller: &dyn Caller, view: &View) -> Read<Plan> {
-        let (goal, writers, none) = (
-            &mut self.goal,
-            &Writers::new(&self.history),
-            &BTreeSet::new(),
-        );
+        let (goal, reader, none) = (&mut self.goal, &self.reader.renewed(), &BTreeSet::new());
         let mut catalog = goal.catalog.build(&goal.past, view, Some(&goal.scope))?;
         let (mut past, mut notes, mut merged) =
             (goal.past.clone(), Plan::default(), BTreeSet::new());
@@ -217,7 +219,7 @@ impl Run {
             Some(undo) => {
                 let inverse = undo.invert(
                     (&catalog, caller, &self.table, &self.answers),
-                    writers,
+                    reader,
                     view,
                     &self.restored,
                     &mut goal.scope,
@@ -243,8 +245,8 @@ impl Run {
             sets_stamps: self.sets_stamps,
             merged: none,
             settled: none,
-            writers,
-            programs: &Programs::new(writers, &self.table, &self.own_past, env.actor.name()),
+            reader,
+            programs: &Programs::new(reader, &self.table, &self.own_past, env.actor.name()),
             table: &self.table,
             cleanup: &Cleanup::default(),
             scope: &goal.scope.clone(),
@@ -362,12 +364,12 @@ impl Run {
 
     /// Reports what has gone since the run began, of the objects that it wrote and those that belong with a cancelled deletion.
     pub fn recheck(&mut self, caller: &dyn Caller, last: &mut Plan) -> Read<()> {
-        let (writers, view) = (&Writers::new(&self.history), self.history.view());
+        let (reader, view) = (&self.reader.renewed(), self.reader.view());
         let (mut related, mut holders) = (Related::default(), BTreeSet::new());
         for object in &self.notes.watched {
             related.insert(object);
             holders.extend(
-                cleanup::periods(writers, object)?
+                cleanup::periods(reader, object)?
                     .into_iter()
                     .flat_map(|it| it.holders),
             );
@@ -385,7 +387,7 @@ impl Run {
             )
         };
         let mut others = cleanup::deletions(
-            writers,
+            reader,
             &catalog,
             caller,
             self.began + 1..=view.revision,
@@ -395,10 +397,13 @@ impl Run {
         gone.extend(related.absorb(&mut others, |it| &it.object));
         for it in gone {
             let key = &it.object.key;
-            if !writers.after(&it.object, 1)?.iter().any(Version::is_alive)
-                && !writers
+            if !reader
+                .later(&it.object)
+                .next()
+                .transpose()?
+                .is_some_and(|it| it.is_alive())
+                && !reader
                     .changes(key, it.version.record.revision, u64::MAX)
-                    .take(MAX_VERSIONS)
                     .flatten()
                     .any(|it| it.is_restore())
             {
@@ -485,7 +490,7 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
             }) else {
                 continue;
             };
-            let Some(deletion) = inputs.writers.deletion(&was)? else {
+            let Some(deletion) = inputs.reader.deletion(&was)? else {
                 continue;
             };
             let stays = inputs
@@ -500,7 +505,7 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
             } else {
                 returning.push(
                     inputs
-                        .writers
+                        .reader
                         .object(&was.key, deletion.record.revision - 1)?
                         .unwrap_or(was),
                 );
@@ -508,14 +513,14 @@ fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
         }
         let known = found.included.len();
         found = Cleanup::find(
-            inputs.writers,
+            inputs.reader,
             inputs.catalog,
             inputs.caller,
             &returning,
             inputs.answers,
         )?;
         found.retain(&mut |key| {
-            inputs.caller.sees_at(key, inputs.since)
+            inputs.caller.sees(key)
                 && inputs.caller.may_restore_in(namespace_of(key))
                 && matches!(inputs.past.alive(key), Ok(Some(_)))
         });
@@ -537,4 +542,13 @@ fn add_new(known: &mut Vec<Note>, notes: &mut Vec<Note>) {
     let given: BTreeSet<_> = known.iter().map(|it| (&it.key, &it.why)).collect();
     notes.retain(|it| !given.contains(&(&it.key, &it.why)));
     known.append(notes);
+}
+
+fn harm_note(harm: &Harm) -> Note {
+    let Harm { victim, fault, .. } = harm;
+    if *victim == harm.culprit {
+        return Note::new(victim, format!("its earlier version would fail: {fault}"));
+    }
+    let why = format!("its earlier version would break {victim}: {fault}");
+    Note::new(&harm.culprit, why)
 }

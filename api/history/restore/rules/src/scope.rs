@@ -2,12 +2,12 @@
 //! If a chosen object has been deleted since, the objects that went with it are covered too.
 
 use crate::dependents::{Dependents, RECORDS};
-use crate::moment::Moment;
-use crate::set_claims::{self, STATEFUL_SETS};
 use crate::volumes::CLAIMS;
 use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
+use past::Moment;
+use past::set_claims::{self, STATEFUL_SETS};
 use protocol::{RestoreRequest, RestoreTarget};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

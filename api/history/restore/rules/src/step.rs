@@ -1,13 +1,13 @@
 //! The result of planning a restore: one step for each object that changes, and a reason for each that cannot be restored.
 
 use crate::answers::Answers;
-use crate::diff::{full_diff, without_noise};
 use crate::hold::Hold;
 use admission::write::Write;
 use eventstore::{Change, Expectation, Key, Mutation, encode};
 use eventstore::{Expected, Object, Text, Time, View};
 use kinds::kind::Kind;
 use kinds::restore::RestoreOrder;
+use past::diff::{full_diff, without_noise};
 use protocol::{ChangeType, FieldChange, RestoreNote, RestorePurpose};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
@@ -314,7 +314,7 @@ impl Action {
         let nothing = without_noise(&Value::Null);
         match self {
             Self::Create => full_diff(&nothing, &without_noise(new)),
-            Self::Update => crate::diff::of_kind(kind, old, new),
+            Self::Update => past::diff::of_kind(kind, old, new),
             Self::Delete => full_diff(&without_noise(old), &nothing),
         }
     }

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
+use past::copy_state;
+use past::trial::{Harm, Untried};
+use restore_rules::Run;
 use restore_rules::report::Report;
 use restore_rules::step::{MAX_WAIT_S, Plan};
-use restore_rules::trial::{Harm, Untried};
-use restore_rules::{Run, copy_state};
 use types::error::StatusError;
 
 use super::{Patience, Restore, now};

@@ -15,15 +15,17 @@ use types::write::Operation;
 
 use super::family::Findings;
 use super::{Inputs, Planner, claim_swap};
-use crate::definitions::{definition_key, kind_for};
-use crate::desired::{recreated, with_body};
-use crate::history::Read;
-use crate::moment::copy_state;
+use crate::definitions::kind_for;
+use crate::finalizers;
 use crate::related::Related;
 use crate::step::{Action, Step};
 use crate::volumes::{CLAIMS, claim_of};
-use crate::writers::Version;
-use crate::{finalizers, owners};
+use past::Read;
+use past::Version;
+use past::copy_state;
+use past::desired::{recreated, with_body};
+use past::owners;
+use past::owners::definition_key;
 
 /// The view of one pass, and the stored versions of the objects in which it differs from the real one.
 pub(super) struct Presumed {
@@ -68,7 +70,7 @@ impl Presumed {
             let key = &current.key;
             let Some((kind, was)) = catalog
                 .by_resource(&key.resource)
-                .zip(crate::history::retained(inputs.past.alive(key))?.flatten())
+                .zip(past::retained(inputs.past.alive(key))?.flatten())
             else {
                 continue;
             };
@@ -89,7 +91,7 @@ impl Presumed {
                     || matches!(&*key.resource, "namespaces" | DEFINITIONS);
                 state.insert_base_object(revived(
                     current,
-                    &inputs.writers.last(&was, Version::is_alive)?.to_value(),
+                    &inputs.reader.last(&was, Version::is_alive)?.to_value(),
                     has_own_status,
                 )?);
                 presumed.cancelled.insert(key.clone(), current.clone());
@@ -189,12 +191,12 @@ impl Planner<'_> {
         let Inputs {
             view,
             catalog,
-            writers,
+            reader,
             ..
         } = *self.inputs;
         let (mut related, mut watched) = (Related::default(), Vec::new());
         for key in self.presumed.cancelled.keys() {
-            let Some(last) = writers.newest(key, u64::MAX, Version::is_alive)? else {
+            let Some(last) = reader.newest(key, u64::MAX, Version::is_alive)? else {
                 continue;
             };
             let names = finalizers::foreign(&last).join(", ");

@@ -12,12 +12,12 @@ use types::json::{ensure_list, items, text};
 use types::write::Operation;
 
 use super::{Inputs, NEEDS_LEVEL, Planner};
-use crate::desired::{contains, with_body};
 use crate::finalizers::{self, REPLACING};
-use crate::history::Read;
-use crate::owners;
 use crate::step::{Action, Cure, Note, Obstacle, Step};
 use crate::volumes::{CLAIMS, refill_source, volume_of};
+use past::Read;
+use past::desired::{contains, with_body};
+use past::owners;
 
 fn is_allowed(inputs: &Inputs, key: &Key) -> bool {
     inputs.is_named(key) || inputs.answers.replaces_claim(key)
@@ -56,15 +56,14 @@ fn unconfirmed(inputs: &Inputs, claim: &Object) -> Read<Option<Key>> {
         .keys()
         .filter(|key| key.resource == PODS && key.namespace == claim.key.namespace)
     {
-        for version in inputs.writers.changes(key, claim.revision(), u64::MAX) {
+        for version in inputs.reader.changes(key, claim.revision(), u64::MAX) {
             let version = version?;
             let actor = &version.event.actor;
             if version.record.hash.is_none()
                 && !matches!(actor, Actor::Agent { .. })
                 && !actor.name().starts_with("system:node:")
                 && inputs
-                    .writers
-                    .store
+                    .reader
                     .change(&version.record)?
                     .before
                     .is_some_and(|pod| {

@@ -2,13 +2,13 @@
 //! Anything else could grant rights or affect other namespaces, so it is only named, with the command that restores it.
 
 use super::{Inputs, Planner};
-use crate::desired::desired_state;
 use crate::needs::{self, CLUSTER_ROLES};
 use crate::scope::list;
 use crate::step::{Action, Note};
 use crate::volumes::VOLUMES;
 use eventstore::{Key, Object};
 use kinds::kind::Nature;
+use past::desired::desired_state;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -56,7 +56,7 @@ impl Planner<'_> {
             scope,
             since,
             caller,
-            writers,
+            reader,
             ..
         } = *self.inputs;
         let mut related = self.serving_objects()?;
@@ -67,7 +67,7 @@ impl Planner<'_> {
             {
                 // An undo's past has only what it changes, and a team sees no cluster-scoped object.
                 let is_unlisted = self.inputs.request.undo.is_some() || !caller.sees(&key);
-                if is_unlisted && writers.object(&key, since)?.is_some() {
+                if is_unlisted && reader.object(&key, since)?.is_some() {
                     self.plan.warnings.push(Note::new(
                         &was.key,
                         format!("it needs {key}, which was deleted; {}", self.command(&key)),

@@ -1,15 +1,15 @@
 //! The last check of a restore: compares each object in scope with its past version, whatever the plans meant to do to it.
 
 use super::Planner;
-use crate::desired::rolled_back;
-use crate::desired::{desired_state, recreated};
-use crate::diff;
-use crate::diff::full_diff;
 use crate::step::Note;
 use crate::volumes::CLAIMS;
-use crate::writers::editors;
 use eventstore::{Key, Object};
 use kinds::kind::Kind;
+use past::desired::rolled_back;
+use past::desired::{desired_state, recreated};
+use past::diff;
+use past::diff::full_diff;
+use past::editors;
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use types::error::StatusError;
@@ -102,7 +102,7 @@ impl Planner<'_> {
             .iter()
             .filter(|it| it.is_edit() && it.record.uid == current.uid())
         {
-            if crate::owners::controller(&now).is_none()
+            if past::owners::controller(&now).is_none()
                 || self.inputs.programs.author(edit)?.is_none()
             {
                 return Ok(false);
@@ -170,10 +170,7 @@ impl Planner<'_> {
             return Ok((!diff.is_empty()).then(|| format!("it has other values in {paths}")));
         }
         // What a controller does to its own objects follows from their owner.
-        let mut later =
-            self.inputs
-                .writers
-                .up_to(current, self.inputs.since, crate::writers::MAX_VERSIONS)?;
+        let mut later = self.inputs.reader.up_to(current, self.inputs.since)?;
         later.retain(|version| !version.is_restore());
         let users = editors(&later).join(", ");
         Ok((!users.is_empty()).then(|| format!("it has other values in {paths}; {users} changed it, but it is left to its controller")))

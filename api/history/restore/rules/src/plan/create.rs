@@ -2,15 +2,15 @@
 
 use super::observed::NODES;
 use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
-use crate::definitions::definition_key;
-use crate::desired::recreated;
-use crate::owners::is_owned;
 use crate::step::Action;
 use crate::step::{Cure, Note};
-use crate::writers::Version;
 use admission::write::{Stage, Write, claims};
 use eventstore::{Key, Object, VERSION_CHOSEN_UID};
 use kinds::kind::Kind;
+use past::Version;
+use past::desired::recreated;
+use past::owners::definition_key;
+use past::owners::is_owned;
 use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -47,7 +47,7 @@ impl Planner<'_> {
             self.skip_if_named(key, CONTROLLED);
             return Ok(None);
         }
-        if self.inputs.writers.has_completed(kind, past)? {
+        if self.inputs.reader.has_completed(kind, past)? {
             self.leave_out(key, COMPLETED);
             return Ok(None);
         }
@@ -72,7 +72,7 @@ impl Planner<'_> {
         if uid == Some(past.uid()) && was["metadata"]["generation"].is_number() {
             let last = self
                 .inputs
-                .writers
+                .reader
                 .last(past, |version| version.record.hash.is_some())?
                 .to_value();
             object["metadata"]["generation"] = last["metadata"]["generation"]
@@ -182,8 +182,8 @@ impl Planner<'_> {
         new: &mut Value,
     ) -> Result<(), StatusError> {
         self.keep_count(kind, past, None, new)?;
-        let (hooks, writers) = (kind.strategy.restore(), self.inputs.writers);
-        let alive = writers.last(past, Version::is_alive)?.to_value();
+        let (hooks, reader) = (kind.strategy.restore(), self.inputs.reader);
+        let alive = reader.last(past, Version::is_alive)?.to_value();
         self.keep_live_fields(&past.key, &alive, new);
         if past.key.resource == NODES {
             self.prepare_node(&alive, new);
@@ -193,7 +193,7 @@ impl Planner<'_> {
                 format!("it returns without its status, because {why}"),
             ));
         } else if hooks.carried_status(was, was).is_some() {
-            let last = writers.last(past, |version| version.record.hash.is_some())?;
+            let last = reader.last(past, |version| version.record.hash.is_some())?;
             new["status"] = hooks
                 .carried_status(was, &kind.from_storage(last.to_value())?)
                 .unwrap_or_default();

@@ -4,12 +4,12 @@
 
 use super::Inputs;
 use super::live_state::AUTOSCALERS;
-use crate::definitions::definition_key;
-use crate::owners;
-use crate::set_claims::{self, STATEFUL_SETS};
 use crate::step::{Action, Step};
 use admission::write::Overlay;
 use eventstore::Key;
+use past::owners;
+use past::owners::definition_key;
+use past::set_claims::{self, STATEFUL_SETS};
 use protocol::FieldChange;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

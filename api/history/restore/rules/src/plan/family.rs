@@ -5,16 +5,16 @@
 
 use super::{Inputs, Planner};
 use crate::definitions::kind_for;
-use crate::moment::Moment;
-use crate::owners::{self, Owner};
 use crate::scope::Objects;
-use crate::set_claims::{self, STATEFUL_SETS};
 use crate::step::Cure;
 use crate::step::{Action, Note, Step};
 use crate::volumes::CLAIMS;
 use admission::write::{SECRETS, Write};
 use eventstore::{Key, Object};
 use kinds::kind::{Kind, Nature};
+use past::Moment;
+use past::owners::{self, Owner};
+use past::set_claims::{self, STATEFUL_SETS};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use types::error::StatusError;
@@ -322,7 +322,7 @@ impl Planner<'_> {
         let was = was.filter(|was| {
             owner.kind.nature == Nature::Desired
                 && !was.is_terminating()
-                && !matches!(self.inputs.writers.has_completed(owner.kind, was), Ok(true))
+                && !matches!(self.inputs.reader.has_completed(owner.kind, was), Ok(true))
         });
         was.map(|was| was.to_value())
             .is_some_and(|was| !self.is_left_to_controller(owner.kind, &was))

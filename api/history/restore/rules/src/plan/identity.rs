@@ -9,9 +9,9 @@ use uuid::Uuid;
 use super::observed::NODES;
 use super::{Inputs, Planner};
 use crate::credentials::{self, ACCOUNT_TOKEN};
-use crate::history::Read;
 use crate::programs::account_of;
 use crate::volumes;
+use past::Read;
 
 pub(super) const ACCOUNTS: &str = "serviceaccounts";
 /// The pods that one warning names.
@@ -41,7 +41,7 @@ impl Planner<'_> {
     fn own_uid(&self, key: &Key) -> Read<Option<Uuid>> {
         let Inputs {
             past,
-            writers,
+            reader,
             scope,
             since,
             sets_stamps,
@@ -62,7 +62,7 @@ impl Planner<'_> {
             return Ok(None);
         }
         if binds_tokens(key) {
-            let latest = writers.changes(key, 0, u64::MAX).next().transpose()?;
+            let latest = reader.changes(key, 0, u64::MAX).next().transpose()?;
             if !(scope.names_object(key) || scope.selected.contains(key))
                 || latest.is_none_or(|it| it.record.uid != was.uid())
             {
@@ -73,7 +73,7 @@ impl Planner<'_> {
         let is_immutable = |it: &Object| it.to_value()["immutable"] == true;
         let changes_immutable = matches!(&*key.resource, SECRETS | "configmaps")
             && !is_immutable(&was)
-            && is_immutable(&*writers.last(&was, |it| it.record.hash.is_some())?);
+            && is_immutable(&*reader.last(&was, |it| it.record.hash.is_some())?);
         Ok((!changes_immutable).then(|| was.uid()))
     }
 

@@ -1,14 +1,14 @@
 //! Leaves declared live state alone: whole objects such as locks, single fields, and an autoscaler's count.
 
 use super::{Inputs, Planner};
-use crate::definitions::definition_key;
-use crate::moment::Moment;
 use crate::scope::list;
 use crate::step::{Note, Obstacle};
-use crate::writers::{MAX_VERSIONS, Version, editors};
 use eventstore::LEASES;
 use eventstore::{Intent, Key, Object, Text};
 use kinds::kind::{Kind, Subresource};
+use past::Moment;
+use past::owners::definition_key;
+use past::{Version, editors};
 use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -21,9 +21,8 @@ impl Planner<'_> {
     /// The changes of a key since the moment, newest first.
     pub(super) fn later_versions(&self, key: &Key) -> Result<Vec<Version>, StatusError> {
         self.inputs
-            .writers
+            .reader
             .changes(key, self.inputs.since, u64::MAX)
-            .take(MAX_VERSIONS)
             .collect()
     }
 
@@ -73,7 +72,7 @@ impl Planner<'_> {
     ) -> Result<Option<Arc<Object>>, StatusError> {
         let (
             Inputs {
-                writers,
+                reader,
                 table,
                 answers,
                 ..
@@ -86,12 +85,12 @@ impl Planner<'_> {
         else {
             return Ok(Some(past.clone()));
         };
-        let last = writers.last(past, Version::is_alive)?;
-        if let Some(deletion) = writers
+        let last = reader.last(past, Version::is_alive)?;
+        if let Some(deletion) = reader
             .deletion(&last)?
             .filter(Version::is_by_service_account)
-            && writers
-                .up_to(&last, 0, 1)?
+            && reader
+                .window(&last, 1)?
                 .iter()
                 .all(|it| it.user() == deletion.user())
         {
@@ -131,7 +130,7 @@ impl Planner<'_> {
             Some(current) => current.pointer(&path).cloned(),
             None => self
                 .inputs
-                .writers
+                .reader
                 .last(past, Version::is_alive)?
                 .to_value()
                 .pointer(&path)
@@ -153,13 +152,13 @@ impl Planner<'_> {
 
     /// Whether an autoscaler made the last change of the count at `path`. A person or a deployment tool is none.
     fn is_autoscaled(&self, key: &Key, path: &str) -> Result<bool, StatusError> {
-        let Inputs { writers, table, .. } = *self.inputs;
+        let Inputs { reader, table, .. } = *self.inputs;
         let count = |object: Option<Arc<Object>>| object?.to_value().pointer(path).cloned();
         for version in self.later_versions(key)? {
             if version.event.intent == Intent::Status || !version.is_alive() {
                 continue;
             }
-            let change = writers.store.change(&version.record)?;
+            let change = reader.change(&version.record)?;
             if count(change.before) == count(change.after) {
                 continue;
             }

@@ -1,12 +1,12 @@
 //! Objects that a built-in controller manages. A restore leaves them to it, apart from history that the controller cannot create again.
 
 use super::Planner;
-use crate::owners::controller;
-use crate::owners::{self, Owner};
 use crate::scope::list;
 use eventstore::{Key, Text, View};
 use kinds::kind::Kind;
 use kinds::restore::Dependents;
+use past::owners::controller;
+use past::owners::{self, Owner};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use types::error::StatusError;

@@ -28,20 +28,21 @@ mod volume_binding;
 mod volume_data;
 
 use crate::caller::SECRET_NEEDS_RIGHT;
-use crate::definitions::{definition_key, kind_for};
+use crate::definitions::kind_for;
 use crate::dependents::Dependents;
 use crate::inputs::Inputs;
-use crate::moment::Moment;
 use crate::scope::Objects;
 use crate::step::Cure;
 use crate::step::{Action, Ask, Note, Obstacle, Plan, Step};
-use crate::writers::editors;
 use crate::{order, reallocate};
 use admission::write::{Overlay, Write};
 use cancel::Presumed;
 use eventstore::{Key, Object};
 use family::Findings;
 use kinds::kind::{Kind, Nature};
+use past::Moment;
+use past::editors;
+use past::owners::definition_key;
 pub use pods::plan as pods;
 use std::collections::BTreeMap;
 use types::deletion::{DeleteOptions, Propagation};
@@ -312,8 +313,10 @@ impl<'a> Planner<'a> {
             true => self.inputs.view.revision,
             false => self.inputs.past.revision(),
         };
-        past.retain(|key, _| caller.sees_at(key, at));
-        live.retain(|key, _| caller.sees_at(key, at));
+        // A live object whose past the caller does not reach must not count as newer.
+        let is_readable = |key: &Key| caller.sees(key) && self.inputs.reader.reaches(key, at);
+        past.retain(|key, _| is_readable(key));
+        live.retain(|key, _| is_readable(key));
         let keys = past.keys().chain(live.keys());
         let secrets = Vec::from_iter(keys.filter(|key| caller.masks(key)).cloned());
         for key in secrets {

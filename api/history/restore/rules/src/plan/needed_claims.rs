@@ -8,12 +8,13 @@ use types::json::text;
 
 use super::{Inputs, Planner};
 use crate::dependents::owner_uids;
-use crate::history::Read;
+use crate::needs;
 use crate::related::Related;
 use crate::step::{Action, Cure, Note, Step};
 use crate::volumes::{CLAIMS, volume_of};
-use crate::writers::Version;
-use crate::{needs, owners, set_claims};
+use past::Read;
+use past::Version;
+use past::{owners, set_claims};
 
 /// The replicas of one StatefulSet whose claims are looked up.
 const MAX_ORDINALS: usize = 10_000;
@@ -119,7 +120,7 @@ fn claims_of(inputs: &Inputs, key: &Key) -> Read<Vec<Arc<Object>>> {
     }
     let names = claim_names(key, &value);
     let deletion = if inputs.request.undo.is_some() && !names.is_empty() {
-        inputs.writers.deletion(&was)?
+        inputs.reader.deletion(&was)?
     } else {
         None
     };
@@ -134,7 +135,7 @@ fn claims_of(inputs: &Inputs, key: &Key) -> Read<Vec<Arc<Object>>> {
             }
             Some(deletion) => {
                 inputs
-                    .writers
+                    .reader
                     .newest(&claim, deletion.record.revision, Version::is_alive)?
             }
             None => inputs.moment.alive(&claim)?,

@@ -2,12 +2,12 @@
 
 use super::live_state::NODE_LEASES;
 use super::{CONTROLLED, Planner};
-use crate::desired::{contains, desired_state, with_body};
-use crate::revert::revert;
 use crate::scope::Objects;
 use crate::step::{Cure, Note};
 use eventstore::Object;
 use kinds::kind::Kind;
+use past::desired::{contains, desired_state, with_body};
+use past::revert::revert;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -81,7 +81,7 @@ impl Planner<'_> {
         if !contains(object, "\"managedFields\"") || object.key.namespace == NODE_LEASES {
             return Ok(false);
         }
-        let versions = self.inputs.writers.up_to(object, 0, MAX_SEARCHED)?;
+        let versions = self.inputs.reader.window(object, MAX_SEARCHED)?;
         Ok(versions.last().is_none_or(|oldest| oldest.user().is_some()))
     }
 
@@ -92,7 +92,7 @@ impl Planner<'_> {
         past: &Object,
         current: &Object,
     ) -> Result<Object, StatusError> {
-        let (writers, key, mut value) = (self.inputs.writers, &current.key, current.to_value());
+        let (reader, key, mut value) = (self.inputs.reader, &current.key, current.to_value());
         if desired_state(&past.to_value()) == desired_state(&value)
             || self.inputs.restored.contains_key(key)
         {
@@ -102,15 +102,15 @@ impl Planner<'_> {
         edits.retain(|edit| edit.is_edit() && edit.record.before > 0);
         let mut has_kept_edit = false;
         for edit in edits {
-            let before = writers.object(key, edit.record.revision - 1)?;
-            if let Some((before, after)) = before.zip(writers.object(key, edit.record.revision)?) {
+            let before = reader.object(key, edit.record.revision - 1)?;
+            if let Some((before, after)) = before.zip(reader.object(key, edit.record.revision)?) {
                 let change = [&before.to_value(), &after.to_value()];
                 if let Some(user) = self.kept_author(&edit)? {
                     has_kept_edit = true;
                     let mut without = value.clone();
                     revert(Some(kind), change, &mut without, &|_| false);
-                    crate::revert::keep_reverted(kind, &past.to_value(), &value, &mut without);
-                    let paths = crate::diff::paths(&crate::diff::full_diff(&without, &value));
+                    past::revert::keep_reverted(kind, &past.to_value(), &value, &mut without);
+                    let paths = past::diff::paths(&past::diff::full_diff(&without, &value));
                     if !paths.is_empty() {
                         self.plan.ask_about_user(
                             &user,
@@ -130,7 +130,7 @@ impl Planner<'_> {
                 }
             }
         }
-        crate::revert::keep_reverted(kind, &past.to_value(), &current.to_value(), &mut value);
+        past::revert::keep_reverted(kind, &past.to_value(), &current.to_value(), &mut value);
         with_body(current, &value)
     }
 

@@ -12,22 +12,31 @@ use types::write::Operation;
 use super::cancel::Presumed;
 use super::family::Findings;
 use super::{Inputs, Planner};
-use crate::desired::RESTARTED_AT;
-use crate::history::Read;
-use crate::stale::{self, Remedy, StalePod};
 use crate::step::{Action, Note, Plan};
+use past::Read;
+use past::desired::RESTARTED_AT;
+use past::stale::{self, NoRollout, Remedy, Search, StalePod};
 
 /// `changed` has the objects whose changes are taken back.
 pub fn plan(inputs: &Inputs, changed: &BTreeSet<Key>) -> Read<Plan> {
     let presumed = Presumed::unchanged(inputs.view);
     let mut planner = Planner::new(inputs, &presumed, Plan::default(), Findings::default());
     let restarts = inputs.request.restart;
+    let found = stale::find(Search {
+        reader: inputs.reader,
+        catalog: inputs.catalog,
+        view: inputs.view,
+        since: inputs.since,
+        changed,
+        sees: &|key| inputs.caller.sees(key),
+        open: &|object| inputs.caller.open(object),
+    })?;
     let mut restarted = BTreeMap::new();
     for StalePod {
         pod,
         source,
         remedy,
-    } in stale::find(inputs, changed)?
+    } in found.pods
     {
         let outcome = match &remedy {
             Remedy::Replace { is_stuck } if restarts || (*is_stuck && !inputs.is_mirror) => {
@@ -41,7 +50,7 @@ pub fn plan(inputs: &Inputs, changed: &BTreeSet<Key>) -> Read<Plan> {
                 planner.plan.can_restart = true;
                 Err("nothing replaces it".to_owned())
             }
-            Remedy::None(why) => Err((*why).to_owned()),
+            Remedy::None(why) => Err(no_rollout(*why).to_owned()),
         };
         if let Err(why) = outcome {
             let why = format!("it started with the change of {source}; {why}");
@@ -98,5 +107,18 @@ impl Planner<'_> {
             .ok_or("it was restarted a moment ago")?;
         step.purpose = Some(purpose);
         Ok(())
+    }
+}
+
+fn no_rollout(why: NoRollout) -> &'static str {
+    match why {
+        NoRollout::NoWorkload => "no workload rolls it, so replace it yourself",
+        NoRollout::OnDelete => {
+            "its workload has the strategy OnDelete, so delete it when it suits you"
+        }
+        NoRollout::Paused => "its Deployment is paused",
+        NoRollout::BelowPartition => "it is below its StatefulSet's partition",
+        NoRollout::Unsupported => "its workload makes no rollouts, so delete it when it suits you",
+        NoRollout::Blocked => "its StatefulSet waits for a pod that is not ready",
     }
 }

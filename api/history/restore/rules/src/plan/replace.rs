@@ -2,7 +2,6 @@
 
 use super::managed::selector_of;
 use super::{Planner, with_dependents};
-use crate::moment::Moment;
 use crate::step::MAX_WAIT_S;
 use crate::step::{Action, Step};
 use crate::volumes::CLAIMS;
@@ -10,6 +9,7 @@ use admission::write::Write;
 use eventstore::Object;
 use kinds::kind::Kind;
 use kinds::restore::Dependents;
+use past::Moment;
 use serde_json::Value;
 use std::sync::Arc;
 use types::deletion::Propagation;

@@ -4,11 +4,11 @@ use super::claims::ClaimUpdate;
 use super::create::COMPLETED;
 use super::observed::NODES;
 use super::{CONTROLLED, NAMESPACE_TERMINATING, Planner};
-use crate::desired::rolled_back;
 use crate::step::Action;
 use admission::write::{SECRETS, Stage, Write};
 use eventstore::{Key, Object};
 use kinds::kind::Kind;
+use past::desired::rolled_back;
 use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
@@ -156,7 +156,7 @@ impl Planner<'_> {
                     && !(is_merged && past.uid() == current.uid()) =>
             {
                 let was_replaced = self.inputs.restored.get(key) == Some(&Action::Delete);
-                if self.inputs.writers.has_completed(kind, past)? {
+                if self.inputs.reader.has_completed(kind, past)? {
                     self.leave_out(key, COMPLETED);
                 } else if was_replaced || hooks.is_permanent(&key.name) || !hooks.may_be_replaced()
                 {

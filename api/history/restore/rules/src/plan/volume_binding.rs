@@ -1,10 +1,10 @@
 //! Binds each claim that returns to its volume, in the same event, and reports the claims that do not have their data.
 
 use super::Planner;
-use crate::set_claims::STATEFUL_SETS;
 use crate::step::{Action, Note, Step};
 use crate::volumes::{self, CLAIMS, VOLUMES, claim_of, volume_of};
 use eventstore::Key;
+use past::set_claims::STATEFUL_SETS;
 use serde_json::Value;
 use std::collections::BTreeSet;
 use types::error::StatusError;
@@ -65,7 +65,7 @@ impl Planner<'_> {
                 && !volumes::is_retained(
                     &self
                         .inputs
-                        .writers
+                        .reader
                         .last(&was, |version| version.record.hash.is_some())?
                         .to_value(),
                 )

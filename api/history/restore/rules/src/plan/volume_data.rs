@@ -7,12 +7,12 @@ use std::collections::BTreeSet;
 
 use super::Planner;
 use super::doomed::Doomed;
-use crate::set_claims::{self, STATEFUL_SETS};
 use crate::step::Note;
 use crate::step::{Action, Step};
 use crate::volumes::{self, CLAIMS, POLICY, VOLUMES, claim_of};
 use admission::write::Write;
 use eventstore::{Key, Object};
+use past::set_claims::{self, STATEFUL_SETS};
 use protocol::RestorePurpose;
 use serde_json::Value;
 use types::error::StatusError;

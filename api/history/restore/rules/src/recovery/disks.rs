@@ -6,11 +6,11 @@ use types::definition::{DEFINITIONS, name_of};
 use types::json::{take_from, text};
 
 use super::{Note, Plan};
-use crate::history::Read;
 use crate::volumes::{SNAPSHOTS, VOLUMES, claim_of, is_retained};
-use crate::writers::Writers;
+use past::Read;
+use past::Reader;
 
-pub(super) fn keep(plan: &mut Plan, writers: &Writers) -> Read<()> {
+pub(super) fn keep(plan: &mut Plan, reader: &Reader) -> Read<()> {
     let end = plan.end;
     for past in [VOLUMES]
         .iter()
@@ -19,7 +19,7 @@ pub(super) fn keep(plan: &mut Plan, writers: &Writers) -> Read<()> {
         .collect::<Vec<_>>()
     {
         let (key, was) = (&past.key, past.to_value());
-        let last = writers
+        let last = reader
             .last(&past, |it| it.record.hash.is_some())?
             .to_value();
         if end.get(key).is_none_or(|it| it.uid() != past.uid())

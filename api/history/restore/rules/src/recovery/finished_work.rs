@@ -3,8 +3,8 @@
 //! Only what happened before an object or its namespace was deleted counts, because the deletion itself makes pods and Jobs fail.
 
 use super::{PODS, Plan, controller, has_ended};
-use crate::writers::Writers;
 use eventstore::{Key, Object};
+use past::Reader;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,9 +13,9 @@ use types::json::{items, take_from, text};
 
 const WHAT: &str = "finished work";
 
-pub(super) fn keep(plan: &mut Plan, writers: &Writers, at: u64) -> Result<(), StatusError> {
+pub(super) fn keep(plan: &mut Plan, reader: &Reader, at: u64) -> Result<(), StatusError> {
     let mut lives = Lives {
-        writers,
+        reader,
         at,
         namespaces: BTreeMap::new(),
     };
@@ -94,7 +94,7 @@ fn keep_served_times(cron_job: &mut Value, later: &[Value]) {
 
 /// Follows objects of the moment `at` through the later history.
 struct Lives<'a> {
-    writers: &'a Writers<'a>,
+    reader: &'a Reader,
     at: u64,
     /// Caches [`Self::lived_until`].
     namespaces: BTreeMap<Key, u64>,
@@ -126,7 +126,7 @@ impl Lives<'_> {
         if revision <= self.at {
             return Ok(Some(object.clone()));
         }
-        let version = self.writers.store.object_at(&object.key, revision)?;
+        let version = self.reader.object_at(&object.key, revision)?;
         Ok(version.filter(|version| version.uid() == object.uid()))
     }
 
@@ -135,12 +135,12 @@ impl Lives<'_> {
         let is_alive = |version: Option<&Arc<Object>>| {
             version.is_some_and(|it| it.uid() == object.uid() && !it.is_terminating())
         };
-        let end = self.writers.store.view();
+        let end = self.reader.view();
         if is_alive(end.get(&object.key)) {
             return Ok(end.revision);
         }
         let mut until = self.at;
-        for version in self.writers.changes(&object.key, self.at, u64::MAX) {
+        for version in self.reader.changes(&object.key, self.at, u64::MAX) {
             let version = version?;
             if version.record.uid != object.uid() {
                 continue;

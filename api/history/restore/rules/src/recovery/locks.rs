@@ -5,10 +5,9 @@
 
 use super::{PODS, Plan, contains, is_running};
 use crate::live_state::LiveState;
-use crate::writers::RECENT_VERSIONS;
-use crate::writers::{Identity, MAX_VERSIONS, Version, Writers};
 use eventstore::LEASES;
 use eventstore::{Object, namespace_of};
+use past::{Identity, Reader, Version};
 use serde_json::Value;
 use std::cell::LazyCell;
 use std::collections::BTreeSet;
@@ -42,13 +41,13 @@ impl<'a> RunningPod<'a> {
 /// The programs that hold one lock, and their writes after the moment `at`.
 struct Holders<'a> {
     identities: BTreeSet<Identity>,
-    writers: &'a Writers<'a>,
+    reader: &'a Reader,
     at: u64,
 }
 
 pub(super) fn keep(
     plan: &mut Plan,
-    writers: &Writers,
+    reader: &Reader,
     table: &LiveState,
     at: u64,
 ) -> Result<(), StatusError> {
@@ -62,12 +61,12 @@ pub(super) fn keep(
         if key.hidden() || [PODS, "events"].contains(&key.resource.as_str()) || !has_namespace {
             continue;
         }
-        let Some(identities) = holders(writers, table, lock)? else {
+        let Some(identities) = holders(reader, table, lock)? else {
             continue;
         };
         let holders = Holders {
             identities,
-            writers,
+            reader,
             at,
         };
         let declared = table.holder(lock);
@@ -157,7 +156,7 @@ impl Holders<'_> {
             }
             let before = match version.record.before {
                 revision if revision <= self.at => None,
-                revision => self.writers.object(&pod.key, revision)?,
+                revision => self.reader.object(&pod.key, revision)?,
             };
             let before = before.map(|before| before.to_value());
             for mark in different_marks(before.as_ref().unwrap_or(&past), &last) {
@@ -192,7 +191,7 @@ impl Holders<'_> {
 
     /// Newest first.
     fn versions(&self, object: &Object) -> Result<Vec<Version>, StatusError> {
-        self.writers.up_to(object, self.at, MAX_VERSIONS)
+        self.reader.up_to(object, self.at)
     }
 }
 
@@ -214,11 +213,11 @@ fn different_marks(one: &Value, other: &Value) -> BTreeSet<(&'static str, String
 /// The programs that have lately held `object`. A recovery cannot ask, so an undeclared object that one client has rewritten
 /// [`RENEWALS`] times in a row is protected too. None: it is neither.
 fn holders(
-    writers: &Writers,
+    reader: &Reader,
     table: &LiveState,
     object: &Object,
 ) -> Result<Option<BTreeSet<Identity>>, StatusError> {
-    let mut versions = writers.up_to(object, 0, RECENT_VERSIONS)?;
+    let mut versions = reader.recent(object)?;
     versions.retain(|it| it.is_edit() && !it.is_restore() && !table.is_deployment_tool(it));
     let renewals = versions
         .windows(RENEWALS)

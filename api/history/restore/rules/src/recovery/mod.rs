@@ -14,13 +14,12 @@ mod volume_data;
 mod workloads;
 
 use crate::credentials;
-use crate::desired::contains;
-use crate::history::History;
 use crate::live_state::LiveState;
-use crate::owners::controller;
-use crate::writers::Writers;
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 pub use hidden::never_goes_back;
+use past::desired::contains;
+use past::owners::controller;
+use past::{Cut, Reader};
 use serde::Serialize;
 use serde_json::Value;
 use std::sync::Arc;
@@ -78,6 +77,9 @@ pub struct Notes {
     /// The nodes for whose reports new stateful pods on other nodes wait.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub awaited_nodes: Vec<String>,
+    /// The objects that changed so often after the moment that only their newest changes were examined.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub partly_read: Vec<String>,
     /// The format level is too low for pods to wait for their predecessors on other nodes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_run_twice: bool,
@@ -123,19 +125,19 @@ pub struct Plan<'a> {
     pub notes: Notes,
 }
 
-/// `store` has the loaded backup, and `then` its objects as of revision `at`. `latest` also has the records from beyond its end.
+/// `reader` has the loaded backup, and `then` its objects as of revision `at`. `latest` also has the records from beyond its end.
 pub fn from_backup(
-    store: &Arc<dyn History>,
+    reader: &Reader,
     at: u64,
     then: PastObjects,
     latest: &View,
     pods: Pods,
     secrets: FitSecrets,
 ) -> Result<(Vec<Step>, Notes), StatusError> {
-    let end = store.view();
+    let end = reader.view();
     let mut plan = Plan::new(then, &end);
     hidden::select(&mut plan, latest, hidden::Servers::New);
-    plan.keep_what_cannot_go_back(store, at, latest, pods, secrets)?;
+    plan.keep_what_cannot_go_back(reader, at, latest, pods, secrets)?;
     if matches!(pods, Pods::None) {
         workloads::remove(&mut plan)?;
     }
@@ -144,19 +146,19 @@ pub fn from_backup(
 
 /// The same for an earlier moment of a surviving server's history.
 pub fn from_own_past(
-    store: &Arc<dyn History>,
+    reader: &Reader,
     at: u64,
     then: PastObjects,
     secrets: FitSecrets,
 ) -> Result<(Vec<Step>, Notes), StatusError> {
-    let end = store.view();
+    let end = reader.view();
     let mut plan = Plan::new(then, &end);
     // Resources with a shorter retention stay as they are.
     end.objects()
         .filter(|it| end.retention.horizon_of(&it.key.resource) > at)
         .for_each(|it| plan.put(it));
     hidden::select(&mut plan, &end, hidden::Servers::Surviving);
-    plan.keep_what_cannot_go_back(store, at, &end, Pods::OfMoment, secrets)?;
+    plan.keep_what_cannot_go_back(reader, at, &end, Pods::OfMoment, secrets)?;
     plan.finish()
 }
 
@@ -197,13 +199,12 @@ impl<'a> Plan<'a> {
 
     fn keep_what_cannot_go_back(
         &mut self,
-        store: &Arc<dyn History>,
+        reader: &Reader,
         at: u64,
         latest: &View,
         pods: Pods,
         secrets: FitSecrets,
     ) -> Result<(), StatusError> {
-        let writers = &Writers::new(store);
         // Nobody can correct an invalid table in a backup.
         let catalog =
             crate::definitions::of_objects(self.end.list(types::definition::DEFINITIONS, None));
@@ -216,11 +217,17 @@ impl<'a> Plan<'a> {
             .iter()
             .map(|it| format!("{}: {}", it.key, it.why));
         self.notes.ignored.extend(unknown);
-        finished_work::keep(self, writers, at)?;
+        finished_work::keep(self, reader, at)?;
         running::plan(self, pods)?;
-        locks::keep(self, writers, &table, at)?;
-        disks::keep(self, writers)?;
+        locks::keep(self, reader, &table, at)?;
+        disks::keep(self, reader)?;
         attachments::keep(self)?;
+
+        for cut in reader.take_cuts() {
+            if let Cut::EarlierVersions(key) = cut {
+                self.notes.partly_read.push(key.to_string());
+            }
+        }
         secrets(self, latest)
     }
 

@@ -10,12 +10,12 @@ use std::sync::Arc;
 
 use eventstore::{Key, Object};
 
-use crate::history::Read;
 use crate::inputs::Inputs;
-use crate::moment::{Moment, Replacements};
 use crate::step::Plan;
 use crate::volumes::{self, CLAIMS};
-use crate::writers::Version;
+use past::Read;
+use past::Version;
+use past::{Moment, Replacements};
 
 /// An object in scope as the target has it, and as it is now. One that is terminating counts as absent.
 pub type Pair = (Option<Arc<Object>>, Option<Arc<Object>>);
@@ -63,7 +63,7 @@ impl Target {
         let Inputs {
             view,
             scope,
-            writers,
+            reader,
             caller,
             ..
         } = *inputs;
@@ -77,7 +77,7 @@ impl Target {
         }) else {
             return Ok(());
         };
-        let newest = |wanted: fn(&Version) -> bool| writers.newest(&key, u64::MAX, wanted);
+        let newest = |wanted: fn(&Version) -> bool| reader.newest(&key, u64::MAX, wanted);
         let Some((alive, last)) =
             newest(Version::is_alive)?.zip(newest(|it| it.record.hash.is_some())?)
         else {

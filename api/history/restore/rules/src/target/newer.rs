@@ -8,12 +8,12 @@ use kinds::kind::Nature;
 use types::error::StatusError;
 
 use super::{Pairs, Target};
-use crate::definitions::definition_key;
-use crate::history::Read;
 use crate::inputs::Inputs;
-use crate::owners;
 use crate::step::Note;
-use crate::writers::{MAX_VERSIONS, Version};
+use past::Read;
+use past::Version;
+use past::owners;
+use past::owners::definition_key;
 
 fn newer(pairs: &Pairs) -> impl Iterator<Item = &Arc<Object>> {
     pairs
@@ -28,12 +28,7 @@ pub(super) fn is_newer(pairs: &Pairs, key: &Key) -> bool {
 
 /// The oldest change after the moment.
 fn first_change(inputs: &Inputs, key: &Key) -> Read<Option<Version>> {
-    inputs
-        .writers
-        .changes(key, inputs.since, u64::MAX)
-        .take(MAX_VERSIONS)
-        .last()
-        .transpose()
+    inputs.reader.first_change(key, inputs.since)
 }
 
 /// An object that an import or a mirror found after the moment may have existed long before it.

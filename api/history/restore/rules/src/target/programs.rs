@@ -10,14 +10,14 @@ use serde_json::Value;
 
 use super::newer::is_newer;
 use super::{Pair, Pairs, Target};
-use crate::definitions::definition_key;
-use crate::desired::{desired_state, rolled_back, with_body};
-use crate::history::Read;
 use crate::inputs::Inputs;
 use crate::step::{Cure, Note};
 use crate::volumes::{CLAIMS, VOLUMES};
-use crate::writers::{MAX_VERSIONS, Version};
-use crate::{diff, owners, revert};
+use past::Read;
+use past::Version;
+use past::desired::{desired_state, rolled_back, with_body};
+use past::owners::definition_key;
+use past::{diff, owners, revert};
 
 /// One object with the programs' changes.
 struct Kept {
@@ -46,14 +46,13 @@ pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<
         else {
             continue;
         };
-        let mut versions: Vec<Version> = inputs
-            .writers
-            .changes(key, inputs.since, u64::MAX)
-            .take(MAX_VERSIONS + 1)
-            .collect::<Read<_>>()?;
-        if versions.len() > MAX_VERSIONS {
+        let reader = inputs.reader;
+        let later = || reader.changes(key, inputs.since, u64::MAX).collect();
+        let (mut versions, is_cut): (Vec<Version>, _) = reader.noting_cuts(later)?;
+        if is_cut {
+            let bound = reader.bounds().versions;
             target.replacements.insert(key.clone(), pair.1.clone());
-            target.notes.skipped.push(Note::new(key, format!("it has changed more than {MAX_VERSIONS} times, so it is not known whether a program did; name it to restore it")));
+            target.notes.skipped.push(Note::new(key, format!("it has changed more than {bound} times, so it is not known whether a program did; name it to restore it")));
             target
                 .notes
                 .cures
@@ -149,7 +148,7 @@ fn replay(
     cascade: &BTreeSet<u64>,
 ) -> Read<Option<Kept>> {
     let Inputs {
-        writers,
+        reader,
         caller,
         answers,
         ..
@@ -167,7 +166,7 @@ fn replay(
             .author(version)?
             .filter(|user| !answers.reverts_user(user));
         let author = author.filter(|_| {
-            !cascade.contains(&version.record.revision) && caller.sees_change(&version.record)
+            !cascade.contains(&version.record.revision) && caller.sees(&version.record.key)
         });
         let was_alive =
             std::mem::replace(&mut is_alive, version.is_alive()) && version.record.before > 0;
@@ -180,11 +179,11 @@ fn replay(
             (false, true, None) => kept.object = kept.object.or(deleted.take()),
             (false, true, Some(user)) => {
                 kept.hides_deletion |= was.is_some() && kept.object.is_some();
-                kept.object = writers.store.change(&version.record)?.after;
+                kept.object = reader.change(&version.record)?.after;
                 kept.users.insert(user);
             }
             (true, true, Some(user)) if was.is_some() => {
-                let change = writers.store.change(&version.record)?;
+                let change = reader.change(&version.record)?;
                 if let Some(object) = &mut kept.object
                     && let [Some(before), Some(after), Some(mut value)] = [
                         change.before.as_ref(),
@@ -211,7 +210,7 @@ fn replay(
             ..kept
         })),
         // Finished work stays away in any case.
-        (Some(was), None) => Ok((!writers.has_completed(kind, was)?).then(|| Kept {
+        (Some(was), None) => Ok((!reader.has_completed(kind, was)?).then(|| Kept {
             did: "deleted it".to_owned(),
             ..kept
         })),
@@ -285,9 +284,8 @@ fn lasting_owner(
         if was.is_some() && is.is_some() {
             if !lived.contains_key(&owner.key) {
                 let later: Vec<Version> = inputs
-                    .writers
+                    .reader
                     .changes(&owner.key, inputs.since, u64::MAX)
-                    .take(MAX_VERSIONS)
                     .collect::<Read<_>>()?;
                 lived.insert(owner.key.clone(), later.iter().all(Version::is_alive));
             }

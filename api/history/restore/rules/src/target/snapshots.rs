@@ -9,12 +9,12 @@ use types::quantity::Quantity;
 use uuid::Uuid;
 
 use super::Target;
-use crate::desired::with_body;
-use crate::history::{Read, retained};
 use crate::inputs::Inputs;
-use crate::owners;
 use crate::step::{Action, Note};
 use crate::volumes::{self, REPLACES_VOLUME, SNAPSHOTS};
+use past::Read;
+use past::desired::with_body;
+use past::owners;
 
 /// `claim` is the past version.
 pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Read<()> {
@@ -31,16 +31,14 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
     }
     let moment = match inputs.since {
         0 => None,
-        since => retained(inputs.writers.store.event_at(since))?
-            .flatten()
-            .map(|it| it.time),
+        since => inputs.reader.event(since)?.map(|it| it.time),
     };
     let Some((taken, snapshot)) = newest(inputs, claim, moment)? else {
         return Ok(());
     };
     // Such a volume returns with its data.
     if inputs
-        .writers
+        .reader
         .newest(&volume, u64::MAX, |it| it.record.hash.is_some())?
         .is_some_and(|it| volumes::is_retained(&it.to_value()))
     {

@@ -3,15 +3,14 @@
 
 use crate::definitions::RestoreCatalog;
 use crate::dependents::{Dependent, Dependents, Link, owner_uids};
-use crate::desired::with_body;
-use crate::history::{History, retained};
-use crate::moment::Moment;
-use crate::scan;
 use crate::scope::claims_of_set;
-use crate::set_claims::{self, STATEFUL_SETS};
-use crate::writers::{Version, Writers};
 use eventstore::{Folded, Key, Object, View};
 use kinds::catalog::Catalog;
+use past::Moment;
+use past::desired::with_body;
+use past::retained;
+use past::set_claims::{self, STATEFUL_SETS};
+use past::{Reader, Version};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use types::error::StatusError;
@@ -41,7 +40,7 @@ pub(super) struct Effects {
 
 /// `changes` are in order, each with the revision before its event.
 pub(super) fn find(
-    store: &Arc<dyn History>,
+    reader: &Reader,
     catalogs: &mut RestoreCatalog,
     changes: &[(u64, Folded)],
 ) -> Result<Vec<Cascade>, StatusError> {
@@ -54,7 +53,7 @@ pub(super) fn find(
         let Some(before) = &change.before else {
             continue;
         };
-        let moment = Moment::at(store, *revision);
+        let moment = Moment::at(reader, *revision);
         let mut cascade = Cascade {
             root: change.key.clone(),
             returns: !created.contains(&before.uid()),
@@ -83,14 +82,14 @@ pub(super) fn find(
                     }
                     _ => (
                         *revision,
-                        catalogs.build(&moment, &store.view(), None)?,
+                        catalogs.build(&moment, &reader.view(), None)?,
                         Dependents::default(),
                     ),
                 };
-                let mut between = scan::changes(&**store, as_of + 1..=*revision, |_| Ok(true))?;
+                let mut between = reader.scan_changes(as_of + 1..=*revision, |_| Ok(true))?;
                 between.sort_by_key(|version| version.record.revision);
                 for version in between {
-                    if let Some(change) = retained(store.change(&version.record))? {
+                    if let Some(change) = retained(reader.change(&version.record))? {
                         dependents.fold(&change);
                     }
                 }
@@ -120,7 +119,7 @@ impl Cascade {
     /// `is_done`: the undo has already written the object. `inverted`: the selected changes, and those of earlier runs.
     pub fn effects(
         &self,
-        writers: &Writers,
+        reader: &Reader,
         view: &View,
         is_done: impl Fn(&Key) -> bool,
         inverted: &BTreeMap<Key, Vec<Folded>>,
@@ -175,12 +174,12 @@ impl Cascade {
             let last = match live {
                 Some(live) => live.clone(),
                 None if is_done(&object.key) => object.clone(),
-                None if has_returned(object) => match writers.deletion(object)? {
-                    Some(start) => writers.object(&object.key, start.record.before)?,
+                None if has_returned(object) => match reader.deletion(object)? {
+                    Some(start) => reader.object(&object.key, start.record.before)?,
                     None => None,
                 }
                 .unwrap_or_else(|| object.clone()),
-                None => writers.last(object, Version::is_alive)?,
+                None => reader.last(object, Version::is_alive)?,
             };
             match link {
                 // It was orphaned, or had another owner. If it is gone, that is another change.
@@ -192,7 +191,7 @@ impl Cascade {
                 Link::Owner(_)
                     if live.is_none()
                         && !is_done(&object.key)
-                        && is_deleted_by_person(writers, &last)? => {}
+                        && is_deleted_by_person(reader, &last)? => {}
                 _ => {
                     deleted.insert(&object.key);
                     changes.push(change(&last, live));
@@ -205,8 +204,8 @@ impl Cascade {
 
 /// While a finalizer holds an owner, its dependents stay. An operator that deletes them carries out that deletion, and a person does not.
 /// `last` is the version before the deletion.
-fn is_deleted_by_person(writers: &Writers, last: &Object) -> Result<bool, StatusError> {
-    Ok(writers
+fn is_deleted_by_person(reader: &Reader, last: &Object) -> Result<bool, StatusError> {
+    Ok(reader
         .deletion(last)?
         .is_some_and(|start| start.user().is_some() && !start.is_by_service_account()))
 }

@@ -8,13 +8,13 @@ use eventstore::{Folded, Key, Object};
 use protocol::FieldChange;
 use serde_json::Value;
 
-use super::invert::Inverter;
+use super::invert::{Inverter, Later};
 use crate::answers::Side;
-use crate::desired::desired_state;
-use crate::history::Read;
-use crate::revert::Conflict;
 use crate::step::{Cure, Note, Obstacle};
-use crate::writers::{Version, editors};
+use past::Read;
+use past::desired::desired_state;
+use past::revert::Conflict;
+use past::{Version, editors};
 
 /// The longest value that a conflict's text has, and the fields that are reported for one change.
 const MAX_VALUE_BYTES: usize = 80;
@@ -71,11 +71,12 @@ impl Inverter<'_> {
         &mut self,
         change: &Folded,
         conflicts: &[Conflict],
-        later: &[Version],
+        later: &Later,
     ) -> Read<BTreeSet<String>> {
         let key = &change.key;
         let mut writers = vec![Vec::new(); conflicts.len()];
-        for (count, edit) in later.iter().filter(|it| !is_by_controller(it)).enumerate() {
+        let edits = later.versions.iter().filter(|it| !is_by_controller(it));
+        for (count, edit) in edits.enumerate() {
             let sides = match count < MAX_EDITS {
                 true => self.desired_sides(edit)?,
                 false => None,
@@ -87,7 +88,7 @@ impl Inverter<'_> {
                 writers.extend(sides.as_ref().is_none_or(differs).then_some(edit));
             }
         }
-        let has_controller = later.iter().any(is_by_controller);
+        let has_controller = !later.is_cut && later.versions.iter().any(is_by_controller);
         let known = self.notes.conflicts.len();
         let mut reverted = BTreeSet::new();
         for (conflict, writers) in conflicts.iter().zip(writers) {
@@ -116,7 +117,7 @@ impl Inverter<'_> {
 
     /// Before and after an edit. None if one cannot be read.
     fn desired_sides(&self, edit: &Version) -> Read<Option<[Value; 2]>> {
-        let change = self.writers.store.change(&edit.record)?;
+        let change = self.reader.change(&edit.record)?;
         let open = |side: Option<Arc<Object>>| Some(desired_state(&self.caller.open(&side?)?));
         Ok(open(change.before).zip(open(change.after)).map(Into::into))
     }

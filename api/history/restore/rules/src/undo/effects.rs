@@ -12,18 +12,17 @@ use types::definition::{DEFINITIONS, resource_of};
 
 use crate::definitions;
 use crate::dependents::owner_uids;
-use crate::desired::{desired_state, with_body};
-use crate::history::Read;
-use crate::scan;
 use crate::volumes::VOLUMES;
-use crate::writers::{Version, Writers};
+use past::Read;
+use past::desired::{desired_state, with_body};
+use past::{Reader, Version};
 
 /// The revisions after each change that are searched for its effects.
 const MAX_REVISIONS: u64 = 10_000;
 
 /// The deletions that follow from `selected` by recorded causes, as `reckon effects` shows them. `selected` is in order.
 pub(super) fn deletions(
-    writers: &Writers,
+    reader: &Reader,
     catalog: &Catalog,
     selected: &[Version],
     at: u64,
@@ -34,8 +33,10 @@ pub(super) fn deletions(
     let mut found = Vec::new();
     for range in ranges(causes.keys().copied(), at) {
         let mut later = Vec::<Arc<Envelope>>::new();
-        scan::backwards(&**writers.store, range, |event| {
-            later.extend((!event.actor.is_user()).then(|| Arc::new(event)));
+        reader.scan_events(range, |event| {
+            if !event.actor.is_user() {
+                later.push(event);
+            }
             Ok(true)
         })?;
         for event in later.iter().rev() {
@@ -49,8 +50,8 @@ pub(super) fn deletions(
                 continue;
             }
             causes.insert(event.last, event.first);
-            for version in scan::versions_of(event).filter(|it| !it.is_alive()) {
-                if is_lasting(writers, catalog, &version)? {
+            for version in reader.versions_of(event).filter(|it| !it.is_alive()) {
+                if is_lasting(reader, catalog, &version)? {
                     found.push(version);
                 }
             }
@@ -71,7 +72,7 @@ fn ranges(roots: impl Iterator<Item = u64>, at: u64) -> Vec<RangeInclusive<u64>>
 }
 
 /// Whether it starts the deletion of an object that nothing creates again. A volume follows its claim.
-fn is_lasting(writers: &Writers, catalog: &Catalog, deletion: &Version) -> Read<bool> {
+fn is_lasting(reader: &Reader, catalog: &Catalog, deletion: &Version) -> Read<bool> {
     let resource = &*deletion.record.key.resource;
     let kind = catalog.by_resource(resource);
     if [VOLUMES, LEASES].contains(&resource)
@@ -79,12 +80,12 @@ fn is_lasting(writers: &Writers, catalog: &Catalog, deletion: &Version) -> Read<
     {
         return Ok(false);
     }
-    let before = writers.object(&deletion.record.key, deletion.record.before)?;
+    let before = reader.object(&deletion.record.key, deletion.record.before)?;
     Ok(before.is_some_and(|it| !it.is_terminating() && owner_uids(&it).is_empty()))
 }
 
 /// For each custom resource that was written since a change of its definition: what the new schema did to it, as a change of its own.
-pub(super) fn pruned(writers: &Writers, change: &Folded) -> Read<Vec<Folded>> {
+pub(super) fn pruned(reader: &Reader, change: &Folded) -> Read<Vec<Folded>> {
     let sides = change.before.as_ref().zip(change.after.as_ref());
     let Some((before, after)) = sides.filter(|_| change.key.resource == DEFINITIONS) else {
         return Ok(Vec::new());
@@ -101,13 +102,13 @@ pub(super) fn pruned(writers: &Writers, change: &Folded) -> Read<Vec<Folded>> {
     let [Some(old_kind), Some(new_kind)] = kinds else {
         return Ok(Vec::new());
     };
-    let view = writers.store.view();
+    let view = reader.view();
     let mut changes = Vec::new();
     for live in view
         .list(&resource, None)
         .filter(|it| it.revision() > change.revision)
     {
-        let Some(was) = writers
+        let Some(was) = reader
             .object(&live.key, change.revision)?
             .filter(|it| it.uid() == live.uid())
         else {

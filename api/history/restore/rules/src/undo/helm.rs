@@ -4,13 +4,10 @@
 //! user did to the release's objects between those writes.
 
 use crate::caller::{Caller, SECRET_NEEDS_RIGHT};
-use crate::history::History;
 use crate::needs::RELEASE_NAMESPACE;
-use crate::scan;
-use crate::writers::Version;
 use eventstore::{Key, Object};
+use past::{Reader, Version};
 use serde_json::Value;
-use std::sync::Arc;
 use types::error::StatusError;
 use types::json::text;
 
@@ -18,7 +15,7 @@ const STORAGE: [&str; 2] = ["secrets", "configmaps"];
 const UNINSTALLING: &str = "uninstalling";
 
 pub(super) fn last_operation(
-    store: &dyn History,
+    reader: &Reader,
     caller: &dyn Caller,
     namespace: &str,
     release: &str,
@@ -35,7 +32,7 @@ pub(super) fn last_operation(
                 .rsplit_once(".v")
                 .is_some_and(|(name, _)| name == release)
     };
-    let view = store.view();
+    let view = reader.view();
     let records = STORAGE
         .iter()
         .flat_map(|resource| view.list(resource, Some(namespace)));
@@ -44,15 +41,14 @@ pub(super) fn last_operation(
         .map(|it| it.revision())
         .max();
     let (mut start, mut end) = (None, None);
-    scan::backwards(
-        store,
+    reader.scan_events(
         view.retention.horizon() + 1..=newest.unwrap_or(at).min(at),
         |event| {
-            let event = Arc::new(event);
-            for version in scan::versions_of(&event)
+            for version in reader
+                .versions_of(&event)
                 .filter(|it| is_record(&it.record.key) && it.is_edit() && !it.is_restore())
             {
-                let change = store.change(&version.record)?;
+                let change = reader.change(&version.record)?;
                 let (before, after) = (
                     status(change.before.as_deref()),
                     status(change.after.as_deref()),
@@ -72,7 +68,7 @@ pub(super) fn last_operation(
     )?;
     let Some((start, end)) = start
         .zip(end)
-        .filter(|(start, _)| caller.sees_change(&start.record))
+        .filter(|(start, _)| caller.sees(&start.record.key))
     else {
         return Ok(Vec::new());
     };
@@ -92,11 +88,11 @@ pub(super) fn last_operation(
             || (annotations["helm.sh/hook"].is_string()
                 && object["metadata"]["namespace"] == namespace)
     };
-    scan::changes(store, start.event.first..=end, |version| {
+    reader.scan_changes(start.event.first..=end, |version| {
         if version.identity() != start.identity() || version.is_restore() || !version.is_edit() {
             return Ok(false);
         }
-        let change = store.change(&version.record)?;
+        let change = reader.change(&version.record)?;
         Ok(is_record(&change.key)
             || change
                 .before

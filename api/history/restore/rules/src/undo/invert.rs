@@ -6,14 +6,14 @@ use super::{Undo, creates};
 use crate::answers::Answers;
 use crate::caller::Caller;
 use crate::dependents::{Dependents, Link, owner_uids};
-use crate::desired::{desired_state, with_body};
 use crate::live_state::LiveState;
-use crate::moment::Moment;
-use crate::revert::{only_fields, revert};
 use crate::scope::Scope;
 use crate::step::{Plan, Restored};
 use crate::volumes::{CLAIMS, volume_of};
-use crate::writers::{MAX_VERSIONS, Version, Writers};
+use past::Moment;
+use past::desired::{desired_state, with_body};
+use past::revert::{only_fields, revert};
+use past::{Read, Reader, Version};
 
 use eventstore::{Folded, Key, Object, View};
 use kinds::catalog::Catalog;
@@ -41,7 +41,7 @@ impl Undo {
     pub(crate) fn invert(
         &mut self,
         (catalog, caller, table, answers): (&Catalog, &dyn Caller, &LiveState, &Answers),
-        writers: &Writers,
+        reader: &Reader,
         view: &View,
         restored: &Restored,
         scope: &mut Scope,
@@ -51,7 +51,7 @@ impl Undo {
             changes,
             dependents,
             mut orphans,
-        } = self.with_cascades(writers, view, &is_done)?;
+        } = self.with_cascades(reader, view, &is_done)?;
         let unselected = Vec::from_iter(
             answers
                 .reverted
@@ -61,7 +61,7 @@ impl Undo {
         let mut inverter = Inverter {
             undo: self,
             catalog,
-            writers,
+            reader,
             caller,
             table,
             answers,
@@ -79,7 +79,7 @@ impl Undo {
                     continue;
                 }
                 // It was written before the undo was resumed.
-                true => writers.object(&key, self.at)?,
+                true => reader.object(&key, self.at)?,
                 false => view.get(&key).cloned(),
             };
             changes.sort_by_key(|change| change.revision);
@@ -103,7 +103,7 @@ impl Undo {
         for key in unselected {
             let target = match is_done(key) {
                 true => self.targets[key].clone(),
-                false => self.lost_version(writers, view, key)?,
+                false => self.lost_version(reader, view, key)?,
             };
             targets.extend(target.map(|it| (key.clone(), Some(it))));
         }
@@ -120,15 +120,10 @@ impl Undo {
     }
 
     /// For an object that the request reverts without a selected change: its last version, if it has gone or was made again since.
-    fn lost_version(
-        &self,
-        writers: &Writers,
-        view: &View,
-        key: &Key,
-    ) -> Result<Target, StatusError> {
+    fn lost_version(&self, reader: &Reader, view: &View, key: &Key) -> Result<Target, StatusError> {
         let live = view.get(key).filter(|it| !it.is_terminating());
-        let was = match writers.newest(key, self.since, Version::is_alive)? {
-            None if live.is_none() => writers.newest(key, u64::MAX, Version::is_alive)?,
+        let was = match reader.newest(key, self.since, Version::is_alive)? {
+            None if live.is_none() => reader.newest(key, u64::MAX, Version::is_alive)?,
             was => was,
         };
         match was {
@@ -136,7 +131,7 @@ impl Undo {
                 "cannot revert {key}: history has no such object"
             ))),
             Some(was) if live.is_none_or(|it| it.uid() != was.uid()) => {
-                writers.last(&was, Version::is_alive).map(Some)
+                reader.last(&was, Version::is_alive).map(Some)
             }
             _ => Ok(None),
         }
@@ -144,14 +139,14 @@ impl Undo {
 
     fn with_cascades(
         &self,
-        writers: &Writers,
+        reader: &Reader,
         view: &View,
         is_done: &dyn Fn(&Key) -> bool,
     ) -> Result<Expanded, StatusError> {
         let (mut changes, mut dependents) = (self.changes.clone(), self.followers.clone());
         let mut orphans = BTreeMap::<_, Vec<_>>::new();
         for cascade in &self.cascades {
-            let effects = cascade.effects(writers, view, is_done, &self.changes)?;
+            let effects = cascade.effects(reader, view, is_done, &self.changes)?;
             for change in effects
                 .changes
                 .into_iter()
@@ -185,10 +180,24 @@ struct Expanded {
     orphans: BTreeMap<Key, Vec<(Arc<Object>, uuid::Uuid)>>,
 }
 
+/// An object's changes after a selected one, newest first.
+#[derive(Default)]
+pub(super) struct Later {
+    pub versions: Vec<Version>,
+    /// There are more, and any of them may be a user's.
+    pub is_cut: bool,
+}
+
+impl Later {
+    fn may_have_edit(&self) -> bool {
+        self.is_cut || self.versions.iter().any(Version::is_edit)
+    }
+}
+
 pub(super) struct Inverter<'a> {
     undo: &'a Undo,
     catalog: &'a Catalog,
-    pub writers: &'a Writers<'a>,
+    pub reader: &'a Reader,
     pub caller: &'a dyn Caller,
     table: &'a LiveState,
     pub answers: &'a Answers,
@@ -250,23 +259,22 @@ impl Inverter<'_> {
         let is_unchanged =
             same_uid && after.is_some() && desired_state(&new) == desired_state(&now);
         let later = if is_unchanged {
-            Vec::new()
+            Later::default()
         } else {
             self.others(&current, change.revision)?
         };
         // An object that a restore has brought back is the same one to its users.
         let is_same = same_uid
             || self
-                .writers
-                .up_to(&current, change.revision, MAX_VERSIONS)?
+                .reader
+                .up_to(&current, change.revision)?
                 .last()
                 .is_some_and(Version::is_restore);
-        let is_edited =
-            |stored: &Value| later.iter().any(Version::is_edit) && content(stored) != content(&now);
+        let is_edited = |stored: &Value| later.may_have_edit() && content(stored) != content(&now);
         let why = match (before, after) {
             (Some(_), None) if same_uid => return Ok(Some(current)),
             // An earlier run has brought it back, or a built-in controller has, as with a namespace's default ServiceAccount.
-            (Some(before), None) if !later.iter().any(Version::is_edit) => {
+            (Some(before), None) if !later.may_have_edit() => {
                 return Ok(Some(before.clone()));
             }
             // The planner has rules for a Node that was made again, and for a claim that has lost its volume so.
@@ -295,10 +303,12 @@ impl Inverter<'_> {
         } else {
             Earlier::Absent
         };
-        Ok(match self.decide(&change.key, why, &later, earlier) {
-            true => before.cloned(),
-            false => Some(current),
-        })
+        Ok(
+            match self.decide(&change.key, why, &later.versions, earlier) {
+                true => before.cloned(),
+                false => Some(current),
+            },
+        )
     }
 
     /// A later deletion is a conflict, unless the object's creation is undone too. `after` is the version that the change left.
@@ -310,14 +320,14 @@ impl Inverter<'_> {
         if creates(&self.undo.changes, after) {
             return Ok(None);
         }
-        let later = self.writers.after(after, MAX_VERSIONS)?;
+        let later = self.reader.later(after).collect::<Read<Vec<_>>>()?;
         match self.decide(
             &change.key,
             "it has been deleted since",
             &later,
             Earlier::Present,
         ) {
-            true => self.invert(change, Some(self.writers.last(after, Version::is_alive)?)),
+            true => self.invert(change, Some(self.reader.last(after, Version::is_alive)?)),
             false => Ok(None),
         }
     }
@@ -345,7 +355,7 @@ impl Inverter<'_> {
         change: &Folded,
         current: &Arc<Object>,
         [old, new, now]: [Value; 3],
-        later: &[Version],
+        later: &Later,
     ) -> Result<Arc<Object>, StatusError> {
         let (key, kind) = (&change.key, self.catalog.by_resource(&change.key.resource));
         if kind.is_some_and(|kind| kind.webhook().is_some())
@@ -407,13 +417,16 @@ impl Inverter<'_> {
                     }
                     _ => {}
                 }
-                let mut edits = self.others(&dependent.object, 0)?;
+                let Later {
+                    versions: mut edits,
+                    is_cut,
+                } = self.others(&dependent.object, 0)?;
                 // What an operator has made for an owner goes with it.
                 edits.retain(|edit| {
                     edit.is_edit()
                         && !(matches!(link, Link::Owner(_)) && edit.is_by_service_account())
                 });
-                if edits.is_empty() {
+                if edits.is_empty() && !is_cut {
                     continue;
                 }
                 let mut why = format!("deleting it would also delete {key}");
@@ -435,12 +448,13 @@ impl Inverter<'_> {
     }
 
     /// The object's changes after a revision that are neither selected nor the undo's own.
-    fn others(&self, object: &Object, after: u64) -> Result<Vec<Version>, StatusError> {
-        let mut versions = self.writers.up_to(object, after, MAX_VERSIONS)?;
+    fn others(&self, object: &Object, after: u64) -> Read<Later> {
+        let reader = self.reader;
+        let (mut versions, is_cut) = reader.noting_cuts(|| reader.up_to(object, after))?;
         versions.retain(|it| {
             !self.undo.events.contains(&it.event.last) && it.event.intent != self.undo.intent
         });
-        Ok(versions)
+        Ok(Later { versions, is_cut })
     }
 
     /// In plaintext; an absent version is null. None: one cannot be decrypted, or the caller could test guesses of its values.

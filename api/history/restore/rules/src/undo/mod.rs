@@ -6,6 +6,7 @@
 
 mod cascade;
 mod conflicts;
+mod earlier_runs;
 mod effects;
 mod helm;
 mod invert;
@@ -13,18 +14,18 @@ mod invert;
 mod select;
 
 use crate::answers::Answers;
-use crate::caller::{Caller, namespace_of};
+use crate::caller::Caller;
 use crate::cleanup::{self, Cleanup};
 use crate::definitions::RestoreCatalog;
 use crate::dependents::RECORDS;
-use crate::history::{History, Read};
-use crate::moment::Moment;
-use crate::scan;
 use crate::step::Note;
-use crate::writers::{Version, Writers};
 use cascade::Cascade;
 use eventstore::LEASES;
 use eventstore::{Folded, Intent, Key, Object};
+use past::Moment;
+use past::Read;
+use past::namespace_of;
+use past::{Reader, Version};
 use protocol::RestoreRequest;
 pub use select::Selector;
 use std::collections::{BTreeMap, BTreeSet};
@@ -61,15 +62,14 @@ pub struct Undo {
 impl Undo {
     /// Selects changes up to the revision `at`.
     pub fn new(
-        store: &Arc<dyn History>,
+        reader: &Reader,
         catalogs: &mut RestoreCatalog,
         caller: &dyn Caller,
         request: &RestoreRequest,
         selector: &Selector,
         at: u64,
     ) -> Read<Self> {
-        let writers = &Writers::new(store);
-        let mut versions = selector.versions(writers, caller, at)?;
+        let mut versions = selector.versions(reader, caller, at)?;
         let mut outside = BTreeSet::new();
         let mut is_inside = |key: &Key| {
             if key.hidden() || RECORDS.contains(&&*key.resource) || !caller.sees(key) {
@@ -88,15 +88,13 @@ impl Undo {
         };
         // An undo that is being resumed does not select its own events.
         versions.retain(|version| {
-            Some(version.event.id.uuid) != request.id
-                && caller.sees_change(&version.record)
-                && is_inside(&version.record.key)
+            Some(version.event.id.uuid) != request.id && is_inside(&version.record.key)
         });
-        let first = &tidy(&**store, &mut versions, selector, request)?;
+        let first = &tidy(reader, &mut versions, selector, request)?;
         let events = BTreeSet::from_iter(versions.iter().map(|version| version.event.last));
         let mut undo = Self {
             intent: selector.intent(first.event.last),
-            warnings: Vec::from_iter(selector.rest_of_command(writers, caller, first, &events)?),
+            warnings: Vec::from_iter(selector.rest_of_command(reader, caller, first, &events)?),
             events,
             since: first.event.first - 1,
             cleanup: Cleanup::default(),
@@ -114,7 +112,7 @@ impl Undo {
             targets: BTreeMap::new(),
         };
         undo.follow(
-            writers,
+            reader,
             catalogs,
             caller,
             &Answers::of(request)?,
@@ -127,12 +125,7 @@ impl Undo {
                 .map(|change| change.revision)
                 .max()
                 .unwrap_or(at);
-            changes.extend(scan::earlier_runs(
-                writers,
-                key,
-                after + 1..=at,
-                &undo.intent,
-            )?);
+            changes.extend(earlier_runs::of(reader, key, after + 1..=at, &undo.intent)?);
         }
         undo.warnings.extend(outside.iter().map(|key| {
             Note::new(
@@ -146,29 +139,30 @@ impl Undo {
     /// Adds the changes, their effects and cascades, and what the holders of finalizers deleted because of them.
     fn follow(
         &mut self,
-        writers: &Writers,
+        reader: &Reader,
         catalogs: &mut RestoreCatalog,
         caller: &dyn Caller,
         answers: &Answers,
         mut versions: Vec<Version>,
         is_inside: &mut impl FnMut(&Key) -> bool,
     ) -> Read<()> {
-        let (store, mut known, mut returning) = (writers.store, BTreeSet::new(), Vec::new());
-        let catalog = catalogs.build(&Moment::at(store, self.since), &store.view(), None)?;
+        let mut known = BTreeSet::new();
+        let mut returning = Vec::new();
+        let catalog = catalogs.build(&Moment::at(reader, self.since), &reader.view(), None)?;
         for depth in 0..=cleanup::MAX_DEPTH {
             versions.retain(|it| known.insert(it.record.revision));
             if versions.is_empty() {
                 break;
             }
             versions.sort_by_key(|it| it.record.revision);
-            let loaded = load(&**store, &versions)?;
+            let loaded = load(reader, &versions)?;
             let mut effects = match depth {
-                0 => effects::deletions(writers, &catalog, &versions, self.at)?,
+                0 => effects::deletions(reader, &catalog, &versions, self.at)?,
                 _ => Vec::new(),
             };
-            effects.retain(|it| caller.sees_change(&it.record) && is_inside(&it.record.key));
+            effects.retain(|it| is_inside(&it.record.key));
             let mut pruned = Vec::new();
-            for mut cascade in cascade::find(store, catalogs, &loaded)? {
+            for mut cascade in cascade::find(reader, catalogs, &loaded)? {
                 cascade.retain(is_inside);
                 returning.extend(cascade.dependents().cloned());
                 self.cascades.push(cascade);
@@ -177,7 +171,7 @@ impl Undo {
                 if depth > 0 && !self.changes.contains_key(&change.key) {
                     self.followers.insert(change.key.clone());
                 }
-                pruned.extend(effects::pruned(writers, &change)?);
+                pruned.extend(effects::pruned(reader, &change)?);
                 let earlier = self.changes.entry(change.key.clone()).or_default();
                 let is_deletion = change.after.as_ref().is_none_or(|it| it.is_terminating());
                 returning.extend(
@@ -197,7 +191,7 @@ impl Undo {
                     .or_default()
                     .push(change);
             }
-            self.cleanup = Cleanup::find(writers, &catalog, caller, &returning, answers)?;
+            self.cleanup = Cleanup::find(reader, &catalog, caller, &returning, answers)?;
             self.cleanup.others.retain(|it| {
                 !known.contains(&it.version.record.revision) && is_inside(&it.object.key)
             });
@@ -238,7 +232,7 @@ fn creates(changes: &BTreeMap<Key, Vec<Folded>>, object: &Object) -> bool {
 
 /// Sorts the selected changes, drops those that cannot be undone, and returns the first.
 fn tidy(
-    store: &dyn History,
+    reader: &Reader,
     versions: &mut Vec<Version>,
     selector: &Selector,
     request: &RestoreRequest,
@@ -254,7 +248,7 @@ fn tidy(
         )));
     }
     // Leases may have a shorter retention. If they are all that was selected, reading them fails with 410.
-    let retention = &store.view().retention;
+    let retention = &reader.view().retention;
     let is_retained =
         |it: &Version| it.record.revision >= retention.horizon_of(&it.record.key.resource);
     if versions.iter().any(is_retained) {
@@ -280,10 +274,10 @@ fn tidy(
 }
 
 /// The objects of each change, with the revision before its event.
-fn load(store: &dyn History, versions: &[Version]) -> Result<Vec<(u64, Folded)>, StatusError> {
+fn load(reader: &Reader, versions: &[Version]) -> Result<Vec<(u64, Folded)>, StatusError> {
     let (mut loaded, mut newest, mut bytes) = (Vec::new(), BTreeMap::new(), 0);
     for version in versions {
-        let mut change = store.change(&version.record)?;
+        let mut change = reader.change(&version.record)?;
         // Consecutive changes share the version between them.
         if let Some(Some(previous)) = newest.insert(change.key.clone(), change.after.clone())
             && previous.revision() == version.record.before
@@ -296,7 +290,7 @@ fn load(store: &dyn History, versions: &[Version]) -> Result<Vec<(u64, Folded)>,
             .or(change.before.as_ref())
             .map_or(0, |it| it.bytes.len());
         if bytes > MAX_BYTES {
-            return Err(scan::too_much());
+            return Err(past::too_much_history());
         }
         // To undo a cancellation is to delete again.
         if version.is_alive() {

@@ -3,7 +3,6 @@
 use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::RangeInclusive;
-use std::sync::Arc;
 
 use eventstore::{Intent, sentences};
 use types::error::StatusError;
@@ -11,10 +10,9 @@ use uuid::Uuid;
 
 use super::helm;
 use crate::caller::Caller;
-use crate::history::Read;
-use crate::scan;
 use crate::step::Note;
-use crate::writers::{MAX_VERSIONS, Version, Writers};
+use past::Read;
+use past::{Reader, Version};
 
 /// The search for a command's requests ends this long before the earliest that it has found.
 const MAX_PAUSE_MS: i64 = 3_600_000;
@@ -54,48 +52,38 @@ impl Selector<'_> {
     /// The selected changes up to the revision `at`, in any order.
     pub(super) fn versions(
         &self,
-        writers: &Writers,
+        reader: &Reader,
         caller: &dyn Caller,
         at: u64,
     ) -> Read<Vec<Version>> {
         match self {
             Self::Revisions(revisions) => Ok(revisions
                 .iter()
-                .map(|it| of_revision(writers, *it, at))
+                .map(|it| of_revision(reader, *it, at))
                 .collect::<Read<Vec<_>>>()?
                 .concat()),
-            Self::Id(id) => of_id(writers, *id, at),
+            Self::Id(id) => of_id(reader, *id, at),
             Self::Search {
                 user,
                 revisions,
                 filter,
-            } => scan::changes(
-                &**writers.store,
-                *revisions.start()..=at.min(*revisions.end()),
-                |it| {
-                    Ok((it.is_edit() || user.is_some() && it.user().is_none())
-                        && caller.sees_change(&it.record)
-                        && filter(it)?)
-                },
-            ),
+            } => reader.scan_changes(*revisions.start()..=at.min(*revisions.end()), |it| {
+                Ok((it.is_edit() || user.is_some() && it.user().is_none())
+                    && caller.sees(&it.record.key)
+                    && filter(it)?)
+            }),
             Self::Release {
                 namespace,
                 name,
                 until,
-            } => helm::last_operation(
-                &**writers.store,
-                caller,
-                namespace,
-                name,
-                at.min(until.unwrap_or(at)),
-            ),
+            } => helm::last_operation(reader, caller, namespace, name, at.min(until.unwrap_or(at))),
         }
     }
 
     /// Mentions the other requests of the command that a selected revision belongs to.
     pub(super) fn rest_of_command(
         &self,
-        writers: &Writers,
+        reader: &Reader,
         caller: &dyn Caller,
         first: &Version,
         selected: &BTreeSet<u64>,
@@ -103,16 +91,16 @@ impl Selector<'_> {
         let (Self::Revisions(_), Some(id)) = (self, first.event.command_id()) else {
             return Ok(None);
         };
-        let (view, revision) = (writers.store.view(), first.event.last);
+        let (view, revision) = (reader.view(), first.event.last);
         let near = revision
             .saturating_sub(NEAR_REVISIONS)
             .max(view.retention.horizon() + 1)
             ..=view.revision.min(revision + NEAR_REVISIONS);
-        let rest = scan::changes(&**writers.store, near, |it| {
+        let rest = reader.scan_changes(near, |it| {
             Ok(it.is_edit()
                 && it.event.command_id() == Some(id)
                 && !selected.contains(&it.event.last)
-                && caller.sees_change(&it.record))
+                && caller.sees(&it.record.key))
         })?;
         let Some(other) = rest.last() else {
             return Ok(None);
@@ -164,73 +152,70 @@ impl fmt::Display for Selector<'_> {
     }
 }
 
-fn of_revision(writers: &Writers, revision: u64, at: u64) -> Read<Vec<Version>> {
+fn of_revision(reader: &Reader, revision: u64, at: u64) -> Read<Vec<Version>> {
     if !(1..=at).contains(&revision) {
         return Err(StatusError::bad_request(format!(
             "there is no revision {revision}; the current revision is {at}"
         )));
     }
-    let mut versions = of_event(writers, revision)?;
+    let mut versions = of_event(reader, revision)?;
     // The events of one restore make sense only together.
     if let Some(id) = versions
         .first()
         .filter(|it| it.is_restore())
         .map(|it| it.event.id.uuid)
     {
-        versions.extend(of_id(writers, id, at)?);
+        versions.extend(of_id(reader, id, at)?);
     }
     versions
         .into_iter()
-        .map(|version| start_of_deletion(writers, version))
+        .map(|version| start_of_deletion(reader, version))
         .collect()
 }
 
-fn of_event(writers: &Writers, revision: u64) -> Read<Vec<Version>> {
-    let event = writers
-        .store
-        .event_at(revision)?
-        .map(Arc::new)
-        .filter(|event| event.intent != Intent::Status);
-    Ok(event.iter().flat_map(scan::versions_of).collect())
+fn of_event(reader: &Reader, revision: u64) -> Read<Vec<Version>> {
+    let mut versions = reader.changes_at(revision)?;
+    versions.retain(|it| it.event.intent != Intent::Status);
+    Ok(versions)
 }
 
-fn of_id(writers: &Writers, id: Uuid, at: u64) -> Read<Vec<Version>> {
-    let (history, mut versions) = (&**writers.store, Vec::new());
-    if let Some(events) = history.accepted(id)? {
+fn of_id(reader: &Reader, id: Uuid, at: u64) -> Read<Vec<Version>> {
+    let mut versions = Vec::new();
+    if let Some(events) = reader.accepted(id)? {
         for last in events.into_iter().filter(|last| *last <= at) {
-            versions.extend(of_event(writers, last)?);
+            versions.extend(of_event(reader, last)?);
         }
         return Ok(versions);
     }
-    scan::backwards(
-        history,
-        history.view().retention.horizon() + 1..=at,
-        |event| {
-            let time = event.time;
-            if event.id.uuid == id || event.command_id() == Some(id) {
-                versions.extend(scan::versions_of(&Arc::new(event)).filter(Version::is_edit));
-            }
-            if versions.len() > scan::MAX_CHANGES {
-                return Err(scan::too_much());
-            }
-            Ok(versions
-                .last()
-                .is_none_or(|it| it.event.time.since_ms(time) <= MAX_PAUSE_MS))
-        },
-    )?;
+    reader.scan_events(reader.view().retention.horizon() + 1..=at, |event| {
+        let time = event.time;
+        if event.id.uuid == id || event.command_id() == Some(id) {
+            versions.extend(reader.versions_of(&event).filter(Version::is_edit));
+        }
+        if versions.len() > past::MAX_SCANNED_CHANGES {
+            return Err(past::too_much_history());
+        }
+        Ok(versions
+            .last()
+            .is_none_or(|it| it.event.time.since_ms(time) <= MAX_PAUSE_MS))
+    })?;
     Ok(versions)
 }
 
 /// History shows an object's removal, which a controller may have carried out long after the request. Either revision undoes it.
-fn start_of_deletion(writers: &Writers, version: Version) -> Result<Version, StatusError> {
+fn start_of_deletion(reader: &Reader, version: Version) -> Result<Version, StatusError> {
     if version.record.hash.is_some() || version.record.deletion.is_none() || version.is_restore() {
         return Ok(version);
     }
-    let earlier = writers.chain(&version.record.key, version.record.before, 0, MAX_VERSIONS)?;
-    let start = earlier
-        .into_iter()
-        .take_while(|version| !version.is_alive())
-        .last();
+
+    let mut start = None;
+    for earlier in reader.lineage(&version.record.key, version.record.before, 0) {
+        let earlier = earlier?;
+        if earlier.is_alive() {
+            break;
+        }
+        start = Some(earlier);
+    }
     Ok(start
         .filter(|start| start.event.last != version.event.last)
         .unwrap_or(version))

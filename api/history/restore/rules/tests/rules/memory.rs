@@ -8,7 +8,8 @@ use eventstore::{
     Actor, Cause, ChangeRecord, Command, Entry, Envelope, Event, Expectation, Facts, Folded,
     Intent, Key, Object, Position, Proposal, ProposalId, Salt, State, Time, VERSION_FACTS, View,
 };
-use restore_rules::{Caller, History, Read};
+use past::{History, Read};
+use restore_rules::Caller;
 use serde_json::Value;
 use uuid::Uuid;
 
@@ -113,19 +114,12 @@ impl History for Memory {
         Ok(self.changes(key, revision).pop().and_then(|it| it.after))
     }
 
-    fn list_at(
-        &self,
-        resource: &str,
-        namespace: Option<&str>,
-        revision: u64,
-        limit: usize,
-    ) -> Read<Vec<Arc<Object>>> {
-        Ok(self
-            .view_at(revision)
-            .list(resource, namespace)
-            .take(limit)
-            .cloned()
-            .collect())
+    fn list_at(&self, prefix: &Key, revision: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
+        let namespace = Some(&*prefix.namespace).filter(|it| !it.is_empty());
+        let view = self.view_at(revision);
+        let all = view.list(&prefix.resource, namespace);
+        let named = all.filter(|it| it.key.name.starts_with(&*prefix.name));
+        Ok(named.take(limit).cloned().collect())
     }
 
     fn last_change(&self, key: &Key, revision: u64) -> Read<Option<u64>> {
@@ -133,16 +127,31 @@ impl History for Memory {
     }
 
     fn event_at(&self, revision: u64) -> Read<Option<Envelope>> {
-        Ok(self.newest_events(revision..=revision, 0)?.pop())
+        Ok(self.newest_events(None, revision..=revision, 0)?.pop())
     }
 
-    fn newest_events(&self, range: RangeInclusive<u64>, _: usize) -> Read<Vec<Envelope>> {
+    fn oldest_event(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Option<Envelope>> {
+        let mut changes = self.changes(key, *range.end()).into_iter();
+        let oldest = changes.find(|it| range.contains(&it.revision));
+        oldest.map_or(Ok(None), |it| self.event_at(it.revision))
+    }
+
+    fn newest_events(
+        &self,
+        key: Option<&Key>,
+        range: RangeInclusive<u64>,
+        _: usize,
+    ) -> Read<Vec<Envelope>> {
+        let has_key = |it: &Envelope| {
+            key.is_none_or(|key| it.happened.changes().iter().any(|it| it.key == *key))
+        };
         Ok(self
             .events()
             .iter()
             .rev()
             .map(|it| it.envelope.clone())
             .filter(|it| !range.is_empty() && it.last >= *range.start() && it.first <= *range.end())
+            .filter(has_key)
             .take(3)
             .collect())
     }
@@ -163,9 +172,6 @@ impl Caller for Administrator {
         true
     }
     fn sees(&self, _: &Key) -> bool {
-        true
-    }
-    fn sees_at(&self, _: &Key, _: u64) -> bool {
         true
     }
     fn masks(&self, _: &Key) -> bool {

@@ -5,12 +5,13 @@ use std::sync::Arc;
 
 use admission::write::Origin;
 use eventstore::Command;
+use past::{History, Moment, Read, Reader};
 use protocol::{RestoreRequest, UndoSelection};
 use restore_rules::hold::Hold;
 use restore_rules::scope::Scope;
 use restore_rules::step::Step;
 use restore_rules::undo::{Selector, Undo};
-use restore_rules::{Goal, History, Moment, Read, Run, batch, recovery};
+use restore_rules::{Goal, Run, batch, recovery};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -96,11 +97,13 @@ impl Cluster {
         lines.iter().map(|it| short(it)).collect()
     }
 
+    fn reader(&self) -> Reader {
+        Reader::new(self.history.clone())
+    }
+
     fn start(&mut self, request: RestoreRequest) -> Read<Run> {
-        let (history, view) = (
-            self.history.clone() as Arc<dyn History>,
-            self.history.view(),
-        );
+        let reader = self.reader();
+        let view = reader.view();
         let (at, mut catalog) = (
             request.at.parse().unwrap_or(view.revision),
             self.catalogs.clone(),
@@ -110,7 +113,7 @@ impl Cluster {
             .as_ref()
             .map(|it| {
                 Undo::new(
-                    &history,
+                    &reader,
                     &mut catalog,
                     &Administrator,
                     &request,
@@ -123,7 +126,7 @@ impl Cluster {
         let goal = Goal {
             at,
             since,
-            past: Moment::at(&history, since),
+            past: Moment::at(&reader, since),
             scope: Scope::new(&self.catalog(), &request)?,
             catalog,
             source: None,
@@ -131,7 +134,7 @@ impl Cluster {
             unserved: Vec::new(),
             is_mirror: false,
         };
-        Run::new(history, &view, request, goal)
+        Run::new(reader, &view, request, goal)
     }
 
     fn finish(&mut self, mut run: Run) -> Read<Vec<String>> {
@@ -202,7 +205,7 @@ impl Cluster {
             .map(|it| (it.key.clone(), it.clone()))
             .collect();
         let (steps, notes) = recovery::from_backup(
-            &(self.history.clone() as Arc<dyn History>),
+            &self.reader(),
             at,
             then,
             &self.history.view(),

@@ -55,6 +55,7 @@ pub fn exceptions(notes: &Notes) -> String {
     let revived = "Warning: these credentials were deleted or changed after that moment, and are valid again; delete those that were revoked";
     let disks = "Warning: these disks and snapshots changed after that moment, and their data is not rolled back";
     let ignored = "Warning: only the built-in declarations of live state were used";
+    let partly_read = "Warning: these objects changed so often after that moment that only their newest changes were examined; check them";
     let interrupted = "Warning: these workloads will be interrupted";
     let not_rolling = "Warning: these workloads keep newer pods, and will not roll by themselves";
     let slow =
@@ -71,6 +72,7 @@ pub fn exceptions(notes: &Notes) -> String {
         list(kept, &notes.not_rolled_back, MAX_NAMED),
         list(disks, &notes.changed_disks, usize::MAX),
         line(ignored, &notes.ignored),
+        line(partly_read, &notes.partly_read),
         list(interrupted, &notes.interrupted, usize::MAX),
         list(not_rolling, &notes.not_rolling, usize::MAX),
         list(slow, &notes.slow_to_stop, usize::MAX),

@@ -14,11 +14,11 @@ use types::pod::storage::Storage;
 
 use super::Planner;
 use crate::finalizers;
-use crate::history::Read;
 use crate::hold::Hold;
-use crate::owners::is_left_to_controller;
-use crate::set_claims::STATEFUL_SETS;
 use crate::step::{Action, Cure, Note, Step};
+use past::Read;
+use past::owners::is_left_to_controller;
+use past::set_claims::STATEFUL_SETS;
 use pods::{Finder, WritingPod};
 use workload::{DEPLOYMENTS, REPLICA_SETS, Workload, stops_pods};
 

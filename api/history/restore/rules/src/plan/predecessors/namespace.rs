@@ -15,8 +15,8 @@ use super::super::Planner;
 use super::pods::{Finder, WritingPod};
 use super::workload::{JOBS, REPLICA_SETS, REPLICATION_CONTROLLERS, Workload};
 use crate::finalizers;
-use crate::history::Read;
 use crate::step::{Action, Step};
+use past::Read;
 
 /// Why a controller's object cannot be held.
 #[derive(Debug, thiserror::Error)]

@@ -16,13 +16,13 @@ use types::pod::storage::Storage;
 use super::super::observed::NODES;
 use super::workload::{DAEMON_SETS, lasting_storage, stops_pods};
 use crate::finalizers;
-use crate::history::Read;
 use crate::hold::{Hold, Shutdown};
 use crate::inputs::Inputs;
-use crate::moment::Moment;
-use crate::owners::{self, MAX_ANCESTORS, Owner};
 use crate::step::{Action, Step};
 use crate::volumes::CLAIMS;
+use past::Moment;
+use past::Read;
+use past::owners::{self, MAX_ANCESTORS, Owner};
 
 /// After a grace period, a node has this long to kill the pod and to report that.
 const CONFIRMATION_MS: i64 = 10_000;
@@ -252,7 +252,7 @@ impl<'a> Finder<'a> {
 
         let last = match planned.or_else(|| live.clone()) {
             Some(last) => Some(last),
-            None => self.inputs.writers.newest(key, u64::MAX, |version| {
+            None => self.inputs.reader.newest(key, u64::MAX, |version| {
                 version.record.hash.is_some() && version.record.uid.to_string() == owner.uid
             })?,
         };

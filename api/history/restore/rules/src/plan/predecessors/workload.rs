@@ -10,7 +10,7 @@ use types::pod::{ClaimVolume, Pod, Volume};
 use types::selector::LabelSelector;
 
 use super::super::managed::selector_of;
-use crate::set_claims::{self, STATEFUL_SETS};
+use past::set_claims::{self, STATEFUL_SETS};
 
 pub const DEPLOYMENTS: &str = "apps/deployments";
 pub const REPLICA_SETS: &str = "apps/replicasets";

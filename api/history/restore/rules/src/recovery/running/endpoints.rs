@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use types::json::{ensure_list, items, text};
 
 use super::{PODS, Plan};
-use crate::history::Read;
+use past::Read;
 
 pub(super) const SLICES: &str = "discovery.k8s.io/endpointslices";
 

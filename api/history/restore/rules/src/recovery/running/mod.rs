@@ -17,7 +17,7 @@ use types::conditions;
 use types::json::{take_from, text};
 
 use super::{Note, OpenSecret, PODS, Plan, Pods, controller, has_ended};
-use crate::history::Read;
+use past::Read;
 
 const DEPLOYMENTS: &str = "apps/deployments";
 const REPLICA_SETS: &str = "apps/replicasets";

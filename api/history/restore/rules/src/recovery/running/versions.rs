@@ -10,7 +10,7 @@ use super::{
     DAEMON_SETS, DEPLOYMENTS, LastPod, Note, OpenSecret, Plan, REPLICA_SETS, STATEFUL_SETS, needs,
     owner_of,
 };
-use crate::history::Read;
+use past::Read;
 
 const REVISIONS: &str = "apps/controllerrevisions";
 const DESIRED_REPLICAS: &str = "deployment.kubernetes.io/desired-replicas";
@@ -62,7 +62,7 @@ fn link_to_owner(plan: &mut Plan, key: &Key) -> Read<()> {
 fn resize_replica_sets(plan: &mut Plan, deployment: &Key, pods: &[&LastPod]) -> Read<()> {
     let desired = plan.objects[deployment].to_value()["spec"]["replicas"].to_string();
     for set in plan.list_in(REPLICA_SETS, &deployment.namespace) {
-        if !crate::desired::contains(&set, &deployment.name)
+        if !past::desired::contains(&set, &deployment.name)
             || owner_of(&set.to_value()).as_ref() != Some(deployment)
         {
             continue;

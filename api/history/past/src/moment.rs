@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 use eventstore::{Key, Object, Outcomes, State, Text, View};
 use types::error::StatusError;
 
-use crate::history::{History, Read};
+use crate::history::Read;
+use crate::reader::Reader;
 
 /// Of one resource.
 const MAX_OBJECTS: usize = 200_000;
@@ -26,7 +27,7 @@ pub struct Moment {
 enum Source {
     View(View),
     Past {
-        history: Arc<dyn History>,
+        reader: Reader,
         revision: u64,
         lists: Arc<Mutex<Lists>>,
     },
@@ -41,10 +42,10 @@ impl Moment {
     }
 
     /// `revision` is the end of an event.
-    pub fn at(history: &Arc<dyn History>, revision: u64) -> Self {
+    pub fn at(reader: &Reader, revision: u64) -> Self {
         Self {
             source: Source::Past {
-                history: history.clone(),
+                reader: reader.clone(),
                 revision,
                 lists: Arc::default(),
             },
@@ -72,9 +73,9 @@ impl Moment {
             (
                 None,
                 Source::Past {
-                    history, revision, ..
+                    reader, revision, ..
                 },
-            ) => history.object_at(key, *revision),
+            ) => reader.object_at(key, *revision),
         }
     }
 
@@ -87,19 +88,16 @@ impl Moment {
         let mut objects = match &self.source {
             Source::View(view) => Vec::from_iter(view.list(resource, namespace).cloned()),
             Source::Past {
-                history,
+                reader,
                 revision,
                 lists,
             } => {
-                let (mut lists, place) = (
-                    lists.lock().unwrap_or_else(PoisonError::into_inner),
-                    (resource.into(), namespace.map(Text::from)),
-                );
+                let mut lists = lists.lock().unwrap_or_else(PoisonError::into_inner);
+                let place = (resource.into(), namespace.map(Text::from));
                 if !lists.contains_key(&place) {
-                    lists.insert(
-                        place.clone(),
-                        history.list_at(resource, namespace, *revision, MAX_OBJECTS + 1)?,
-                    );
+                    let prefix = Key::new(resource, namespace.unwrap_or_default(), "");
+                    let listed = reader.unlimited_list_at(&prefix, *revision, MAX_OBJECTS + 1)?;
+                    lists.insert(place.clone(), listed);
                 }
                 lists[&place].clone()
             }
@@ -109,6 +107,13 @@ impl Moment {
                 "there are more than {MAX_OBJECTS} {resource}; restore one namespace at a time"
             )));
         }
+        if let Source::Past {
+            reader, revision, ..
+        } = &self.source
+        {
+            objects.retain(|it| reader.reaches(&it.key, *revision));
+        }
+
         objects.retain(|it| !self.replacements.contains_key(&it.key));
         let replaced = self
             .replacements
@@ -123,12 +128,12 @@ impl Moment {
     /// Whether only this resource's shorter retention, which Leases may have, makes it unreadable.
     pub fn has_expired(&self, resource: &str) -> bool {
         let Source::Past {
-            history, revision, ..
+            reader, revision, ..
         } = &self.source
         else {
             return false;
         };
-        let retention = &history.view().retention;
+        let retention = &reader.view().retention;
         (retention.horizon()..retention.horizon_of(resource)).contains(revision)
     }
 }

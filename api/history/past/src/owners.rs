@@ -8,9 +8,8 @@ use kinds::catalog::Catalog;
 use kinds::kind::Kind;
 use kinds::restore::Dependents;
 use serde_json::Value;
+use types::definition::{DEFINITIONS, name_of};
 use types::json::{items, text};
-
-use crate::definitions::definition_key;
 
 /// An owner as a past version of its dependent names it.
 pub struct Owner<'a> {
@@ -66,6 +65,12 @@ pub fn is_left_to_controller(catalog: &Catalog, key: &Key, object: &Value) -> bo
     }) || catalog
         .by_resource(&key.resource)
         .is_some_and(|kind| kind.strategy.restore().is_derived(object))
+}
+
+/// The key of a custom kind's definition.
+pub fn definition_key(kind: &Kind) -> Option<Key> {
+    let name = name_of(&kind.resource()).filter(|_| kind.definition.is_some())?;
+    Some(Key::new(DEFINITIONS, "", name))
 }
 
 /// A live object, its owners, and theirs.

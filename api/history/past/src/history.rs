@@ -1,4 +1,4 @@
-//! The one way in which the rules read the past.
+//! What a store of history offers. Only the [`Reader`](crate::Reader) calls it.
 
 use std::ops::RangeInclusive;
 use std::sync::Arc;
@@ -16,14 +16,8 @@ pub trait History: Send + Sync {
 
     fn object_at(&self, key: &Key, revision: u64) -> Read<Option<Arc<Object>>>;
 
-    /// At most `limit` objects, in the order of their keys.
-    fn list_at(
-        &self,
-        resource: &str,
-        namespace: Option<&str>,
-        revision: u64,
-        limit: usize,
-    ) -> Read<Vec<Arc<Object>>>;
+    /// At most `limit` objects whose names start with that of `prefix`, in the order of their keys. An empty namespace stands for all.
+    fn list_at(&self, prefix: &Key, revision: u64, limit: usize) -> Read<Vec<Arc<Object>>>;
 
     /// The revision of a key's last change up to `revision`, which may be its removal.
     fn last_change(&self, key: &Key, revision: u64) -> Read<Option<u64>>;
@@ -31,8 +25,16 @@ pub trait History: Send + Sync {
     /// The event that has this revision.
     fn event_at(&self, revision: u64) -> Read<Option<Envelope>>;
 
-    /// The newest events of the range, newest first. Empty only if it has none.
-    fn newest_events(&self, range: RangeInclusive<u64>, max_bytes: usize) -> Read<Vec<Envelope>>;
+    /// The oldest event of the range that changed the key.
+    fn oldest_event(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Option<Envelope>>;
+
+    /// The newest events of the range that changed the key, or of all, newest first. Empty only if there are none.
+    fn newest_events(
+        &self,
+        key: Option<&Key>,
+        range: RangeInclusive<u64>,
+        max_bytes: usize,
+    ) -> Read<Vec<Envelope>>;
 
     /// The versions before and after a change.
     fn change(&self, record: &ChangeRecord) -> Read<Folded>;

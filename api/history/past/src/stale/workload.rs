@@ -6,9 +6,8 @@ use eventstore::{Key, Object};
 use serde_json::Value;
 use types::json::{drop_nulls, ensure_map, text};
 
-use super::Pod;
+use super::{NoRollout, Pod, Search};
 use crate::history::Read;
-use crate::inputs::Inputs;
 use crate::{owners, set_claims};
 
 const REVISIONS: &str = "apps/controllerrevisions";
@@ -18,7 +17,7 @@ pub(super) struct Workload {
     pub rollout: Rollout,
     /// The pod's template is not the present one.
     pub is_outdated: bool,
-    /// Nor is it the one from before the change.
+    /// The pod's template is neither the present one nor the one from before the change.
     pub has_later_template: bool,
 }
 
@@ -28,17 +27,16 @@ pub(super) enum Rollout {
     Replaces,
     /// Only while all pods of the workload are ready.
     ReplacesInOrder,
-    /// With the reason.
-    Never(&'static str),
+    Never(NoRollout),
 }
 
 impl Workload {
     /// None unless a workload with a template controls the pod.
-    pub fn of(inputs: &Inputs, pod: &Pod) -> Read<Option<Self>> {
+    pub fn of(search: Search, pod: &Pod) -> Read<Option<Self>> {
         let controller = |object: &Value| {
-            let owner = owners::resolve(inputs.catalog, object, owners::controller(object)?)?;
+            let owner = owners::resolve(search.catalog, object, owners::controller(object)?)?;
             let is_workload = super::RESOURCES.contains(&&*owner.key.resource);
-            inputs.view.get(&owner.key).filter(|_| is_workload).cloned()
+            search.view.get(&owner.key).filter(|_| is_workload).cloned()
         };
         let Some(creator) = controller(&pod.value) else {
             return Ok(None);
@@ -47,14 +45,14 @@ impl Workload {
             Some(deployment) => (deployment, Some(template(&creator.to_value()))),
             None => (
                 creator.clone(),
-                template_at_creation(inputs, pod, &creator.key)?,
+                template_at_creation(search, pod, &creator.key)?,
             ),
         };
         let value = stored.to_value();
         let is_outdated = made_from.as_ref().is_some_and(|it| *it != template(&value));
-        let mut has_later_template = is_outdated && pod.creation().is_some();
+        let mut has_later_template = is_outdated && pod.is_newer()?;
         if has_later_template {
-            let earlier = inputs.writers.object(&stored.key, inputs.since)?;
+            let earlier = search.reader.object(&stored.key, search.since)?;
             has_later_template = made_from != earlier.map(|it| template(&it.to_value()));
         }
         Ok(Some(Self {
@@ -65,24 +63,25 @@ impl Workload {
         }))
     }
 
-    pub fn waits_for_pods(&self) -> bool {
-        self.rollout == Rollout::ReplacesInOrder
+    /// Whether its rollout waits for this pod to become ready.
+    pub fn waits_for(&self, pod: &Pod) -> bool {
+        self.rollout == Rollout::ReplacesInOrder && !pod.is_ready()
     }
 }
 
 /// By the pod's ControllerRevision, or else by history.
-fn template_at_creation(inputs: &Inputs, pod: &Pod, workload: &Key) -> Read<Option<Value>> {
+fn template_at_creation(search: Search, pod: &Pod, workload: &Key) -> Read<Option<Value>> {
     let hash = text(&pod.value["metadata"]["labels"]["controller-revision-hash"]);
     let names = [hash.to_owned(), format!("{}-{hash}", workload.name)];
     let mut keys = names
         .into_iter()
         .map(|name| Key::new(REVISIONS, workload.namespace.clone(), name));
-    if let Some(revision) = keys.find_map(|key| inputs.view.get(&key)) {
+    if let Some(revision) = keys.find_map(|key| search.view.get(&key)) {
         return Ok(Some(template(&revision.to_value()["data"])));
     }
-    let then = inputs
-        .writers
-        .object(workload, pod.creation().unwrap_or(inputs.since))?;
+
+    let revision = pod.creation()?.unwrap_or(search.since);
+    let then = search.reader.object(workload, revision)?;
     Ok(then.map(|it| template(&it.to_value())))
 }
 
@@ -101,16 +100,14 @@ fn rollout(workload: &Value, pod: &str) -> Rollout {
     let ordinal = set_claims::split(pod).map_or(0, |(_, ordinal)| ordinal);
     let place = ordinal - set_claims::ordinals(spec).start;
     match text(&workload["kind"]) {
-        _ if strategy["type"] == "OnDelete" => {
-            Rollout::Never("its workload has the strategy OnDelete, so delete it when it suits you")
-        }
-        "Deployment" if spec["paused"] == true => Rollout::Never("its Deployment is paused"),
+        _ if strategy["type"] == "OnDelete" => Rollout::Never(NoRollout::OnDelete),
+        "Deployment" if spec["paused"] == true => Rollout::Never(NoRollout::Paused),
         "Deployment" | "DaemonSet" => Rollout::Replaces,
         "StatefulSet" if Some(place) < strategy["rollingUpdate"]["partition"].as_i64() => {
-            Rollout::Never("it is below its StatefulSet's partition")
+            Rollout::Never(NoRollout::BelowPartition)
         }
         "StatefulSet" if spec["podManagementPolicy"] == "Parallel" => Rollout::Replaces,
         "StatefulSet" => Rollout::ReplacesInOrder,
-        _ => Rollout::Never("its workload makes no rollouts, so delete it when it suits you"),
+        _ => Rollout::Never(NoRollout::Unsupported),
     }
 }
