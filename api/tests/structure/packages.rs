@@ -42,6 +42,10 @@ const LAYERS: &[(&str, &str)] = &[
         "admission encoding eventstore kinds past protocol schema types",
     ),
     (
+        "recovery-rules",
+        "eventstore kinds past restore-rules types",
+    ),
+    (
         "diagnosis",
         "admission eventstore kinds past protocol types",
     ),
@@ -69,7 +73,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "recovery",
-        "admission apiserver archive audit eventstore eventstore-disk outbound raft raft-storage reconcilers replica restore-rules seams types",
+        "admission apiserver archive audit eventstore eventstore-disk outbound raft raft-storage reconcilers recovery-rules replica seams types",
     ),
     (
         "history",

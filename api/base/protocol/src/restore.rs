@@ -218,6 +218,10 @@ pub struct RestoreResult {
     /// The selected objects that stay as they are in whole or in part, with the reason. Servers before 0.5 omit it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub kept: Vec<RestoreNote>,
+    /// The selected objects that are not known to be back, because their comparison or the search for their pods was cut or forbidden.
+    /// They are among the `warnings` too, and do not change the exit code. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unchecked: Vec<RestoreNote>,
     /// Whether a conflict or harm without an answer stopped it. Servers before 0.5 omit it.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub stopped: Option<bool>,
@@ -254,10 +258,11 @@ pub struct RestoreResult {
 }
 
 impl RestoreResult {
-    /// Whether all that was selected is back or kept, no later change stays in its way, and no pod goes on carrying it.
+    /// Whether all that was selected is known to be back or kept, no later change stays in its way, and no pod goes on carrying it.
     pub fn is_complete(&self) -> bool {
         self.exit_code != Some(1)
             && self.left.is_empty()
+            && self.unchecked.is_empty()
             && self.conflicts.is_empty()
             && self.stale_pods.is_empty()
     }

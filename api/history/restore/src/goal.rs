@@ -15,7 +15,8 @@ use protocol::RestoreRequest;
 use restore_rules::Goal;
 use restore_rules::definitions::RestoreCatalog;
 use restore_rules::scope::Scope;
-use restore_rules::undo::Undo;
+use restore_rules::select::Selector;
+use restore_rules::select::undo::Undo;
 use seams::blocking;
 use std::collections::BTreeSet;
 use types::error::StatusError;
@@ -97,10 +98,8 @@ pub(super) async fn of(
         at,
         since,
         past,
-        scope,
-        catalog,
+        selector: Selector::new(scope, catalog, undo),
         source,
-        undo,
         unserved,
     })
 }

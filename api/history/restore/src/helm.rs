@@ -3,7 +3,8 @@
 use apiserver::registry::mirror::Origin;
 use eventstore::{Key, View};
 use protocol::shell_quote;
-use restore_rules::step::Note;
+use restore_rules::notes::Note;
+use restore_rules::reason::{Reason, Warning};
 use serde_json::Value;
 use types::error::StatusError;
 use types::json::text;
@@ -57,16 +58,13 @@ pub(super) fn refer_to_helm(
 }
 
 pub(super) fn warning(key: &Key, object: &Value) -> Option<Note> {
-    let [name, namespace] = ["name", "namespace"].map(|it| {
-        object["metadata"]["annotations"][format!("meta.helm.sh/release-{it}")]
-            .as_str()
-            .map(shell_quote)
-    });
-    Some(Note::new(
-        key,
-        format!(
-            "Helm manages it; if the change was Helm's, use 'helm rollback {} -n {}', which also corrects the release",
-            name?, namespace?
-        ),
-    ))
+    let annotation = |name: &str| {
+        let value = &object["metadata"]["annotations"][format!("meta.helm.sh/release-{name}")];
+        value.as_str().map(str::to_owned)
+    };
+    let warning = Warning::ManagedByHelm {
+        release: annotation("name")?,
+        namespace: annotation("namespace")?,
+    };
+    Some(Note::new(key, Reason::Warning(warning)))
 }

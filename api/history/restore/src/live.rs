@@ -10,16 +10,19 @@ use super::goal;
 use eventstore::Facts;
 use past::copy_state;
 use restore_rules::Run;
-use restore_rules::batch::{detach, next_event};
 use restore_rules::step::MAX_WAIT_S;
+use restore_rules::writes::batch::{detach, next_event};
 
 use super::rights::Rights;
 use super::sandbox::Sandbox;
 use super::sink::Sink;
 use super::terminating::Wait;
-use restore_rules::report::Report;
-use restore_rules::step::{Action, Plan, Step};
+use restore_rules::notes::Notes;
+use restore_rules::reason::Class;
+use restore_rules::step::{Action, Step};
+use restore_rules::verdict::report::Report;
 use restore_rules::volumes::{CLAIMS, VOLUMES};
+use restore_rules::writes::Plan;
 
 use super::manifests::Mirrored;
 use super::{quota, request, resume};
@@ -50,7 +53,7 @@ use types::error::StatusError;
 use uuid::Uuid;
 use waiting::Patience;
 
-pub use restore_rules::batch::MAX_CHANGES;
+pub use restore_rules::writes::batch::MAX_CHANGES;
 
 /// Events of one restore, and plans in a row that others' changes made useless.
 const MAX_EVENTS: usize = 1_000;
@@ -223,11 +226,7 @@ impl Restore {
         };
         let last = self.plan_and_apply().await;
         let mut last = last.map_err(|error| self.with_progress(error))?;
-        last.terminating = last
-            .terminating
-            .into_iter()
-            .map(|note| self.wait.timed_out(note))
-            .collect();
+        self.wait.note_timeouts(&mut last);
         let manifests = match (&self.mirrored, &self.sink) {
             (Some(mirrored), Sink::DryRun(after, _)) => Some(blocking(|| {
                 mirrored.manifests(&self.call, &self.rights.viewer, after.view(), &mut last)
@@ -248,7 +247,7 @@ impl Restore {
     }
 
     /// Returns the notes of the last plans, which have nothing to do and nothing to wait for.
-    async fn plan_and_apply(&mut self) -> Result<Plan, StatusError> {
+    async fn plan_and_apply(&mut self) -> Result<Notes, StatusError> {
         self.send_progress(0).await;
         let (mut conflicts, mut has_watched) = (0, false);
         while self.events < MAX_EVENTS {
@@ -279,16 +278,16 @@ impl Restore {
                         .await;
                         continue;
                     }
-                    blocking(|| self.run.recheck(&self.rights, &mut plan))?;
+                    blocking(|| self.run.recheck(&self.rights, &mut plan.notes))?;
                 }
-                match self.run.end_stage(plan) {
+                match self.run.end_stage(plan.notes) {
                     Some(last) => return Ok(last),
                     None => continue,
                 }
             }
             let before = self.events;
-            self.apply_steps(plan.steps.into(), plan.waiting.len(), &view)
-                .await?;
+            let waiting = plan.notes.of(&[Class::Waiting]).count();
+            self.apply_steps(plan.steps.into(), waiting, &view).await?;
             conflicts = if self.events > before {
                 0
             } else {
@@ -423,7 +422,7 @@ impl Restore {
                             && !step.swaps_claims
                             && !matches!(&*step.key.resource, CLAIMS | VOLUMES)
                     };
-                    if self.run.goal.undo.is_some()
+                    if self.run.goal.is_undo()
                         || !event
                             .iter()
                             .any(|step| step.key == key && is_independent(step))

@@ -11,7 +11,9 @@ use past::desired::written_fields;
 use protocol::{Manifests, ObjectPatch, SourcePlan, SourceStep};
 use restore_rules::dependents::Dependents;
 use restore_rules::manifest;
-use restore_rules::step::{Action, Note, Plan, Step};
+use restore_rules::notes::Notes;
+use restore_rules::reason::{Reason, Warning};
+use restore_rules::step::{Action, Step};
 use restore_rules::volumes::{CLAIMS, VOLUMES};
 use serde_json::Value;
 use types::definition::DEFINITIONS;
@@ -53,7 +55,7 @@ impl Mirrored {
         call: &RequestContext,
         viewer: &Viewer,
         after: &View,
-        notes: &mut Plan,
+        notes: &mut Notes,
     ) -> Result<Manifests, StatusError> {
         let steps = self.steps(call, viewer, after, notes)?;
         let keys = Vec::from_iter(steps.iter().map(|it| Key::from(&it.key)));
@@ -92,9 +94,7 @@ impl Mirrored {
                 key: step.key.clone(),
                 patch,
             }));
-            notes
-                .warnings
-                .extend(super::helm::warning(key, &step.recorded));
+            notes.extend(super::helm::warning(key, &step.recorded));
         }
         Ok(Manifests {
             source: Some(plan),
@@ -107,7 +107,7 @@ impl Mirrored {
         call: &RequestContext,
         viewer: &Viewer,
         after: &View,
-        notes: &mut Plan,
+        notes: &mut Notes,
     ) -> Result<Vec<SourceStep>, StatusError> {
         let (mut steps, mut deleted, mut written, mut bytes) =
             (Vec::new(), BTreeSet::new(), BTreeSet::new(), 0);
@@ -129,9 +129,7 @@ impl Mirrored {
         let (mut dependents, now) = (Dependents::default(), Moment::now(self.before.clone()));
         for (key, action, orphans) in &self.order {
             if !viewer.sees(key) || viewer.masks(key) {
-                notes
-                    .lost
-                    .push(Note::new(key, "you may not read its values"));
+                notes.add(key, Reason::ValuesNotReadable);
                 continue;
             }
             let (old, new) = (
@@ -147,7 +145,7 @@ impl Mirrored {
                 old.filter(|_| kept.is_none() && *action != Action::Update && deleted.insert(key))
             {
                 if !old.is_terminating() && self.has_unknown_contents(key) {
-                    notes.skipped.push(Note::new(key, "it is not deleted, because the mirror does not know all that would go with it"));
+                    notes.add(key, Reason::MirrorDoesNotDelete);
                     continue;
                 }
                 let below = if *orphans {
@@ -167,10 +165,7 @@ impl Mirrored {
                     ..step.clone()
                 });
                 if key.resource == VOLUMES {
-                    notes.warnings.push(Note::new(
-                        key,
-                        "deleting it can delete its data, unless its reclaim policy is Retain",
-                    ));
+                    notes.add(key, Reason::Warning(Warning::MayDeleteVolumeData));
                 }
             }
             if let Some(new) =
@@ -181,10 +176,7 @@ impl Mirrored {
                     open(new)?,
                 );
                 if kept.is_none() && self.has_unknown_contents(key) {
-                    notes.skipped.push(Note::new(
-                        key,
-                        "it returns without the contents that the mirror has not recorded",
-                    ));
+                    notes.add(key, Reason::MirrorLacksContents);
                 }
                 if kept.is_some() || !comes_with_its_namespace(key, &wanted) {
                     steps.push(SourceStep {

@@ -13,7 +13,7 @@ use audit::viewer::{Viewer, access_to};
 use eventstore::Object;
 use eventstore::{Key, View};
 use restore_rules::Caller;
-use restore_rules::step::Plan;
+use restore_rules::writes::Plan;
 use seams::blocking;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,7 +6,7 @@ use eventstore::Time;
 use eventstore_disk::{TimeBound, Verb};
 use past::Version;
 use protocol::UndoSelection;
-use restore_rules::undo::Selector;
+use restore_rules::select::undo::Selector;
 use types::error::StatusError;
 use types::selector::LabelSelector;
 

@@ -9,8 +9,8 @@ use eventstore::{
 use past::copy_state;
 use past::desired::with_body;
 use replica::{Draft, ProposeError, Request};
-use restore_rules::batch::MAX_CHANGES;
 use restore_rules::dependents::owner_uids;
+use restore_rules::writes::batch::MAX_CHANGES;
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};

@@ -2,7 +2,8 @@
 
 use eventstore::{Key, View};
 use replica::Replica;
-use restore_rules::step::Note;
+use restore_rules::notes::Notes;
+use restore_rules::reason::{Deletion, Reason, Warning};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
@@ -40,18 +41,22 @@ impl Wait {
         Instant::now() >= self.deadline()
     }
 
-    /// The reason to report for an object that is still there.
-    pub fn timed_out(&self, Note { key, why }: Note) -> Note {
-        let limit_s = self.limit_s;
-        let why = format!("{why}, and did not go within {limit_s} s");
-        Note { key, why }
+    /// Says of each object that is still there how long it was waited for.
+    pub fn note_timeouts(&self, notes: &mut Notes) {
+        for note in notes.iter_mut() {
+            if let Reason::Terminating(deletion) = &note.reason {
+                note.reason = Reason::StillTerminating {
+                    deletion: deletion.clone(),
+                    limit_s: self.limit_s,
+                };
+            }
+        }
     }
 
     /// The warning of a dry run, which does not wait.
-    pub fn assumed_gone(&self, Note { key, why }: Note) -> Note {
+    pub fn assumed_gone(&self, deletion: Deletion) -> Reason {
         let limit_s = self.limit_s;
-        let why = format!("{why}; the restore would wait up to {limit_s} s for it to go");
-        Note { key, why }
+        Reason::Warning(Warning::WouldAwaitDeletion { deletion, limit_s })
     }
 
     pub fn deadline(&mut self) -> Instant {

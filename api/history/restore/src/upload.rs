@@ -10,8 +10,9 @@ use eventstore::BackupSource;
 use eventstore::{Beginning, Body, Key, Object, Salt, Stamps, State, Time, View};
 use kinds::catalog::Catalog;
 use protocol::{RestoreRequest, UploadedObject};
+use restore_rules::notes::Note;
+use restore_rules::reason::Reason;
 use restore_rules::scope::Scope;
-use restore_rules::step::Note;
 use schema::{SchemaSet, decode};
 use serde_json::Value;
 use types::error::StatusError;
@@ -176,7 +177,14 @@ pub(super) fn unserved(uploaded: &View, scope: &Scope, catalog: &Catalog) -> Vec
     let resources = uploaded.resources();
     let unserved = resources.filter(|resource| catalog.by_resource(resource).is_none());
     let objects = unserved.flat_map(|resource| uploaded.list(resource, Some(namespace)));
-    let note = |key: &Key| Note::new(key, format!("this cluster does not serve {}", key.resource));
+    let note = |key: &Key| {
+        Note::new(
+            key,
+            Reason::NotServed {
+                resource: key.resource.clone(),
+            },
+        )
+    };
     objects.map(|object| note(&object.key)).collect()
 }
 

@@ -5,7 +5,7 @@ use archive::{ArchiveError, Chain, Moment};
 use eventstore::View;
 use eventstore_disk::{ReadError, Store};
 
-pub(super) use restore_rules::recovery::PastObjects;
+pub(super) use recovery_rules::PastObjects;
 
 const PAGE_OBJECTS: usize = 10_000;
 

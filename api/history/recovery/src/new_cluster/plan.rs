@@ -9,8 +9,8 @@ use audit::stored_history;
 use eventstore::Change;
 use eventstore::{Object, View};
 use eventstore_disk::Store;
-use restore_rules::recovery::{self, PastObjects, Plan, Pods};
-pub use restore_rules::recovery::{Note, Notes, Step, never_goes_back, timers};
+pub use recovery_rules::{Note, Notes, Step, never_goes_back, timers};
+use recovery_rules::{PastObjects, Plan, Pods};
 use std::sync::Arc;
 use types::error::StatusError;
 
@@ -29,7 +29,7 @@ pub(super) fn from_backup(
         (true, false) => Pods::OfMoment,
         (true, true) => Pods::Running(&open),
     };
-    recovery::from_backup(
+    recovery_rules::from_backup(
         &stored_history::unrestricted(store),
         at,
         then,
@@ -46,7 +46,7 @@ pub(super) fn from_own_past(
     keys: &SecretKeys,
 ) -> Result<(Vec<Step>, Notes), ArchiveError> {
     let secrets = |plan: &mut Plan, end: &View| make_readable(plan, end, keys);
-    recovery::from_own_past(
+    recovery_rules::from_own_past(
         &stored_history::unrestricted(store),
         at,
         super::past::as_of(store, at)?,
@@ -56,7 +56,7 @@ pub(super) fn from_own_past(
 }
 
 pub(crate) fn from_disk(end: &View) -> Result<(Vec<Change>, Notes), ArchiveError> {
-    recovery::from_disk(end).map_err(|error| failed(error.message))
+    recovery_rules::from_disk(end).map_err(|error| failed(error.message))
 }
 
 /// Takes the last version of each Secret whose past one cannot be decrypted, or else drops it.

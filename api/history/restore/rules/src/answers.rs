@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 
-use eventstore::Key;
+use eventstore::{Key, Text};
 use protocol::RestoreRequest;
 use types::error::StatusError;
 
+use crate::reason::{Did, Reason};
 use past::Read;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -66,6 +67,15 @@ impl Answers {
 
     pub fn keeps_user(&self, user: &str) -> bool {
         self.kept_users.contains(user)
+    }
+
+    /// It is a question, unless the request keeps that user's changes.
+    pub fn program_change(&self, user: &Text, did: Did) -> Reason {
+        Reason::ProgramChange {
+            user: user.clone(),
+            did,
+            is_kept: self.keeps_user(user),
+        }
     }
 
     pub fn reverts_user(&self, user: &str) -> bool {

@@ -2,6 +2,7 @@
 //!
 //! A definition and its custom resources can therefore come back in one event, and a dry run needs no controller.
 
+use crate::reason::Reason;
 use crate::scope::Scope;
 use eventstore::{Object, View};
 use kinds::catalog::{Catalog, Definitions};
@@ -63,9 +64,18 @@ pub fn of_objects<'a>(objects: impl Iterator<Item = &'a Arc<Object>>) -> Catalog
     Catalog::builtin().with_kinds(definitions.all())
 }
 
+/// An object's version, which its definition no longer has.
+pub struct UnservedVersion(String);
+
+impl From<UnservedVersion> for Reason {
+    fn from(UnservedVersion(version): UnservedVersion) -> Self {
+        Reason::VersionNotServed { version }
+    }
+}
+
 /// The kind through which a past object is written. A restore calls no conversion webhook, so an object of a kind that has one stays in
-/// its version. The error says why it cannot be restored.
-pub fn kind_for(kind: &Kind, past: &Object) -> Result<Kind, String> {
+/// its version.
+pub fn kind_for(kind: &Kind, past: &Object) -> Result<Kind, UnservedVersion> {
     if kind.webhook().is_none() {
         return Ok(kind.clone());
     }
@@ -73,8 +83,6 @@ pub fn kind_for(kind: &Kind, past: &Object) -> Result<Kind, String> {
     let version = text(&past["apiVersion"]);
     match kind.in_api_version(version) {
         Some(_) => Ok(kind.pinned_to(version)),
-        None => Err(format!(
-            "its CustomResourceDefinition no longer has the version {version}; restore the definition first"
-        )),
+        None => Err(UnservedVersion(version.to_owned())),
     }
 }

@@ -1,38 +1,37 @@
-//! The rules of undo, restore and recovery. They do no I/O, and read the past through [`past::Reader`].
+//! The rules of undo and restore. They do no I/O, and read the past through a [`past::Reader`].
 //!
-//! A [`Run`] starts from a moment, or from the state that `undo` computes. `target` takes out what must stay as it is, `plan` turns the
-//! rest into writes, `trial` is what a sandbox tries first, `stale` finds the pods that carry the change, and `outcome` says whether all is
-//! back. `recovery` chooses the objects of a new cluster.
+//! A [`Run`] passes five stages, each of which has a folder, returns its own type, and takes only earlier results:
+//! `select` finds the objects and their versions, `target` takes out what must stay, `writes` plans the rest, `pods` deals with the
+//! pods that carry the change, and `verdict` says whether each object is back. Every stage gives its `reason`s in one list of `notes`.
 
+mod adoption;
 mod answers;
-pub mod batch;
 mod caller;
-mod cleanup;
-mod command;
-mod credentials;
+pub mod credentials;
 pub mod definitions;
 pub mod dependents;
 mod finalizers;
+mod goal;
 pub mod hold;
 mod inputs;
-mod late_cleanup;
-mod live_state;
+pub mod live_state;
 pub mod manifest;
 pub mod needs;
-mod order;
-mod outcome;
-mod plan;
+pub mod notes;
+mod pods;
 mod programs;
-mod reallocate;
-pub mod recovery;
+pub mod reason;
 mod related;
-pub mod report;
 mod run;
 pub mod scope;
+pub mod select;
 pub mod step;
 mod target;
-pub mod undo;
+pub mod verdict;
+mod volume_problems;
 pub mod volumes;
+pub mod writes;
 
 pub use caller::Caller;
-pub use run::{Goal, Run};
+pub use goal::Goal;
+pub use run::Run;

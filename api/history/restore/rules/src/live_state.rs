@@ -7,7 +7,8 @@ use serde_json::Value;
 use types::error::StatusError;
 use types::json::{ensure_map, entries, items, take_from, text};
 
-use crate::step::Note;
+use crate::notes::Note;
+use crate::reason::{Reason, Warning};
 use past::Read;
 use past::Version;
 use past::desired::contains;
@@ -22,7 +23,15 @@ pub struct LiveState {
     deployment_tools: Vec<String>,
     /// The kinds that an administrator has named, and that the cluster does not have.
     #[serde(skip)]
-    pub unknown: Vec<Note>,
+    pub unknown: Vec<UnknownKind>,
+}
+
+#[derive(Clone)]
+pub struct UnknownKind {
+    /// The ConfigMap, and the key in it.
+    pub source: Key,
+    pub entry: String,
+    pub word: String,
 }
 
 #[derive(Clone, Deserialize)]
@@ -104,12 +113,11 @@ impl LiveState {
             for word in of_objects.chain(more.autoscalers.iter_mut().map(|it| &mut it.resource)) {
                 match catalog.by_resource(word).or_else(|| catalog.by_word(word)) {
                     Some(kind) => *word = kind.resource(),
-                    None => {
-                        let why = format!(
-                            "{name} names {word:?}, which is no kind of this cluster, so that protects nothing"
-                        );
-                        table.unknown.push(Note::new(&key, why));
-                    }
+                    None => table.unknown.push(UnknownKind {
+                        source: key.clone(),
+                        entry: name.clone(),
+                        word: word.clone(),
+                    }),
                 }
             }
             table.objects.extend(more.objects);
@@ -117,6 +125,16 @@ impl LiveState {
             table.deployment_tools.extend(more.deployment_tools);
         }
         Ok(table)
+    }
+
+    pub(crate) fn unknown_kinds(&self) -> impl Iterator<Item = Note> {
+        self.unknown.iter().map(|it| {
+            let warning = Warning::UnknownLiveKind {
+                entry: it.entry.clone(),
+                word: it.word.clone(),
+            };
+            Note::new(&it.source, Reason::Warning(warning))
+        })
     }
 
     fn parse(yaml: &str) -> Result<Self, String> {
@@ -203,12 +221,15 @@ impl LiveState {
     }
 
     /// Gives `new` the live fields of `last`, and describes those that differed.
-    pub fn keep_fields(&self, key: &Key, last: &Value, new: &mut Value) -> Vec<String> {
+    pub fn keep_fields(&self, key: &Key, last: &Value, new: &mut Value) -> Vec<Reason> {
         let mut kept = Vec::new();
         for entry in self.objects.iter().filter(|it| it.matches(key, last)) {
             for pointer in &entry.fields {
                 if last.pointer(pointer) != new.pointer(pointer) && copy(last, new, &pointer[1..]) {
-                    kept.push(format!("{pointer} stays as it is, because {}", entry.why));
+                    kept.push(Reason::LiveField {
+                        pointer: pointer.clone(),
+                        why: entry.why.clone(),
+                    });
                 }
             }
         }

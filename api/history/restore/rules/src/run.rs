@@ -5,74 +5,26 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use admission::write::Environment;
-use eventstore::{
-    BackupSource, Body, Change, Intent, Key, Mutation, Object, Operation, VERSION_FACTS, View,
-    sentences,
-};
-use kinds::catalog::Catalog;
+use eventstore::{Body, Change, Key, Mutation, Object, VERSION_FACTS, View};
+use past::trial::{Harm, HasCreated, Trial};
+use past::{Cut, Moment, Read, Reader, Replacements};
 use protocol::{RestoreRequest, RestoreResult};
 use serde_json::json;
 use types::error::StatusError;
 
 use crate::answers::Answers;
 use crate::caller::Caller;
-use crate::cleanup::{self, Cleanup};
-use crate::command::Commands;
-use crate::definitions::RestoreCatalog;
-use crate::inputs::Inputs;
+use crate::goal::Goal;
+use crate::inputs::Context;
 use crate::live_state::LiveState;
+use crate::notes::{Cure, Note, Notes};
+use crate::pods;
 use crate::programs::Programs;
-use crate::related::Related;
-use crate::scope::Scope;
-use crate::step::{Action, Cure, Note, Obstacle, Plan, Restored, Step};
-use crate::target::{self, Target};
-use crate::undo::Undo;
-use crate::{outcome, plan, reallocate};
-use past::Read;
-use past::namespace_of;
-use past::stale;
-use past::trial::{Harm, HasCreated, Trial};
-use past::{Moment, Replacements};
-use past::{Reader, Version};
-
-#[derive(Clone)]
-pub struct Goal {
-    /// The response's `at`.
-    pub at: u64,
-    /// The changes after this revision of the cluster count as later ones. 0 for another cluster's objects.
-    pub since: u64,
-    /// For an undo, the moment before its first change.
-    pub past: Moment,
-    pub scope: Scope,
-    pub catalog: RestoreCatalog,
-    /// The backup that `past` was uploaded from.
-    pub source: Option<BackupSource>,
-    pub undo: Option<Undo>,
-    /// Uploaded objects that no plan can see.
-    pub unserved: Vec<Note>,
-    pub is_mirror: bool,
-}
-
-impl Goal {
-    pub fn intent(&self) -> Intent {
-        match (&self.undo, &self.source) {
-            (Some(undo), _) => undo.intent.clone(),
-            (None, Some(source)) => sentences::restore_backup(source),
-            (None, None) => Intent::Restore { at: self.at },
-        }
-    }
-
-    pub fn operation(&self) -> Operation {
-        match (&self.undo, &self.source) {
-            (Some(undo), _) => Operation::Undo {
-                revision: undo.events.first().copied(),
-                request: None,
-            },
-            (None, Some(source)) => Operation::RestoreBackup(source.clone()),
-            (None, None) => Operation::Restore { at: self.at },
-        }
-    }
-}
+use crate::reason::{Class, Reason, Stance, Warning};
+use crate::step::{Restored, Step};
+use crate::target::Target;
+use crate::verdict::{self, Commands, Recheck, Verdicts, render};
+use crate::writes::{self, Plan, reallocate};
 
 #[derive(Clone)]
 pub struct Run {
@@ -80,20 +32,23 @@ pub struct Run {
     pub goal: Goal,
     pub restored: Restored,
     /// What earlier plans have found, and a later one cannot.
-    pub notes: Plan,
+    pub notes: Notes,
     reader: Reader,
     table: LiveState,
     answers: Answers,
     /// What the sandbox has found.
-    harm: Plan,
-    /// The last plan for the objects, once it is the turn of the pods.
-    objects: Option<Plan>,
+    harm: Notes,
+    /// The notes of the last plan for the objects, once it is the turn of the pods.
+    objects: Option<Notes>,
+    /// Of the last plan for the objects. Empty while that has steps.
+    verdicts: Verdicts,
+    /// The objects whose deletion is cancelled under another program's finalizer, and those that belong with them.
+    watched: Vec<Arc<Object>>,
     sets_stamps: bool,
     /// The newest revision when it began.
     began: u64,
     /// This cluster at `goal.since`.
     own_past: Moment,
-    cleanup: Option<Cleanup>,
     /// The last plan's. An object that has been written keeps its target.
     replacements: Replacements,
 }
@@ -103,27 +58,24 @@ impl Run {
     pub fn new(reader: Reader, view: &View, request: RestoreRequest, mut goal: Goal) -> Read<Self> {
         let sets_stamps = view.level >= VERSION_FACTS && !goal.is_mirror;
         if !sets_stamps && !request.replace_claims.is_empty() {
-            return Err(StatusError::bad_request(format!(
-                "--replace-claim {}",
-                plan::NEEDS_LEVEL
-            )));
+            let why = format!("--replace-claim {}", render::NEEDS_LEVEL);
+            return Err(StatusError::bad_request(why));
         }
-        let table = LiveState::of(view, &goal.catalog.build(&goal.past, view, None)?)?;
+
+        let table = LiveState::of(view, &goal.selector.catalog.build(&goal.past, view, None)?)?;
         let own_past = match &goal.source {
             Some(_) if goal.since == 0 || goal.since > view.revision => Moment::now(view.clone()),
             Some(_) => Moment::at(&reader, goal.since),
             None => goal.past.clone(),
         };
         Ok(Self {
-            notes: Plan {
-                warnings: table.unknown.clone(),
-                ..Plan::default()
-            },
+            notes: table.unknown_kinds().collect(),
             table,
             answers: Answers::of(&request)?,
-            harm: Plan::default(),
+            harm: Notes::default(),
             objects: None,
-            cleanup: goal.undo.as_ref().map(|it| it.cleanup.clone()),
+            verdicts: Verdicts::default(),
+            watched: Vec::new(),
             request,
             goal,
             restored: Restored::new(),
@@ -153,25 +105,23 @@ impl Run {
 
     /// For a rehearsal that has written these objects, and ended with this view.
     pub fn trial(&self, written: &BTreeSet<Key>, after: &View) -> Trial {
-        let object = |key: &Key| after.get(key).filter(|it| !it.is_terminating()).cloned();
         let since = self.goal.since;
-        let has_created: HasCreated = match &self.goal.undo {
+        let has_created: HasCreated = match &self.goal.selector.undo {
             Some(undo) => {
                 let events = undo.events.clone();
                 Box::new(move |_, event| events.contains(&event))
             }
             None => {
-                let scope = self.goal.scope.clone();
+                let scope = self.goal.selector.scope.clone();
                 Box::new(move |key, event| event > since && scope.covers(key))
             }
         };
 
+        let object = |key: &Key| after.get(key).filter(|it| !it.is_terminating()).cloned();
+        let objects = written.iter().map(|key| (key.clone(), object(key)));
         Trial {
-            objects: written
-                .iter()
-                .map(|key| (key.clone(), object(key)))
-                .collect(),
-            since: self.goal.since,
+            objects: objects.collect(),
+            since,
             has_created,
         }
     }
@@ -179,145 +129,115 @@ impl Run {
     /// Harm stops the run, unless the request reverts the object behind it by name.
     pub fn add_harm(&mut self, harm: Harm) {
         if self.answers.reverts(&harm.culprit) {
-            return self.notes.warnings.push(harm_note(&harm));
+            self.notes.extend([harm_note(&harm, Stance::Accepted)]);
+            return;
         }
-        self.harm.ask(Obstacle::Harm, harm_note(&harm));
+
+        self.harm.extend([harm_note(&harm, Stance::Asked)]);
         self.harm.cures.extend(harm.missing.map(Cure::Revert));
     }
 
     /// Shows, in the question about a conflict, what the earlier version would break.
     pub fn add_harm_of_conflict(&mut self, harm: &Harm) {
-        self.harm.ask(Obstacle::Conflict, harm_note(harm));
+        self.harm.extend([harm_note(harm, Stance::OfConflict)]);
     }
 
     pub fn has_reached_pods(&self) -> bool {
         self.objects.is_some()
     }
 
-    /// Takes a plan without steps. Returns the notes of the end, or None if the pods are still to be planned.
-    pub fn end_stage(&mut self, plan: Plan) -> Option<Plan> {
+    /// Takes the notes of a plan without steps. Returns the notes of the end, or None if the pods are still to be planned.
+    pub fn end_stage(&mut self, last: Notes) -> Option<Notes> {
         match self.objects.take() {
             Some(mut objects) => {
-                objects.add_notes(plan);
+                objects.append(last);
                 Some(objects)
             }
-            None if plan.is_stopped() || self.goal.since == 0 => Some(plan),
+            None if last.is_stopped() || self.goal.since == 0 => Some(last),
             None => {
-                self.objects = Some(plan);
+                self.objects = Some(last);
                 None
             }
         }
     }
 
+    /// The next writes: of the objects, or of the pods once it is their turn.
     pub fn plan(&mut self, env: &Environment, caller: &dyn Caller, view: &View) -> Read<Plan> {
-        let (goal, reader, none) = (&mut self.goal, &self.reader.renewed(), &BTreeSet::new());
-        let mut catalog = goal.catalog.build(&goal.past, view, Some(&goal.scope))?;
-        let (mut past, mut notes, mut merged) =
-            (goal.past.clone(), Plan::default(), BTreeSet::new());
-        match &mut goal.undo {
-            _ if self.objects.is_some() => {}
-            Some(undo) => {
-                let inverse = undo.invert(
-                    (&catalog, caller, &self.table, &self.answers),
-                    reader,
-                    view,
-                    &self.restored,
-                    &mut goal.scope,
-                )?;
-                (past, notes, merged) = (inverse.past, inverse.notes, inverse.merged);
-            }
-            None => goal.scope.expand(&catalog, &past, view)?,
-        }
-        // The scope may now cover more definitions.
-        if !goal.scope.is_whole {
-            catalog = goal.catalog.build(&past, view, Some(&goal.scope))?;
-        }
-        let mut inputs = Inputs {
+        let reader = &self.reader.renewed();
+        let context = &Context {
             env,
             caller,
-            catalog: &catalog,
             view,
-            past: &past,
-            moment: &goal.past,
-            since: goal.since,
-            is_upload: goal.source.is_some(),
-            is_mirror: goal.is_mirror,
+            moment: &self.goal.past,
+            since: self.goal.since,
+            is_upload: self.goal.source.is_some(),
+            is_mirror: self.goal.is_mirror,
             sets_stamps: self.sets_stamps,
-            merged: none,
-            settled: none,
             reader,
             programs: &Programs::new(reader, &self.table, &self.own_past, env.actor.name()),
             table: &self.table,
-            cleanup: &Cleanup::default(),
-            scope: &goal.scope.clone(),
             restored: &self.restored,
             request: &self.request,
             answers: &self.answers,
         };
+        let selector = &mut self.goal.selector;
+
         if self.objects.is_some() {
-            return plan::pods(&inputs, &changed_objects(&inputs, goal.undo.as_ref())?);
+            let catalog = selector
+                .catalog
+                .build(context.moment, view, Some(&selector.scope))?;
+            let inputs = context.inputs(&catalog, context.moment, &selector.scope);
+            return pods::plan(&inputs, selector.undo.as_ref());
         }
-        notes.add_notes(self.harm.clone());
-        inputs.cleanup = match &mut self.cleanup {
-            Some(known) => known,
-            unknown => unknown.insert(follow_cleanup(&inputs, &mut goal.scope)?),
-        };
-        let mut target = Target::of(&Inputs {
-            scope: &goal.scope,
-            ..inputs
-        })?;
-        goal.scope.keys.append(&mut target.volumes);
-        let scope = &goal.scope;
-        inputs.cleanup.ask(
-            view,
-            &self.answers,
-            |key| !scope.is_whole && !scope.covers(key) && !scope.excludes(key),
-            &mut notes,
-        );
-        self.replacements
-            .retain(|key, _| self.restored.contains_key(key));
-        self.replacements.append(&mut target.replacements);
-        merged.append(&mut target.merged);
-        notes.add_notes(target.notes);
+
+        let selection = selector.select(context)?;
+        let target = Target::of(&selection.inputs(context), &selection, &self.replacements)?;
+        selector.scope.keys.clone_from(&target.scope.keys);
+        self.replacements.clone_from(&target.replacements);
+
+        let mut notes = selection.notes.clone();
+        notes.append(self.harm.clone());
+        notes.append(target.notes.clone());
         // They explain differences that the last plan finds.
-        notes
-            .live_state
-            .extend(self.notes.live_state.iter().cloned());
-        notes.kept.extend(self.notes.kept.iter().cloned());
-        let past = &past.clone().with(self.replacements.clone());
-        let inputs = &Inputs {
-            past,
-            scope,
-            merged: &merged,
-            settled: &notes.settled,
-            ..inputs
-        };
+        notes.extend(self.notes.of(&[Class::LiveState, Class::Kept]).cloned());
+
         // Even a run that a conflict stops is planned, so that it asks all its questions at once.
-        match plan::plan(inputs, &notes)? {
-            plan if plan.is_stopped() => plan::only_retain(inputs, plan),
-            plan => Ok(plan),
+        let inputs = &context.inputs(&selection.catalog, &target.past, &target.scope);
+        let mut plan = writes::plan(inputs, &selection, &target, &notes)?;
+        self.verdicts = Verdicts::default();
+        if plan.notes.is_stopped() {
+            return writes::only_retain(inputs, plan);
         }
+
+        if plan.steps.is_empty() {
+            let comparison = verdict::compare(inputs, &selection, &plan)?;
+            self.verdicts = comparison.verdicts;
+            plan.notes.append(comparison.notes);
+        }
+        for cut in reader.take_cuts() {
+            if let Cut::EarlierVersions(key) = cut {
+                let bound = reader.bounds().versions;
+                plan.notes
+                    .add(&key, Reason::Warning(Warning::PartlyRead { bound }));
+            }
+        }
+        Ok(plan)
     }
 
-    /// Remembers the notes of a plan that is about to be applied.
+    /// Remembers those notes of a plan that a later plan may not repeat. Call it before the plan is applied.
     pub fn accept(&mut self, plan: &mut Plan) {
-        let notes = &mut self.notes;
-        add_new(&mut notes.notices, &mut plan.notices);
-        add_new(&mut notes.without_data, &mut plan.without_data);
-        add_new(&mut notes.conflicts, &mut plan.conflicts);
-        add_new(&mut notes.live_state, &mut plan.live_state);
         let written = BTreeSet::from_iter(plan.steps.iter().map(|step| &step.key));
-        let kept = plan.kept.iter().filter(|note| written.contains(&note.key));
-        add_new(&mut notes.kept, &mut kept.cloned().collect());
-        notes.questions.append(
-            &mut plan
-                .questions
-                .iter()
-                .filter(|(_, note)| written.contains(&note.key))
-                .cloned()
-                .collect(),
-        );
-        notes.watched.append(&mut plan.watched);
+        let known = BTreeSet::from_iter(self.notes.iter());
+        let is_lasting = |note: &&Note| match note.class() {
+            Class::Notice | Class::WithoutData | Class::LiveState | Class::Chosen => true,
+            Class::Kept | Class::Asked => written.contains(&note.key),
+            _ => false,
+        };
+
+        let lasting = plan.notes.iter().filter(is_lasting);
+        let new = Vec::from_iter(lasting.filter(|note| !known.contains(note)).cloned());
+        self.notes.extend(new);
+        self.watched.append(&mut plan.watched);
     }
 
     /// The changes of one event.
@@ -327,228 +247,78 @@ impl Run {
             let key = eventstore::restore_fence();
             let body = Body::cut(&json!({"metadata": {"name": key.name}}))
                 .map_err(|error| StatusError::internal(&error.to_string()))?;
-            changes.insert(
-                0,
-                Change {
-                    key,
-                    what: Mutation::Put {
-                        body,
-                        delete_grace_s: None,
-                    },
-                },
-            );
+            let what = Mutation::Put {
+                body,
+                delete_grace_s: None,
+            };
+            changes.insert(0, Change { key, what });
         }
         Ok(changes)
     }
 
     /// After an event was applied.
     pub fn record(&mut self, event: Vec<Step>) {
-        self.restored.extend(
-            event
-                .into_iter()
-                .filter(|step| !step.is_silent)
-                .map(|step| (step.key, step.action)),
-        );
+        let reported = event.into_iter().filter(|step| !step.is_silent);
+        self.restored
+            .extend(reported.map(|step| (step.key, step.action)));
     }
 
     /// Whether it has cancelled a deletion that another program may be carrying out. The caller then waits before it calls `recheck`.
     pub fn must_watch(&self) -> bool {
-        !self.request.dry_run
-            && self.objects.is_none()
-            && self
-                .notes
-                .watched
-                .iter()
-                .any(|it| self.restored.contains_key(&it.key))
+        let is_written = |object: &Arc<Object>| self.restored.contains_key(&object.key);
+        !self.request.dry_run && self.objects.is_none() && self.watched.iter().any(is_written)
     }
 
     /// Reports what has gone since the run began, of the objects that it wrote and those that belong with a cancelled deletion.
-    pub fn recheck(&mut self, caller: &dyn Caller, last: &mut Plan) -> Read<()> {
-        let (reader, view) = (&self.reader.renewed(), self.reader.view());
-        let (mut related, mut holders) = (Related::default(), BTreeSet::new());
-        for object in &self.notes.watched {
-            related.insert(object);
-            holders.extend(
-                cleanup::periods(reader, object)?
-                    .into_iter()
-                    .flat_map(|it| it.holders),
-            );
-        }
-        let is_back = |key: &Key| {
-            self.restored
-                .get(key)
-                .is_some_and(|action| *action != Action::Delete)
-                || self.notes.watched.iter().any(|it| it.key == *key)
-        };
-        let catalog: Catalog = self.goal.catalog.build(&self.goal.past, &view, None)?;
-        let roots = |user: &_, it: &Version| {
-            Vec::from_iter(
-                (holders.contains(user) || is_back(&it.record.key)).then(|| it.record.key.clone()),
-            )
-        };
-        let mut others = cleanup::deletions(
+    pub fn recheck(&mut self, caller: &dyn Caller, last: &mut Notes) -> Read<()> {
+        let reader = &self.reader.renewed();
+        let catalogs = &mut self.goal.selector.catalog;
+        let recheck = Recheck {
             reader,
-            &catalog,
+            catalog: &catalogs.build(&self.goal.past, &reader.view(), None)?,
             caller,
-            self.began + 1..=view.revision,
-            roots,
-        )?;
-        let mut gone = Vec::from_iter(others.extract_if(.., |it| is_back(&it.object.key)));
-        gone.extend(related.absorb(&mut others, |it| &it.object));
-        for it in gone {
-            let key = &it.object.key;
-            if !reader
-                .later(&it.object)
-                .next()
-                .transpose()?
-                .is_some_and(|it| it.is_alive())
-                && !reader
-                    .changes(key, it.version.record.revision, u64::MAX)
-                    .flatten()
-                    .any(|it| it.is_restore())
-            {
-                last.skipped.retain(|note| note.key != *key);
-                last.skipped.push(Note::new(
-                    key,
-                    format!(
-                        "{} deleted it at revision {}, after this command began",
-                        it.user, it.version.event.last
-                    ),
-                ));
-                last.cures.push(Cure::Revert(key.clone()));
-            }
-        }
-        Ok(())
+            restored: &self.restored,
+            watched: &self.watched,
+            began: self.began,
+        };
+        recheck.run(last)
     }
 
-    /// `last` is the plan without steps. The caller adds the id, the revisions and the items.
-    pub fn result(&mut self, last: Plan, caller: &dyn Caller) -> RestoreResult {
-        let (mut all, goal) = (std::mem::take(&mut self.notes), &mut self.goal);
-        all.add_notes(last);
-        all.skipped.append(&mut goal.unserved);
+    /// `last` has the notes of the end. The caller adds the id, the revisions and the items.
+    pub fn result(&mut self, last: Notes, caller: &dyn Caller) -> RestoreResult {
+        let goal = &mut self.goal;
+        let mut notes = std::mem::take(&mut self.notes);
+        notes.append(last);
+        notes.extend(std::mem::take(&mut goal.unserved));
+        for key in self.request.keep.iter().map(Key::from) {
+            notes.add(&key, Reason::KeptByRequest);
+        }
+        self.verdicts.take_in(&notes);
+
         let commands = Commands::new(&self.request, goal.at, goal.source.as_ref());
-        let outcome = outcome::of(all, &commands, caller);
-        let was_undone = self.restored.is_empty() && outcome.is_complete();
-        let repeated = goal
-            .undo
-            .as_ref()
-            .filter(|undo| was_undone && undo.has_earlier_operation);
-        let earlier_operation = repeated.map(|undo| {
-            commands.again(|request| {
-                request.undo.get_or_insert_default().until = Some(undo.since.to_string())
-            })
-        });
-        RestoreResult {
-            earlier_operation,
-            at: goal.at,
-            dry_run: self.request.dry_run,
-            undone: goal
-                .undo
-                .iter()
-                .flat_map(|undo| undo.events.clone())
-                .collect(),
-            source: goal.source.as_ref().map(Into::into),
-            ..outcome
-        }
-    }
-}
+        let mut result = render::result(&self.verdicts, &notes, &commands, caller);
+        result.at = goal.at;
+        result.dry_run = self.request.dry_run;
+        result.source = goal.source.as_ref().map(Into::into);
 
-/// The objects whose changes are taken back, and that a pod can carry.
-fn changed_objects(inputs: &Inputs, undo: Option<&Undo>) -> Read<BTreeSet<Key>> {
-    let mut keys = BTreeSet::from_iter(undo.into_iter().flat_map(Undo::keys).cloned());
-    keys.extend(inputs.restored.keys().cloned());
-    let now = Moment::now(inputs.view.clone());
-    let kinds = stale::RESOURCES
-        .iter()
-        .filter_map(|it| inputs.catalog.by_resource(it));
-    for kind in kinds.filter(|_| undo.is_none()) {
-        let objects = inputs.scope.objects(&now, kind)?.into_values();
-        keys.extend(
-            objects
-                .filter(|it| it.revision() > inputs.since)
-                .map(|it| it.key.clone()),
-        );
-    }
-    keys.retain(|key| {
-        stale::RESOURCES.contains(&&*key.resource)
-            && !inputs.scope.excludes(key)
-            && inputs.caller.sees(key)
-    });
-    Ok(keys)
-}
-
-/// Finds the clean-ups of a restore's deleted objects, and adds their cascades to a scope of chosen objects.
-fn follow_cleanup(inputs: &Inputs, scope: &mut Scope) -> Read<Cleanup> {
-    let mut found = Cleanup::default();
-    for _ in (0..cleanup::MAX_DEPTH).filter(|_| inputs.since > 0) {
-        let (mut returning, mut by_programs) = (Vec::<Arc<Object>>::new(), 0);
-        for (was, is) in target::differing(&Inputs { scope, ..*inputs })?.into_values() {
-            let Some(was) = was.filter(|was| {
-                is.is_none_or(|is| {
-                    is.uid() != was.uid() || !crate::finalizers::foreign(was).is_empty()
-                })
-            }) else {
-                continue;
-            };
-            let Some(deletion) = inputs.reader.deletion(&was)? else {
-                continue;
-            };
-            let stays = inputs
-                .programs
-                .author(&deletion)?
-                .is_some_and(|user| !inputs.answers.reverts_user(&user));
-            if stays
-                && !inputs.is_named(&was.key)
-                && found.included.iter().all(|it| it.object.key != was.key)
-            {
-                by_programs += 1;
-            } else {
-                returning.push(
-                    inputs
-                        .reader
-                        .object(&was.key, deletion.record.revision - 1)?
-                        .unwrap_or(was),
-                );
+        if let Some(undo) = &goal.selector.undo {
+            result.undone = undo.events.iter().copied().collect();
+            let was_undone = self.restored.is_empty() && result.is_complete();
+            if was_undone && undo.has_earlier_operation {
+                result.earlier_operation = Some(commands.again(|request| {
+                    request.undo.get_or_insert_default().until = Some(undo.since.to_string());
+                }));
             }
         }
-        let known = found.included.len();
-        found = Cleanup::find(
-            inputs.reader,
-            inputs.catalog,
-            inputs.caller,
-            &returning,
-            inputs.answers,
-        )?;
-        found.retain(&mut |key| {
-            inputs.caller.sees(key)
-                && inputs.caller.may_restore_in(namespace_of(key))
-                && matches!(inputs.past.alive(key), Ok(Some(_)))
-        });
-        if found.included.len() == known || scope.is_whole && by_programs == 0 {
-            break;
-        }
-        if !scope.is_whole {
-            scope
-                .keys
-                .extend(found.included.iter().map(|it| it.object.key.clone()));
-            scope.expand(inputs.catalog, inputs.past, inputs.view)?;
-        }
+        result
     }
-    Ok(found)
 }
 
-/// Moves into `known` the notes that an earlier plan has not given.
-fn add_new(known: &mut Vec<Note>, notes: &mut Vec<Note>) {
-    let given: BTreeSet<_> = known.iter().map(|it| (&it.key, &it.why)).collect();
-    notes.retain(|it| !given.contains(&(&it.key, &it.why)));
-    known.append(notes);
-}
-
-fn harm_note(harm: &Harm) -> Note {
-    let Harm { victim, fault, .. } = harm;
-    if *victim == harm.culprit {
-        return Note::new(victim, format!("its earlier version would fail: {fault}"));
-    }
-    let why = format!("its earlier version would break {victim}: {fault}");
-    Note::new(&harm.culprit, why)
+fn harm_note(harm: &Harm, stance: Stance) -> Note {
+    let reason = Reason::Harm {
+        victim: Some(harm.victim.clone()).filter(|victim| *victim != harm.culprit),
+        fault: harm.fault.clone(),
+        stance,
+    };
+    Note::new(&harm.culprit, reason)
 }

@@ -1,17 +1,14 @@
-//! The result of planning a restore: one step for each object that changes, and a reason for each that cannot be restored.
+//! One write of a restore.
 
-use crate::answers::Answers;
-use crate::hold::Hold;
+use std::collections::BTreeMap;
+
 use admission::write::Write;
-use eventstore::{Change, Expectation, Key, Mutation, encode};
-use eventstore::{Expected, Object, Text, Time, View};
+use eventstore::{Change, Expectation, Expected, Key, Mutation, Object, Time, encode};
 use kinds::kind::Kind;
 use kinds::restore::RestoreOrder;
 use past::diff::{full_diff, without_noise};
-use protocol::{ChangeType, FieldChange, RestoreNote, RestorePurpose};
+use protocol::{ChangeType, FieldChange, RestorePurpose};
 use serde_json::Value;
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use uuid::Uuid;
 
 /// The last thing that a restore has done to each object.
@@ -19,153 +16,6 @@ pub type Restored = BTreeMap<Key, Action>;
 
 /// The longest that one restore waits, for all terminating objects together.
 pub const MAX_WAIT_S: u64 = 30;
-
-#[derive(Clone, Default)]
-pub struct Plan {
-    pub steps: Vec<Step>,
-    pub skipped: Vec<Note>,
-    /// Objects that wait for an owner, or for a claim that another object holds. They count as skipped once no steps remain.
-    pub waiting: Vec<Note>,
-    /// Live objects that are being deleted, and must be gone before their past versions are created.
-    pub terminating: Vec<Note>,
-    /// Returning workloads that are not written, because a pod of their predecessor may still write to their storage.
-    pub holds: Vec<Hold>,
-    /// Objects that are written, and yet not back, such as a Service without its address.
-    pub lost: Vec<Note>,
-    /// Objects that stay as they are in whole or in part, by a rule.
-    pub kept: Vec<Note>,
-    /// What needs the user's attention. Those of the last plan are reported.
-    pub warnings: Vec<Note>,
-    /// Warnings that a later plan may not repeat. Those of every plan are reported.
-    pub notices: Vec<Note>,
-    /// Claims that the steps bring back, but perhaps without their data. A later plan could not tell.
-    pub without_data: Vec<Note>,
-    pub live_state: Vec<Note>,
-    /// What differs from the past and is in no other list. Only a plan without steps has these.
-    pub differences: Vec<Note>,
-    /// The same, where the cluster or an operator has set the values.
-    pub assigned: Vec<Note>,
-    /// What an undo does not invert, whether that is an open question or the answer.
-    pub conflicts: Vec<Note>,
-    /// The fields of those, from their present values to the earlier ones.
-    pub conflict_fields: BTreeMap<Key, Vec<FieldChange>>,
-    /// The pods that go on carrying the change.
-    pub stale_pods: Vec<Note>,
-    /// Whether `restart` would replace one of them.
-    pub can_restart: bool,
-    /// The writes that must pass a team's checks before any step is applied. They include those that a later plan will make.
-    pub checks: Vec<Write>,
-    /// A creation for each cancelled deletion. It must pass the same checks, as if the object were gone.
-    pub cancellations: Vec<Write>,
-    /// The objects that the restore deletes, and the addresses and ports that it releases.
-    pub freed: BTreeSet<Key>,
-    /// The view that `checks` refer to.
-    pub view: Option<View>,
-    pub questions: Vec<(Ask, Note)>,
-    /// The objects that stay as a program left them, without an open question.
-    pub settled: BTreeSet<Key>,
-    pub cures: Vec<Cure>,
-
-    /// The objects whose deletion is cancelled under another program's finalizer, and those that belong with them.
-    pub watched: Vec<Arc<Object>>,
-    /// The longest grace period of a pod that must stop, by which the wait is longer.
-    pub grace_s: u64,
-}
-
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Ask {
-    /// Whether to revert this program's change.
-    User(Text),
-    /// Whether the object gets its earlier version.
-    Object(Key, Obstacle),
-}
-
-/// Why an object does not get its earlier version without a question.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Obstacle {
-    Conflict,
-    Harm,
-    /// It is a claim that has gone, and that a written object needs. This is harm too.
-    MissingClaim,
-    /// It is a claim that was made again on another volume.
-    OtherVolume,
-    LiveState,
-}
-
-/// What the one command that brings back the rest adds to the request.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Cure {
-    Revert(Key),
-    RevertConflicts,
-    /// An object that `RevertConflicts` would delete.
-    Keep(Key),
-    Again,
-}
-
-impl Plan {
-    /// Asks whether to revert a program's change, unless the request keeps it.
-    pub fn ask_about_user(&mut self, user: &Text, note: Note, answers: &Answers) {
-        match answers.keeps_user(user) {
-            true => self.leave(note),
-            false => self.questions.push((Ask::User(user.clone()), note)),
-        }
-    }
-
-    pub fn ask(&mut self, obstacle: Obstacle, note: Note) {
-        self.questions
-            .push((Ask::Object(note.key.clone(), obstacle), note));
-    }
-
-    /// Whether an open question keeps the restore from writing anything but the protection of volumes.
-    pub fn is_stopped(&self) -> bool {
-        let stops = |ask: &Ask| {
-            matches!(
-                ask,
-                Ask::Object(
-                    _,
-                    Obstacle::Conflict | Obstacle::Harm | Obstacle::MissingClaim
-                )
-            )
-        };
-        self.questions.iter().any(|(ask, _)| stops(ask))
-    }
-
-    pub fn open_conflicts(&self) -> BTreeSet<Key> {
-        let keys = self.questions.iter().filter_map(|(ask, _)| match ask {
-            Ask::Object(key, Obstacle::Conflict) => Some(key.clone()),
-            Ask::Object(..) | Ask::User(_) => None,
-        });
-        keys.collect()
-    }
-
-    /// Lists a program's change that stays.
-    pub fn leave(&mut self, note: Note) {
-        self.settled.insert(note.key.clone());
-        self.live_state.push(note);
-    }
-
-    pub fn add_notes(&mut self, other: Self) {
-        self.skipped.extend(other.skipped);
-        self.waiting.extend(other.waiting);
-        self.terminating.extend(other.terminating);
-        self.holds.extend(other.holds);
-        self.warnings.extend(other.warnings);
-        self.notices.extend(other.notices);
-        self.without_data.extend(other.without_data);
-        self.live_state.extend(other.live_state);
-        self.differences.extend(other.differences);
-        self.conflicts.extend(other.conflicts);
-        self.questions.extend(other.questions);
-        self.settled.extend(other.settled);
-        self.cures.extend(other.cures);
-        self.lost.extend(other.lost);
-        self.kept.extend(other.kept);
-        self.assigned.extend(other.assigned);
-        self.conflict_fields.extend(other.conflict_fields);
-        self.stale_pods.extend(other.stale_pods);
-        self.can_restart |= other.can_restart;
-    }
-}
 
 /// The write of one object, as the write path admitted it.
 #[derive(Clone)]
@@ -316,29 +166,6 @@ impl Action {
             Self::Create => full_diff(&nothing, &without_noise(new)),
             Self::Update => past::diff::of_kind(kind, old, new),
             Self::Delete => full_diff(&without_noise(old), &nothing),
-        }
-    }
-}
-
-/// What the operator is told about an object that is not as it was.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Note {
-    pub key: Key,
-    pub why: String,
-}
-
-impl Note {
-    pub fn new(key: &Key, why: impl Into<String>) -> Self {
-        Self {
-            key: key.clone(),
-            why: why.into(),
-        }
-    }
-
-    pub fn describe(&self) -> RestoreNote {
-        RestoreNote {
-            key: self.key.to_string(),
-            why: self.why.clone(),
         }
     }
 }

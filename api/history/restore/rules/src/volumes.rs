@@ -18,6 +18,8 @@ pub const POLICY: &str = "persistentVolumeReclaimPolicy";
 const RETAIN: &str = "Retain";
 /// On a claim that a restore has filled from a snapshot: the name of the volume that was gone.
 pub const REPLACES_VOLUME: &str = "reckon.dev/replaces-volume";
+/// The flag that lets a restore delete the data of volumes.
+pub const DELETE_DATA_FLAG: &str = "--delete-volume-data";
 
 /// The snapshot from which a restore fills this claim, as long as it has no volume.
 pub fn refill_source(claim: &Value) -> Option<&str> {

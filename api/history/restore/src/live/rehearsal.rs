@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use past::copy_state;
 use past::trial::{Harm, Untried};
 use restore_rules::Run;
-use restore_rules::report::Report;
-use restore_rules::step::{MAX_WAIT_S, Plan};
+use restore_rules::notes::Notes;
+use restore_rules::step::MAX_WAIT_S;
+use restore_rules::verdict::report::Report;
 use types::error::StatusError;
 
 use super::{Patience, Restore, now};
@@ -29,7 +30,7 @@ impl Restore {
     }
 
     /// One answer accepts both an object's conflict and its harm, so the question about a conflict must show that harm.
-    async fn try_conflicts(&mut self, last: &Plan) {
+    async fn try_conflicts(&mut self, last: &Notes) {
         let conflicts = last.open_conflicts();
         if conflicts.is_empty() {
             return;
@@ -75,8 +76,8 @@ impl Restore {
         })
     }
 
-    /// For a rehearsal that has ended with the plan `last`.
-    async fn find_harm(&self, last: &Plan) -> Result<Vec<Harm>, Untried> {
+    /// For a rehearsal that has ended with the notes `last`.
+    async fn find_harm(&self, last: &Notes) -> Result<Vec<Harm>, Untried> {
         let Sink::DryRun(after, _) = &self.sink else {
             unreachable!("a rehearsal is a dry run");
         };

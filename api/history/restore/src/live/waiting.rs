@@ -7,8 +7,9 @@ use apiserver::response::propose_error;
 use eventstore::{Key, View};
 use restore_rules::Caller;
 use restore_rules::hold::{Hold, MAX_HOLD_S, Shutdown};
-use restore_rules::step::{Note, Plan};
+use restore_rules::reason::{Deletion, Reason, Warning};
 use restore_rules::volumes::CLAIMS;
+use restore_rules::writes::Plan;
 use tokio::time::Instant;
 use types::error::StatusError;
 use types::pod::storage::Storage;
@@ -62,7 +63,7 @@ impl Patience {
 
 /// What a plan without steps waits for.
 pub(super) struct Awaited {
-    terminating: Vec<Note>,
+    terminating: Vec<(Key, Deletion)>,
     holds: Vec<Hold>,
     /// The first limit of a wait that ends.
     deadline: Instant,
@@ -71,12 +72,15 @@ pub(super) struct Awaited {
 impl Restore {
     /// None if the plan waits for nothing, or its time is up.
     pub(super) fn awaited(&mut self, plan: &Plan) -> Option<Awaited> {
+        let holds = Vec::from_iter(plan.notes.holds().cloned());
+        let terminating = plan.notes.terminating();
+        let mut terminating =
+            Vec::from_iter(terminating.map(|(key, it)| (key.clone(), it.clone())));
         // A pod that is held by its namesake waits by that rule, unless a claim's replacement allows for the whole grace period.
-        let mut terminating = plan.terminating.clone();
         if plan.grace_s == 0 {
-            terminating.retain(|note| plan.holds.iter().all(|hold| hold.workload != note.key));
+            terminating.retain(|(key, _)| holds.iter().all(|hold| hold.workload != *key));
         }
-        let held = self.patience.awaited(&plan.holds);
+        let held = self.patience.awaited(&holds);
         // A pod that has stopped stays for a moment, and the hold must not have used up the time for that.
         if held.is_some() && terminating.is_empty() {
             self.wait.restart();
@@ -108,7 +112,7 @@ impl Restore {
             return self.assume_gone(awaited);
         }
 
-        let mut shown = Vec::from_iter(awaited.terminating.iter().map(|it| it.key.to_string()));
+        let mut shown = Vec::from_iter(awaited.terminating.iter().map(|(key, _)| key.to_string()));
         for hold in &awaited.holds {
             let is_visible = self.rights.sees(&hold.pod);
             shown.push(
@@ -126,7 +130,7 @@ impl Restore {
         line.waiting_for = Some(shown);
         self.send(line).await;
 
-        let mut watched = Vec::from_iter(awaited.terminating.into_iter().map(|note| note.key));
+        let mut watched = Vec::from_iter(awaited.terminating.into_iter().map(|(key, _)| key));
         let mut deadline = awaited.deadline;
         for hold in awaited.holds {
             if let Shutdown::UnderWay { overdue_at } = hold.shutdown {
@@ -148,22 +152,27 @@ impl Restore {
         let Awaited {
             terminating, holds, ..
         } = awaited;
-        let objects = terminating.iter().map(|note| &note.key);
+        let objects = terminating.iter().map(|(key, _)| key);
         let gone = objects.chain(holds.iter().map(|hold| &hold.pod)).collect();
         let removed = self.sink.assume_gone(self.run.goal.at, &gone);
         removed.map_err(propose_error)?;
         self.events += 1;
 
-        let warnings = &mut self.run.notes.warnings;
-        for note in terminating {
+        for (key, deletion) in terminating {
             // The restore's own deletions are among its items already.
-            if !self.run.restored.contains_key(&note.key) {
-                warnings.push(self.wait.assumed_gone(note));
+            if !self.run.restored.contains_key(&key) {
+                self.run.notes.add(&key, self.wait.assumed_gone(deletion));
             }
         }
         if let Patience::Limited { limit_s, .. } = self.patience {
-            let notes = holds.iter().map(|it| it.would_wait(&self.rights, limit_s));
-            warnings.extend(notes);
+            for hold in holds {
+                let workload = hold.workload.clone();
+                let warning = Warning::WouldAwaitPod {
+                    hold: Box::new(hold),
+                    limit_s,
+                };
+                self.run.notes.add(&workload, Reason::Warning(warning));
+            }
         }
         Ok(())
     }

@@ -1,39 +1,79 @@
-//! Adjusts the state that a restore works towards, so that it has what must stay: newer objects whose deletion cannot be taken back
+//! The second stage: adjusts the selected state, so that it has what must stay: newer objects whose deletion cannot be taken back
 //! (`newer`), and the changes of programs (`programs`). It also adds the volumes of returning claims, or their `snapshots`.
 
 mod newer;
 mod programs;
 mod snapshots;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 use eventstore::{Key, Object};
+use past::{Moment, Read, Replacements, Version};
 
 use crate::inputs::Inputs;
-use crate::step::Plan;
+use crate::notes::Notes;
+use crate::scope::Scope;
+use crate::select::Selection;
 use crate::volumes::{self, CLAIMS};
-use past::Read;
-use past::Version;
-use past::{Moment, Replacements};
 
-/// An object in scope as the target has it, and as it is now. One that is terminating counts as absent.
-pub type Pair = (Option<Arc<Object>>, Option<Arc<Object>>);
-pub type Pairs = BTreeMap<Key, Pair>;
-
-#[derive(Default)]
 pub struct Target {
+    /// The state to reach.
+    pub past: Moment,
+    /// The selection's, with the volumes of returning claims.
+    pub scope: Scope,
+    /// The objects in which `past` differs from the selection's.
     pub replacements: Replacements,
+    /// The objects of `past` that were merged from several versions, and never stored in that form.
     pub merged: BTreeSet<Key>,
+    /// The objects that stay as a program left them, without an open question.
+    pub settled: BTreeSet<Key>,
+    pub notes: Notes,
+}
+
+/// What the rules of this stage find.
+#[derive(Default)]
+struct Adjustments {
+    replacements: Replacements,
+    merged: BTreeSet<Key>,
     /// To be added to the scope.
-    pub volumes: BTreeSet<Key>,
-    /// Has no steps.
-    pub notes: Plan,
+    volumes: BTreeSet<Key>,
+    notes: Notes,
 }
 
 impl Target {
-    pub fn of(inputs: &Inputs) -> Read<Self> {
-        let (mut target, mut pairs) = (Self::default(), differing(inputs)?);
+    /// `earlier` are the last plan's replacements. An object that has been written keeps its own.
+    pub fn of(inputs: &Inputs, selection: &Selection, earlier: &Replacements) -> Read<Self> {
+        let mut found = Adjustments::of(inputs, selection)?;
+        let mut scope = selection.scope.clone();
+        scope.keys.append(&mut found.volumes);
+
+        let mut notes = Notes::default();
+        let is_open = |key: &Key| !scope.is_whole && !scope.covers(key) && !scope.excludes(key);
+        selection
+            .cleanup
+            .ask(inputs.view, inputs.answers, is_open, &mut notes);
+        notes.append(found.notes);
+        let settled = notes.iter().filter(|note| note.reason.is_settled());
+
+        let mut replacements = earlier.clone();
+        replacements.retain(|key, _| inputs.restored.contains_key(key));
+        replacements.append(&mut found.replacements);
+
+        Ok(Self {
+            past: selection.past.clone().with(replacements.clone()),
+            replacements,
+            merged: &selection.merged | &found.merged,
+            settled: settled.map(|note| note.key.clone()).collect(),
+            scope,
+            notes,
+        })
+    }
+}
+
+impl Adjustments {
+    fn of(inputs: &Inputs, selection: &Selection) -> Read<Self> {
+        let mut target = Self::default();
+        let mut pairs = inputs.differing()?;
         let claims = Vec::from_iter(
             pairs
                 .iter()
@@ -44,7 +84,7 @@ impl Target {
         newer::refuse_baseline(inputs, &pairs)?;
         newer::keep_irreversible(inputs, &pairs, &mut target);
         if inputs.request.undo.is_none() && !inputs.answers.reverts_all_live_state {
-            programs::keep(inputs, &pairs, &mut target)?;
+            programs::keep(inputs, &selection.cleanup, &pairs, &mut target)?;
         }
         newer::keep_dependents(inputs, &pairs, &mut target)?;
         for (key, (was, _)) in pairs.iter().filter(|(key, _)| key.resource == CLAIMS) {
@@ -92,35 +132,4 @@ impl Target {
         }
         Ok(())
     }
-}
-
-/// The objects that the caller sees, and that have changed in any way.
-pub fn differing(inputs: &Inputs) -> Read<Pairs> {
-    let Inputs {
-        catalog,
-        scope,
-        past,
-        caller,
-        ..
-    } = *inputs;
-    let (now, mut pairs) = (Moment::now(inputs.view.clone()), Pairs::new());
-    for kind in catalog
-        .stored()
-        .filter(|kind| !past.has_expired(&kind.resource()))
-    {
-        let sides = [scope.objects(past, kind)?, scope.objects(&now, kind)?];
-        for key in sides
-            .iter()
-            .flat_map(BTreeMap::keys)
-            .filter(|key| caller.sees(key))
-        {
-            let [was, is] = sides
-                .each_ref()
-                .map(|side| side.get(key).filter(|it| !it.is_terminating()).cloned());
-            if was != is {
-                pairs.insert(key.clone(), (was, is));
-            }
-        }
-    }
-    Ok(pairs)
 }

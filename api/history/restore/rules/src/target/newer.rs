@@ -7,9 +7,10 @@ use eventstore::{Key, Object, namespace_of};
 use kinds::kind::Nature;
 use types::error::StatusError;
 
-use super::{Pairs, Target};
+use super::Adjustments;
 use crate::inputs::Inputs;
-use crate::step::Note;
+use crate::inputs::Pairs;
+use crate::reason::{Exemption, Reason};
 use past::Read;
 use past::Version;
 use past::owners;
@@ -55,7 +56,7 @@ pub(super) fn refuse_baseline(inputs: &Inputs, pairs: &Pairs) -> Read<()> {
 }
 
 /// Keeps each newer object whose deletion, or whose cascade, would run another program's finalizer or erase a snapshot.
-pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Target) {
+pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Adjustments) {
     let Inputs { catalog, view, .. } = *inputs;
     let is_deleted = |key: &Key| {
         is_newer(pairs, key)
@@ -92,29 +93,26 @@ pub(super) fn keep_irreversible(inputs: &Inputs, pairs: &Pairs, target: &mut Tar
             {
                 continue;
             }
-            let why = match key == object.key {
-                true => format!("not deleted, because that {effect}"),
-                false if inputs.caller.sees(&object.key) => format!(
-                    "not deleted, because {} would go with it, which {effect}",
-                    object.key
-                ),
-                false => {
-                    "not deleted, because an object that you may not see would go with it for good"
-                        .to_owned()
-                }
-            };
-            let list = if inputs.is_named(&key) {
-                &mut target.notes.skipped
+
+            let why = if key == object.key {
+                Exemption::Irreversible(effect.clone())
+            } else if inputs.caller.sees(&object.key) {
+                Exemption::IrreversibleFor(object.key.clone(), effect.clone())
             } else {
-                &mut target.notes.kept
+                Exemption::IrreversibleForUnseen
             };
-            list.push(Note::new(&key, why));
+            let is_named = inputs.is_named(&key);
+            target.notes.add(&key, Reason::Exempt { why, is_named });
         }
     }
 }
 
 /// A newer object that stays keeps what it owns, and a namespace what built-in controllers have put into it.
-pub(super) fn keep_dependents(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<()> {
+pub(super) fn keep_dependents(
+    inputs: &Inputs,
+    pairs: &Pairs,
+    target: &mut Adjustments,
+) -> Read<()> {
     let kept = BTreeSet::from_iter(
         target
             .replacements

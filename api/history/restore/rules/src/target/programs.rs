@@ -8,10 +8,13 @@ use eventstore::{Key, Object, Text, namespace_of};
 use kinds::kind::{Kind, Nature};
 use serde_json::Value;
 
+use super::Adjustments;
 use super::newer::is_newer;
-use super::{Pair, Pairs, Target};
 use crate::inputs::Inputs;
-use crate::step::{Cure, Note};
+use crate::inputs::{Pair, Pairs};
+use crate::notes::Cure;
+use crate::reason::{Did, Reason};
+use crate::select::cleanup::Cleanup;
 use crate::volumes::{CLAIMS, VOLUMES};
 use past::Read;
 use past::Version;
@@ -23,20 +26,18 @@ use past::{diff, owners, revert};
 struct Kept {
     object: Option<Arc<Object>>,
     users: BTreeSet<Text>,
-    /// Follows the users' names.
-    did: String,
+    did: Did,
     /// A program created it after somebody else had deleted it, so that deletion is not undone.
     hides_deletion: bool,
 }
 
-pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<()> {
-    let cascade = BTreeSet::from_iter(
-        inputs
-            .cleanup
-            .included
-            .iter()
-            .map(|it| it.version.record.revision),
-    );
+pub(super) fn keep(
+    inputs: &Inputs,
+    cleanup: &Cleanup,
+    pairs: &Pairs,
+    target: &mut Adjustments,
+) -> Read<()> {
+    let cascade = BTreeSet::from_iter(cleanup.included.iter().map(|it| it.version.record.revision));
     let mut found = BTreeMap::new();
     for (key, pair) in pairs {
         let Some(kind) = inputs
@@ -52,7 +53,7 @@ pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<
         if is_cut {
             let bound = reader.bounds().versions;
             target.replacements.insert(key.clone(), pair.1.clone());
-            target.notes.skipped.push(Note::new(key, format!("it has changed more than {bound} times, so it is not known whether a program did; name it to restore it")));
+            target.notes.add(key, Reason::TooManyChanges { bound });
             target
                 .notes
                 .cures
@@ -87,19 +88,19 @@ pub(super) fn keep(inputs: &Inputs, pairs: &Pairs, target: &mut Target) -> Read<
         let owner = lasting_owner(inputs, was.as_ref().or(is.as_ref()), &mut lived)?
             .filter(|_| !kept.hides_deletion);
         for user in &kept.users {
-            let why = format!("{user} {}", kept.did);
-            match &owner {
-                Some(owner) => target.notes.leave(Note::new(
-                    key,
-                    format!("{why}, which is the business of the operator of {owner}"),
-                )),
-                None if kind.nature == Nature::Observed && key.resource != "nodes" => target
-                    .notes
-                    .leave(Note::new(key, format!("it is reported by {user}"))),
-                None => target
-                    .notes
-                    .ask_about_user(user, Note::new(key, why), inputs.answers),
-            }
+            let did = kept.did.clone();
+            let reason = match &owner {
+                Some(owner) => Reason::OperatorsChange {
+                    user: user.clone(),
+                    did,
+                    owner: owner.clone(),
+                },
+                None if kind.nature == Nature::Observed && key.resource != "nodes" => {
+                    Reason::ReportedBy { user: user.clone() }
+                }
+                None => inputs.answers.program_change(user, did),
+            };
+            target.notes.add(key, reason);
         }
         target
             .merged
@@ -156,7 +157,7 @@ fn replay(
     let start = || Kept {
         object: was.clone(),
         users: BTreeSet::new(),
-        did: String::new(),
+        did: Did::Deleted,
         hides_deletion: false,
     };
     let (mut kept, mut is_alive, mut deleted) = (start(), was.is_some(), None);
@@ -206,12 +207,12 @@ fn replay(
         (None, None) => Ok(None),
         (None, Some(_)) => Ok(Some(Kept {
             object: is.clone(),
-            did: "created it".to_owned(),
+            did: Did::Created,
             ..kept
         })),
         // Finished work stays away in any case.
         (Some(was), None) => Ok((!reader.has_completed(kind, was)?).then(|| Kept {
-            did: "deleted it".to_owned(),
+            did: Did::Deleted,
             ..kept
         })),
         (Some(was), Some(replayed)) => {
@@ -248,14 +249,16 @@ fn changed_fields(
     if lines.is_empty() {
         return Ok(None);
     }
-    let verb = if kept.hides_deletion {
-        "created it again, with other values in"
+
+    let paths = diff::paths(&lines);
+    let did = if kept.hides_deletion {
+        Did::CreatedAgain(paths)
     } else {
-        "changed"
+        Did::Changed(paths)
     };
     Ok(Some(Kept {
         object: Some(Arc::new(with_body(replayed, &value)?)),
-        did: format!("{verb} {}", diff::paths(&lines)),
+        did,
         ..kept
     }))
 }
@@ -297,7 +300,7 @@ fn lasting_owner(
 }
 
 /// What was in a namespace, or of a definition, that stays deleted.
-fn leave_out_contents(inputs: &Inputs, pairs: &Pairs, target: &mut Target) {
+fn leave_out_contents(inputs: &Inputs, pairs: &Pairs, target: &mut Adjustments) {
     for (key, _) in pairs.iter().filter(|(_, (_, is))| is.is_none()) {
         let mut containers = namespace_of(key).into_iter().chain(
             inputs

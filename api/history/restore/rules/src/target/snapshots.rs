@@ -8,16 +8,18 @@ use types::json::{ensure_map, text};
 use types::quantity::Quantity;
 use uuid::Uuid;
 
-use super::Target;
+use super::Adjustments;
+use crate::reason::{Notice, Reason, RestoreMoment, Snapshot, Warning};
+
 use crate::inputs::Inputs;
-use crate::step::{Action, Note};
+use crate::step::Action;
 use crate::volumes::{self, REPLACES_VOLUME, SNAPSHOTS};
 use past::Read;
 use past::desired::with_body;
 use past::owners;
 
 /// `claim` is the past version.
-pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Read<()> {
+pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Adjustments) -> Read<()> {
     let (key, was) = (&claim.key, claim.to_value());
     let Some(volume) = volumes::volume_of(&was)
         .filter(|it| inputs.view.get(it).is_none() && !inputs.is_unrecorded(it))
@@ -45,15 +47,11 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
         return Ok(());
     }
     let name = text(&snapshot["metadata"]["name"]);
-    let age = moment
-        .map(|it| {
-            format!(
-                ", {} before the moment",
-                kinds::age::human(it.since_ms(taken))
-            )
-        })
-        .unwrap_or_default();
-    let source = format!("the VolumeSnapshot {name} (taken at {taken}{age})");
+    let source = Snapshot {
+        name: name.to_owned(),
+        taken,
+        moment,
+    };
     let refilled = inputs.view.get(key).filter(|it| {
         let live = it.to_value();
         !it.is_terminating()
@@ -70,7 +68,11 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
         .is_some_and(|it| volumes::volume_of(&it.to_value()).as_ref() == Some(&volume));
     let wanted = match refilled {
         Some(live) => {
-            target.notes.warnings.push(Note::new(key, format!("its source is {source}, so it lacks what was written to {} after that; check that its driver has filled it", volume.name)));
+            let warning = Warning::FilledFromSnapshot {
+                snapshot: source,
+                volume: volume.name.clone(),
+            };
+            target.notes.add(key, Reason::Warning(warning));
             live.clone()
         }
         None if inputs.request.from_snapshots && !has_returned_lost => {
@@ -79,18 +81,16 @@ pub(super) fn offer(inputs: &Inputs, claim: &Object, target: &mut Target) -> Rea
             Arc::new(with_body(&other, &with_source(was, &snapshot))?)
         }
         None => {
-            let from = if inputs.is_upload {
-                " --backup URL"
-            } else {
-                ""
+            let moment = RestoreMoment {
+                revision: inputs.moment.revision(),
+                is_of_backup: inputs.is_upload,
             };
-            let command = format!(
-                "reckon restore pvc/{} -n {}{from} --at {} --from-snapshots",
-                key.name,
-                key.namespace,
-                inputs.moment.revision()
-            );
-            target.notes.notices.push(Note::new(key, format!("its volume is gone, and {source} reports that it is ready; to fill the claim from it, use '{command}'")));
+            let notice = Notice::SnapshotCouldFill {
+                claim: key.clone(),
+                snapshot: source,
+                moment,
+            };
+            target.notes.add(key, Reason::Notice(notice));
             return Ok(());
         }
     };

@@ -7,11 +7,14 @@ use admission::write::Origin;
 use eventstore::Command;
 use past::{History, Moment, Read, Reader};
 use protocol::{RestoreRequest, UndoSelection};
+use recovery_rules as recovery;
 use restore_rules::hold::Hold;
 use restore_rules::scope::Scope;
+use restore_rules::select;
+use restore_rules::select::undo::{Selector, Undo};
 use restore_rules::step::Step;
-use restore_rules::undo::{Selector, Undo};
-use restore_rules::{Goal, Run, batch, recovery};
+use restore_rules::writes::batch;
+use restore_rules::{Goal, Run};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
@@ -74,6 +77,7 @@ impl Cluster {
             ("live", &result.live_state),
             ("differs", &result.differences),
             ("stale", &result.stale_pods),
+            ("unchecked", &result.unchecked),
         ] {
             lines.extend(
                 notes
@@ -127,10 +131,8 @@ impl Cluster {
             at,
             since,
             past: Moment::at(&reader, since),
-            scope: Scope::new(&self.catalog(), &request)?,
-            catalog,
+            selector: select::Selector::new(Scope::new(&self.catalog(), &request)?, catalog, undo),
             source: None,
-            undo,
             unserved: Vec::new(),
             is_mirror: false,
         };
@@ -155,17 +157,17 @@ impl Cluster {
             if steps.is_empty()
                 && !self.meanwhile.is_empty()
                 && (run.must_watch()
-                    || !plan.terminating.is_empty()
-                    || plan.holds.iter().any(Hold::is_worth_waiting))
+                    || plan.notes.terminating().next().is_some()
+                    || plan.notes.holds().any(Hold::is_worth_waiting))
             {
                 for line in std::mem::take(&mut self.meanwhile) {
                     self.line(&line);
                 }
             } else if steps.is_empty() {
                 if run.must_watch() {
-                    run.recheck(&Administrator, &mut plan)?;
+                    run.recheck(&Administrator, &mut plan.notes)?;
                 }
-                if let Some(last) = run.end_stage(plan) {
+                if let Some(last) = run.end_stage(plan.notes) {
                     self.last = run.result(last, &Administrator);
                     return Ok(lines);
                 }

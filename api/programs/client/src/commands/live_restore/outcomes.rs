@@ -16,7 +16,11 @@ impl Outcomes {
         let Some(is_stopped) = answer.stopped else {
             return Self::of_older_server(request, answer);
         };
-        let listed = answer.not_back.iter().chain(&answer.kept);
+        let listed = answer
+            .not_back
+            .iter()
+            .chain(&answer.kept)
+            .chain(&answer.unchecked);
         let listed = std::collections::BTreeSet::from_iter(listed.map(|it| (&it.key, &it.why)));
         let warnings = answer
             .warnings

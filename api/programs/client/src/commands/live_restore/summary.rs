@@ -27,6 +27,7 @@ pub fn heading(request: &RestoreRequest, answer: &RestoreResult, moment: &str) -
         (changed(ChangeType::Updated), "reverted"),
         (changed(ChangeType::Deleted), "deleted"),
         (objects(&outcomes.not_back), "not back"),
+        (objects(&answer.unchecked), "unchecked"),
         (objects(&outcomes.kept), "kept"),
     ];
     let counts = Vec::from_iter(

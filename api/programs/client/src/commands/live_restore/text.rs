@@ -71,7 +71,10 @@ fn verdict(
     if answer.items.iter().flatten().next().is_none() {
         return Some(match request.undo {
             _ if has_failed => format!("Not {done}: nothing was written."),
-            _ if !outcomes.kept.is_empty() || !answer.stale_pods.is_empty() => {
+            _ if !outcomes.kept.is_empty()
+                || !answer.stale_pods.is_empty()
+                || !answer.unchecked.is_empty() =>
+            {
                 "Nothing was changed.".to_owned()
             }
             Some(_) => "Nothing to undo: no effect of those changes is left.".to_owned(),
@@ -83,6 +86,7 @@ fn verdict(
         _ if outcomes.is_stopped => format!("Not {done}"),
         _ if answer.is_complete() => done[..1].to_uppercase() + &done[1..],
         _ if has_failed || !answer.conflicts.is_empty() => format!("Partly {done}"),
+        _ if !answer.unchecked.is_empty() => format!("Not known to be {done}"),
         1 => "The objects are back, but 1 pod still carries the change".to_owned(),
         pods => format!("The objects are back, but {pods} pods still carry the change"),
     };
@@ -97,6 +101,7 @@ fn verdict(
 pub fn remarks(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
     let outcomes = Outcomes::of(request, answer);
     let mut lines = notes(" not back", &outcomes.not_back);
+    lines.extend(grouped(" unchecked", &answer.unchecked));
     lines.extend(notes(" still carries the change", &answer.stale_pods));
     lines.extend(grouped(" warning", &outcomes.warnings));
     lines.extend(grouped(" kept", &outcomes.kept));

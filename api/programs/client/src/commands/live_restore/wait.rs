@@ -22,6 +22,10 @@ pub async fn run(
         output::line("The service is not back, because a mirror changes nothing.");
         return Ok(ExitCode::FAILURE);
     }
+    if !answer.unchecked.is_empty() {
+        output::line("The service is not known to be back, because some objects are unchecked.");
+        return Ok(ExitCode::FAILURE);
+    }
     if !answer.stale_pods.is_empty() {
         output::line("The service is not back, because pods still carry the change.");
         return Ok(ExitCode::FAILURE);

@@ -1,0 +1,90 @@
+//! The stage after the objects are back: what happens to the pods that carry the change.
+//!
+//! A pod that blocks its StatefulSet is replaced. With `restart`, the others are rolled by their workloads. The rest are named.
+
+mod changed;
+
+use std::collections::BTreeMap;
+
+use eventstore::{Key, Object};
+use past::Read;
+use past::desired::RESTARTED_AT;
+use past::stale::{self, Remedy, Search, StalePod};
+use protocol::RestorePurpose;
+use types::deletion::DeleteOptions;
+use types::write::Operation;
+
+use crate::inputs::Inputs;
+use crate::reason::{NotReplaced, Reason, Unchecked};
+use crate::select::undo::Undo;
+use crate::writes::{self, Plan, PodWrite};
+
+/// A plan of the deletions and restarts, with a note for each pod that stays, and for each object whose pods could not be told.
+pub fn plan(inputs: &Inputs, undo: Option<&Undo>) -> Read<Plan> {
+    let found = stale::find(Search {
+        reader: inputs.reader,
+        catalog: inputs.catalog,
+        view: inputs.view,
+        since: inputs.since,
+        changed: &changed::objects(inputs, undo)?,
+        sees: &|key| inputs.caller.sees(key),
+        open: &|object| inputs.caller.open(object),
+    })?;
+
+    let mut writes = Vec::<PodWrite>::new();
+    let mut places = BTreeMap::<Key, usize>::new();
+    let mut outcomes = Vec::new();
+    for stale in &found.pods {
+        // The pods of one workload share its restart.
+        let place = write_for(inputs, stale).map(|write| {
+            *places.entry(write.key.clone()).or_insert_with(|| {
+                writes.push(write);
+                writes.len() - 1
+            })
+        });
+        outcomes.push(place);
+    }
+
+    let (mut plan, refusals) = writes::for_pods(inputs, writes);
+    for (stale, place) in found.pods.into_iter().zip(outcomes) {
+        if let Err(why) = place.and_then(|place| refusals[place].clone()) {
+            let source = stale.source;
+            plan.notes
+                .add(&stale.pod.key, Reason::StalePod { source, why });
+        }
+    }
+    for (key, gap) in found.gaps {
+        plan.notes
+            .add(&key, Reason::Unchecked(Unchecked::Pods(gap)));
+    }
+    Ok(plan)
+}
+
+/// The write that gets rid of the pod, if the request allows one.
+fn write_for(inputs: &Inputs, stale: &StalePod) -> Result<PodWrite, NotReplaced> {
+    let restarts = inputs.request.restart;
+    match &stale.remedy {
+        Remedy::Replace { is_stuck } if restarts || (*is_stuck && !inputs.is_mirror) => {
+            Ok(PodWrite {
+                purpose: RestorePurpose::Replace,
+                key: stale.pod.key.clone(),
+                operation: Operation::Delete(DeleteOptions::default()),
+            })
+        }
+        Remedy::Restart(workload) if restarts => Ok(restart(inputs, workload)),
+        Remedy::Replace { .. } | Remedy::Restart(_) => Err(NotReplaced::NeedsRestart),
+        Remedy::None(why) => Err(NotReplaced::NoRollout(*why)),
+    }
+}
+
+/// As `kubectl rollout restart` does.
+fn restart(inputs: &Inputs, workload: &Object) -> PodWrite {
+    let mut new = workload.to_value();
+    new["spec"]["template"]["metadata"]["annotations"][RESTARTED_AT] =
+        inputs.env.now.to_string().into();
+    PodWrite {
+        purpose: RestorePurpose::Restart,
+        key: workload.key.clone(),
+        operation: Operation::Update(new),
+    }
+}
