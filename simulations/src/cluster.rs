@@ -152,6 +152,7 @@ pub struct SimCluster {
     pub retention: HistoryRetention,
     /// The election timeout of servers started from now on.
     pub election_timeout_ms: u64,
+    pub max_walk: Option<usize>,
     /// Their `--archive`.
     pub archive: Option<Archive>,
     /// A clone has the default, which deletes no history.
@@ -202,6 +203,7 @@ impl SimCluster {
             incarnations,
             retention: HistoryRetention::default(),
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
+            max_walk: None,
             archive: None,
             archive_policy: archive::Policy::default(),
             is_local: true,
@@ -519,6 +521,7 @@ impl SimCluster {
             election_timeout_ms: self.election_timeout_ms,
             max_outcomes: MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
+            max_walk: self.max_walk,
             manual_upgrade: false,
             manifests_dir: None,
             virtual_ip: None,

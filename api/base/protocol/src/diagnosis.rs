@@ -212,6 +212,10 @@ pub struct Faults {
     pub recent: Vec<Link>,
     /// With `affectedBy`: the changed objects that are still rolling out, or that have a fault and had one before.
     pub unfinished: Vec<Key>,
+    /// With `affectedBy`: the changed workloads and dependants that had ready pods before, and have none. Finished Jobs, and those that an
+    /// autoscaler has scaled to zero, are left out. Absent before 0.6.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub without_pods: Vec<Key>,
     /// What the answer could not see. Absent before 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,

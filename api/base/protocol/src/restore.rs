@@ -228,9 +228,12 @@ pub struct RestoreResult {
     /// Why the result was not tried in a sandbox.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub untried: Option<String>,
-    /// The pods that will go on carrying the change.
+    /// The pods, and a CronJob's Jobs, that will go on carrying the change.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub stale_pods: Vec<RestoreNote>,
+    /// The keys of those that are Jobs or their pods, and so are meant to end by themselves. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub of_jobs: Vec<String>,
     /// The same request with `restart`, if that replaces one of those pods.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub restart: Option<RestoreCommand>,

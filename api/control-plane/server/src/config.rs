@@ -67,6 +67,8 @@ pub struct Config {
     pub disk_reserve: DiskReserve,
     /// The bytes a second that the background check of stored data reads. Zero turns it off.
     pub scrub_rate: u64,
+    /// For tests: replaces the bound on the versions of one object that a restore or a diagnosis reads.
+    pub max_walk: Option<usize>,
     /// Whether the log's level waits for `reckon upgrade finish`.
     pub manual_upgrade: bool,
     /// The directory whose manifests are applied at the start and on change.
@@ -336,6 +338,7 @@ mod tests {
             election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
             max_outcomes: Config::MAX_OUTCOMES,
             scrub_rate: Config::SCRUB_RATE,
+            max_walk: None,
             manual_upgrade: false,
             manifests_dir: None,
             virtual_ip: None,

@@ -19,6 +19,8 @@ use std::sync::Arc;
 pub struct Settings {
     /// `host:port` that clients are told.
     pub advertise: String,
+    /// For tests: replaces the bound on the versions of one object that a reader of history walks.
+    pub max_walk: Option<usize>,
 }
 
 /// A further check of `/readyz` and `/healthz`.

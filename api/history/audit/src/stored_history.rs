@@ -3,10 +3,11 @@
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
+use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Outcome, View};
 use eventstore_disk::Store;
-use past::{History, Read, Reader};
+use past::{Bounds, History, Read, Reader};
 use seams::Order;
 use uuid::Uuid;
 
@@ -20,12 +21,17 @@ pub fn unrestricted(store: &Store) -> Reader {
 }
 
 /// For a request. It hides what belonged to earlier namespaces of a name from a viewer whose rights are only in the present one.
-pub fn reader(store: &Store, viewer: &Viewer) -> Reader {
+pub fn reader(call: &RequestContext, viewer: &Viewer) -> Reader {
+    let mut reader = unrestricted(call.replica().store());
+    if let Some(versions) = call.api.settings().max_walk {
+        reader = reader.with_bounds(Bounds { versions });
+    }
+
     if viewer.sees_everything() {
-        return unrestricted(store);
+        return reader;
     }
     let viewer = viewer.clone();
-    unrestricted(store).with_limit(move |key, revision| viewer.is_predecessors(key, revision))
+    reader.with_limit(move |key, revision| viewer.is_predecessors(key, revision))
 }
 
 impl History for Stored {

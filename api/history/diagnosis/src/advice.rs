@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 
 use eventstore::Key;
 use protocol::{ChangeType, HealthState, Repair, RepairKind, shell_quote};
+use types::json::text;
 use types::pod::references::{self, Place};
 
 use crate::candidates::Candidate;
@@ -81,7 +82,7 @@ pub fn of_lead(
 pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
     let object = root.object.as_ref()?;
     let fault = root.fault.as_ref()?;
-    if let Some(restart) = outdated_pod(scene, root) {
+    if let Some(restart) = stale_pod(scene, root) {
         return Some(restart);
     }
     let mut defects = all_defects(scene, object);
@@ -268,28 +269,31 @@ fn restart(workload: &Decoded) -> Option<String> {
     rolls.then(|| format!("kubectl rollout restart {kind}/{name} -n {namespace}"))
 }
 
-/// A StatefulSet does not replace a pod that is not ready, even after its template has been put right.
-fn outdated_pod(scene: Scene, hop: &Hop) -> Option<Repair> {
-    let fault = hop
-        .fault
-        .as_ref()
-        .filter(|_| hop.state == HealthState::Failed)?;
-    let pod = fault.pod.as_ref()?;
-    let workload = scene.top(pod);
-    let status = &workload["status"];
-    let wanted = status["updateRevision"].as_str()?;
-    // The template is back at the revision that the other pods have.
-    let is_back = workload.resource() == STATEFUL_SETS && status["currentRevision"] == wanted;
-    if !is_back || pod["metadata"]["labels"]["controller-revision-hash"] == wanted {
-        return None;
-    }
+/// A failing pod or Job that outlasts the rollback of its template. Only the present has a use for the command.
+fn stale_pod(scene: Scene, hop: &Hop) -> Option<Repair> {
+    let fault = hop.fault.as_ref().filter(|_| hop.state.is_unwell())?;
+    let workload = scene.top(hop.object.as_ref()?);
+    let records = scene.reader.records;
+
+    // What this search cuts only withholds advice, so it is no gap in the answer.
+    let found = past::stale::after_rollback(
+        &scene.reader.past.renewed(),
+        records.catalog(),
+        scene.view?,
+        &workload.stored,
+        fault.pod.as_ref().map(|it| &it.stored),
+        &|key| records.sees(key),
+    );
+    let stale = scene.reader.retained(workload.key(), found)??;
+
     let reason = format!(
-        "{} has a template that was taken back, and its StatefulSet does not replace it",
-        pod.key()
+        "{} has a template that was taken back, and its {} does not replace it",
+        stale.pod.key,
+        text(&workload["kind"])
     );
     Some(repair(
         RepairKind::Restart,
         reason,
-        replace_pods(scene, hop),
+        [stale.command.to_string()],
     ))
 }

@@ -9,9 +9,10 @@ use serde_json::Value;
 use crate::graph;
 use crate::health::pods;
 use crate::object::{Decoded, containers};
+use crate::resources::WORKLOADS;
 use crate::scene::Scene;
 use crate::stage::Stage;
-use crate::status::{is_at_rest, number};
+use crate::status::{self, is_at_rest, number};
 use crate::walk::{Hop, MAX_OBJECTS};
 
 pub struct Impact<'a> {
@@ -69,6 +70,49 @@ impl<'a> Impact<'a> {
             () if is_concerned => Effect::Progress,
             () => Effect::None,
         }
+    }
+
+    /// Whether it is a changed workload or a dependant that had ready pods, has none, and should have some. A count of zero is healthy,
+    /// so no fault shows this.
+    pub fn has_lost_pods(&self, object: &Decoded) -> bool {
+        let resource = object.resource();
+        if !WORKLOADS.contains(&resource) || status::ready_pods(resource, object) > 0 {
+            return false;
+        }
+        let has_finished = ["Complete", "Failed"]
+            .iter()
+            .any(|it| status::holds(&object["status"], it).is_some());
+        if has_finished || object.stored.is_terminating() {
+            return false;
+        }
+
+        let was = self.before.get(object.key());
+        was.is_some_and(|it| status::ready_pods(resource, &it) > 0)
+            && self.reaches(object.key())
+            && !self.is_autoscaled_to_zero(object)
+    }
+
+    /// The built-in autoscaler has set the count, or a program for which a HorizontalPodAutoscaler was generated, as under KEDA.
+    fn is_autoscaled_to_zero(&self, workload: &Decoded) -> bool {
+        let Self { scene, before, .. } = *self;
+        let edges = graph::selectors::autoscalers(scene, workload);
+        let autoscalers = Vec::from_iter(edges.iter().filter_map(|it| scene.get(&it.to)));
+        if autoscalers.is_empty() || workload["spec"]["replicas"] != 0 {
+            return false;
+        }
+
+        let mut scaling = None;
+        for version in scene.reader.changes(workload.key(), before.at, scene.at) {
+            let after = scene.reader.after(&version);
+            if after.is_none_or(|it| it["spec"]["replicas"] != 0) {
+                break;
+            }
+            scaling = Some(version);
+        }
+
+        let is_generated = autoscalers.iter().any(|it| past::owners::is_owned(it));
+        scaling
+            .is_some_and(|it| it.user().is_none() || (is_generated && it.is_by_service_account()))
     }
 
     /// The time in which the probes of a changed workload, and then those of a dependant, report a failure.

@@ -92,6 +92,10 @@ pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Fault
             break;
         }
         faults.checked += 1;
+        if impact.as_ref().is_some_and(|it| it.has_lost_pods(&object)) {
+            faults.without_pods.push(object.key().into());
+        }
+
         let hop = walker.hop(object.key());
         if health::is_idle(scene, &object)
             || impact

@@ -15,7 +15,14 @@ pub struct Trial {
     pub has_created: HasCreated,
 }
 
-/// An object that works now, was not broken before the change, and would fail.
+#[derive(Default)]
+pub struct Findings {
+    pub harm: Vec<Harm>,
+    /// The other new faults, by the objects that would have them.
+    pub faults: Vec<(Key, String)>,
+}
+
+/// A loss of ready pods, or a new reference to something that is missing.
 pub struct Harm {
     pub victim: Key,
     pub fault: String,

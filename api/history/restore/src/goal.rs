@@ -30,7 +30,7 @@ pub(super) async fn of(
     view: &View,
 ) -> Result<Goal, StatusError> {
     let store = call.replica().store();
-    let reader = &stored_history::reader(store, &rights.viewer);
+    let reader = &stored_history::reader(call, &rights.viewer);
     let catalogs = call.api.catalogs();
     let mut catalog = RestoreCatalog::new(catalogs.base(), catalogs.definitions());
     let (mut past, source) = match blocking(|| upload::take(request, is_upload, &call.catalog))? {

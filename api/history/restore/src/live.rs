@@ -121,7 +121,7 @@ pub async fn serve(
     .into();
     let call = &call.with(request);
     let own = call.with(call.request());
-    let reader = stored_history::reader(call.replica().store(), &rights.viewer);
+    let reader = stored_history::reader(call, &rights.viewer);
     let mut restore = Restore {
         sink: match &mirrored {
             Some(it) => Sink::DryRun(Box::new(copy_state(it.before.clone())), call.request()),

@@ -3,7 +3,7 @@
 use apiserver::request::RequestContext;
 use audit::viewer::Viewer;
 use futures::future::BoxFuture;
-pub use past::trial::{Harm, Trial, Untried};
+pub use past::trial::{Findings, Trial, Untried};
 
 pub trait Sandbox: Send + Sync {
     fn find_harm<'a>(
@@ -11,5 +11,5 @@ pub trait Sandbox: Send + Sync {
         call: &'a RequestContext,
         viewer: &'a Viewer,
         trial: &'a Trial,
-    ) -> BoxFuture<'a, Result<Vec<Harm>, Untried>>;
+    ) -> BoxFuture<'a, Result<Findings, Untried>>;
 }

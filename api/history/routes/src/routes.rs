@@ -12,7 +12,7 @@ use audit::viewer::Viewer;
 use audit::{blame, changes, compare, effects, history, holds, resource, verify};
 use futures::future::{BoxFuture, TryFutureExt};
 use restore::live;
-use restore::sandbox::{Harm, Sandbox, Trial, Untried};
+use restore::sandbox::{Findings, Sandbox, Trial, Untried};
 use serde_json::Value;
 use std::sync::{Arc, LazyLock};
 use types::error::StatusError;
@@ -46,7 +46,7 @@ impl Sandbox for WhySandbox {
         call: &'a RequestContext,
         viewer: &'a Viewer,
         trial: &'a Trial,
-    ) -> BoxFuture<'a, Result<Vec<Harm>, Untried>> {
+    ) -> BoxFuture<'a, Result<Findings, Untried>> {
         Box::pin(why::harm::find(call, viewer, &self.0, trial))
     }
 }

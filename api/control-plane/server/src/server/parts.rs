@@ -103,6 +103,7 @@ impl Parts {
         let broken = BrokenDecisions::default();
         let settings = Settings {
             advertise: config.advertise.clone(),
+            max_walk: config.max_walk,
         };
         let trust = CurrentTrust::new(Arc::new(Trust {
             authority: authority_of(config, &root_ca_pem)?.map(Arc::new),

@@ -1,11 +1,16 @@
 //! The rules of `apply --wait` and `--undo-on-failure`, over the answers of `/reckon/v1/faults?affectedBy=`. It does no I/O.
 //!
-//! `watch` decides when to stop asking, and `verdict` what the last answer means. `undo` says what `undo --wait` asks about.
+//! `watch` decides when to stop asking, and `verdict` what the last answer means. `service` adds the rules of `undo --wait`, which asks about
+//! the events of `undo`, and makes a `recheck` of the objects.
 
+mod recheck;
+mod service;
 mod undo;
 mod verdict;
 mod watch;
 
+pub use recheck::{Obstacle, Repetition};
+pub use service::{Round, Service, ServiceWatch};
 pub use undo::after_undo;
 pub use verdict::{Verdict, verdict, watched};
 pub use watch::{Limits, Watch};

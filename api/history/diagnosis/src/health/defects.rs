@@ -37,6 +37,27 @@ pub fn of(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Defect> {
     needs.iter().filter_map(defect).collect()
 }
 
+/// Those of an object's defects in which it needs an object, a key or a Service's port that does not exist. It may be at rest.
+pub fn missing(scene: Scene, object: &Decoded) -> Vec<Defect> {
+    let mut found = Vec::new();
+    for edge in graph::needs(scene, object, Stage::ALL) {
+        let is_admitted = object.resource() == PODS && edge.stage == Stage::Admission;
+        if is_admitted || edge.need == Need::Continuity || edge.relation == Relation::Calls {
+            continue;
+        }
+
+        let is_about_existence =
+            scene.lacks(&edge.to) || matches!(edge.need, Need::Existence | Need::Port(_));
+        if is_about_existence && let Some(which) = unmet(scene, object, &edge) {
+            found.push(Defect {
+                target: Some(edge.to.clone()),
+                ..Defect::new(edge.stage, describe(scene, object, &edge, &which))
+            });
+        }
+    }
+    found
+}
+
 fn expired(scene: Scene, holder: &Decoded, edge: &Edge) -> Option<Defect> {
     let secret = (edge.to.resource == SECRETS).then(|| scene.get(&edge.to))??;
     let end = (secret["type"] == "kubernetes.io/tls")

@@ -199,6 +199,18 @@ pub fn is_at_rest(object: &Value) -> bool {
             .any(|it| holds(status, it).is_some())
 }
 
+/// By a workload's status, a pod's, or a Service's Endpoints.
+pub fn ready_pods(resource: &str, object: &Value) -> i64 {
+    let status = &object["status"];
+    match resource {
+        PODS => i64::from(holds(status, "Ready").is_some()),
+        ENDPOINTS => addresses(object, "addresses").count() as i64,
+        DAEMON_SETS => number(&status["numberReady"]),
+        JOBS => number(&status["ready"]),
+        _ => number(&status["readyReplicas"]),
+    }
+}
+
 fn share(good: i64, wanted: i64, what: &str) -> Option<Symptom> {
     let health = if good == 0 {
         Health::Down

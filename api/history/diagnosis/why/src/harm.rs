@@ -5,7 +5,7 @@ use std::time::Duration;
 use apiserver::request::RequestContext;
 use audit::viewer::Viewer;
 use diagnosis::{Reader, Scene};
-use past::trial::{Harm, Trial, Untried};
+use past::trial::{Findings, Trial, Untried};
 use seams::blocking;
 use tokio::time::Instant;
 
@@ -19,7 +19,7 @@ pub async fn find(
     viewer: &Viewer,
     worlds: &Worlds,
     trial: &Trial,
-) -> Result<Vec<Harm>, Untried> {
+) -> Result<Findings, Untried> {
     if call.replica().controllers().fault().is_some() {
         return Err(Untried::Controllers);
     }

@@ -81,7 +81,7 @@ impl Records for Stored<'_> {
     }
 
     fn past(&self) -> past::Reader {
-        stored_history::reader(self.store, self.viewer)
+        stored_history::reader(self.call, self.viewer)
     }
 
     fn revision_at(&self, time: Time) -> u64 {

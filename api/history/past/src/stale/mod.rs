@@ -1,11 +1,14 @@
 //! Finds the pods that would go on carrying a change after its objects are back: they were made from its template (`workload`), or started
-//! with its `settings`, and no controller is about to replace them.
+//! with its `settings`, and no controller is about to replace them. A CronJob's template is carried by a `job`.
 
+mod command;
+mod job;
 mod pod;
+mod rollback;
 mod settings;
 mod workload;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eventstore::{Key, Object, PODS, View};
@@ -13,13 +16,17 @@ use kinds::catalog::Catalog;
 use serde_json::Value;
 
 use crate::history::Read;
+use crate::owners;
 use crate::reader::Reader;
+pub use command::Command;
 use pod::Pod;
+pub use rollback::after_rollback;
 use settings::Settings;
 use workload::{Rollout, Workload};
 
 /// The resources whose changes a pod can carry.
-pub const RESOURCES: [&str; 9] = [
+pub const RESOURCES: [&str; 10] = [
+    job::CRON_JOBS,
     "configmaps",
     "secrets",
     settings::LIMIT_RANGES,
@@ -65,10 +72,12 @@ pub enum Gap {
 }
 
 pub struct StalePod {
+    /// Or a Job, which may have no pod.
     pub pod: Arc<Object>,
     /// The object whose change it carries.
     pub source: Key,
     pub remedy: Remedy,
+    pub command: Command,
 }
 
 pub enum Remedy {
@@ -93,6 +102,8 @@ pub enum NoRollout {
     Unsupported,
     /// Its StatefulSet waits for another pod, which is not ready.
     Blocked,
+    /// It is a Job, or a Job's pod, and so is meant to end by itself.
+    Job,
 }
 
 pub fn find(search: Search) -> Read<Found> {
@@ -108,6 +119,11 @@ pub fn find(search: Search) -> Read<Found> {
                 .gaps
                 .extend(inside.map(|key| (key.clone(), Gap::Forbidden)));
         }
+    }
+
+    let changed = search.changed.iter();
+    for cron_job in changed.filter(|key| key.resource == job::CRON_JOBS) {
+        found.pods.extend(job::of_cron_job(search, cron_job)?);
     }
     Ok(found)
 }
@@ -127,13 +143,13 @@ fn find_in(
         members.push((pod, workload));
     }
 
-    let mut blocked = BTreeSet::new();
+    let mut blockers = BTreeMap::new();
     for (pod, workload) in &members {
         if let Some(workload) = workload
             && workload.is_outdated
             && workload.waits_for(pod)
         {
-            blocked.insert(&workload.stored.key);
+            blockers.insert(&workload.stored.key, &pod.stored.key);
         }
     }
 
@@ -149,13 +165,10 @@ fn find_in(
             continue;
         };
 
-        if let Some(remedy) = remedy(pod, workload, template.is_some(), &blocked)? {
-            found.pods.push(StalePod {
-                pod: pod.stored.clone(),
-                source,
-                remedy,
-            });
-        }
+        let blocker = workload.and_then(|it| blockers.get(&it.stored.key).copied());
+        found
+            .pods
+            .extend(stays(pod, workload, source, template.is_some(), blocker)?);
     }
     Ok(())
 }
@@ -165,29 +178,51 @@ fn changed_workload<'a>(search: Search, workload: Option<&'a Workload>) -> Optio
     search.changed.contains(key).then_some(key)
 }
 
-/// None if the pod's workload is about to replace it. `blocked` has the workloads whose rollouts wait for a pod.
-fn remedy(
+/// None if the pod's workload is about to replace it. `blocker` is the pod that the workload's rollout waits for.
+fn stays(
     pod: &Pod,
     workload: Option<&Workload>,
+    source: Key,
     has_changed_template: bool,
-    blocked: &BTreeSet<&Key>,
-) -> Read<Option<Remedy>> {
-    let Some(workload) = workload else {
-        return Ok(Some(Remedy::None(NoRollout::NoWorkload)));
+    blocker: Option<&Key>,
+) -> Read<Option<StalePod>> {
+    let key = &pod.stored.key;
+    let mut command = Command::DeletePod(key.clone());
+    let remedy = match (workload, workload.map(|it| it.rollout)) {
+        (Some(workload), Some(Rollout::Never(why))) => {
+            if why == NoRollout::Paused && workload.is_outdated {
+                command = Command::ResumeDeployment(workload.stored.key.clone());
+            }
+            Remedy::None(why)
+        }
+        (Some(workload), _) if workload.waits_for(pod) => {
+            let is_stuck = has_changed_template
+                && pod.is_waiting_or_crashing()
+                && !pod.may_have_been_ready()?;
+            Remedy::Replace { is_stuck }
+        }
+        (Some(workload), _) if !workload.is_outdated => Remedy::Restart(workload.stored.clone()),
+        (Some(_), _) => {
+            let Some(blocker) = blocker else {
+                return Ok(None);
+            };
+            command = Command::DeletePod(blocker.clone());
+            Remedy::None(NoRollout::Blocked)
+        }
+        (None, _) => match owners::controller(&pod.value) {
+            Some(owner) if owner["apiVersion"] == "batch/v1" => Remedy::None(NoRollout::Job),
+            Some(_) => Remedy::None(NoRollout::NoWorkload),
+            None => {
+                command = Command::RecreatePod(key.clone());
+                Remedy::None(NoRollout::NoWorkload)
+            }
+        },
     };
-    if let Rollout::Never(why) = workload.rollout {
-        return Ok(Some(Remedy::None(why)));
-    }
 
-    if workload.waits_for(pod) {
-        let is_stuck =
-            has_changed_template && pod.is_waiting_or_crashing() && !pod.may_have_been_ready()?;
-        return Ok(Some(Remedy::Replace { is_stuck }));
-    }
-    if !workload.is_outdated {
-        return Ok(Some(Remedy::Restart(workload.stored.clone())));
-    }
-
-    let is_blocked = blocked.contains(&workload.stored.key);
-    Ok(is_blocked.then_some(Remedy::None(NoRollout::Blocked)))
+    Ok(Some(StalePod {
+        pod: pod.stored.clone(),
+        source,
+        remedy,
+        command,
+    }))
 }

@@ -22,22 +22,25 @@ pub(super) struct Pod<'a> {
 impl<'a> Pod<'a> {
     /// The pods of a namespace that have been written since the change, and so may have started since.
     pub fn changed_in(search: Search<'a>, namespace: &str) -> Vec<Self> {
-        let mut pods = Vec::new();
-        for stored in search.view.list(PODS, Some(namespace)) {
-            if stored.is_terminating() || stored.revision() <= search.since {
-                continue;
-            }
+        let all = search.view.list(PODS, Some(namespace));
+        all.filter_map(|stored| Self::of(search, stored)).collect()
+    }
 
-            let value = stored.to_value();
-            if !matches!(text(&value["status"]["phase"]), "Succeeded" | "Failed") {
-                pods.push(Self {
-                    search,
-                    stored: stored.clone(),
-                    value,
-                });
-            }
+    /// None if it has ended, or has not been written since the change.
+    pub fn of(search: Search<'a>, stored: &Arc<Object>) -> Option<Self> {
+        if stored.is_terminating() || stored.revision() <= search.since {
+            return None;
         }
-        pods
+
+        let value = stored.to_value();
+        if matches!(text(&value["status"]["phase"]), "Succeeded" | "Failed") {
+            return None;
+        }
+        Some(Self {
+            search,
+            stored: stored.clone(),
+            value,
+        })
     }
 
     pub fn gap(&self) -> Gap {

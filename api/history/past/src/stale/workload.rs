@@ -86,7 +86,7 @@ fn template_at_creation(search: Search, pod: &Pod, workload: &Key) -> Read<Optio
 }
 
 /// Without what a controller adds to its copy.
-fn template(workload: &Value) -> Value {
+pub(super) fn template(workload: &Value) -> Value {
     let mut template = workload["spec"]["template"].clone();
     ensure_map(&mut template).shift_remove("$patch");
     ensure_map(&mut template["metadata"]["labels"]).shift_remove("pod-template-hash");

@@ -75,6 +75,9 @@ pub struct Notes {
     /// The removed pods that write to an NFS path, for which no pod on another node waits.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub nfs_writers: Vec<Note<String>>,
+    /// The built-in volumes whose nodes are left out. Their data is only there.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub on_lost_nodes: Vec<Note<String>>,
     /// The nodes for whose reports new stateful pods on other nodes wait.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub awaited_nodes: Vec<String>,

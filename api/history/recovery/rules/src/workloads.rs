@@ -1,12 +1,14 @@
 //! What `reckon recover --without-nodes` leaves out: Nodes with the objects that describe them, and the pods of controllers.
 //! Other running pods are scheduled again, because the pod garbage collector would delete them if their node did not return.
 
-use super::{NODES, PODS, Plan, contains, controller, is_running, owners};
+use super::{NODES, Note, PODS, Plan, contains, controller, is_running, owners};
 use kinds::catalog::Catalog;
+use restore_rules::volumes::{VOLUMES, claim_of};
 use serde_json::json;
 use std::collections::BTreeSet;
 use types::error::StatusError;
 use types::json::take_from;
+use types::local_volume::{LocalVolume, State};
 
 /// A returning agent must not find these dependents of its former Node. The garbage collector removes all other dependents.
 const OF_NODES: [&str; 3] = [
@@ -39,5 +41,23 @@ pub(super) fn remove(plan: &mut Plan) -> Result<(), StatusError> {
                 .any(|owner| removed.contains(owner));
         !is_nodes && !removed.contains(&object.uid())
     });
+
+    note_local_volumes(plan);
     Ok(())
+}
+
+fn note_local_volumes(plan: &mut Plan) {
+    for volume in plan.list(VOLUMES) {
+        let value = volume.to_value();
+        let Some(local) = LocalVolume::read(&value).filter(|it| it.state == State::Present) else {
+            continue;
+        };
+
+        let claim =
+            claim_of(&value).map(|it| format!(", for the claim {}/{}", it.namespace, it.name));
+        plan.notes.on_lost_nodes.push(Note {
+            object: volume.key.to_string(),
+            what: format!("on the node {}{}", local.node, claim.unwrap_or_default()),
+        });
+    }
 }

@@ -2,6 +2,7 @@
 
 use eventstore::{Key, Object, View};
 use kinds::catalog::Catalog;
+use kinds::kind::Kind;
 use serde::Deserialize;
 use serde_json::Value;
 use types::error::StatusError;
@@ -87,6 +88,17 @@ impl Entry {
     }
 }
 
+/// Takes `apps/statefulsets`, `apps/v1/statefulsets`, `v1/configmaps`, and every word that kubectl takes.
+fn kind_of<'a>(catalog: &'a Catalog, word: &str) -> Option<&'a Kind> {
+    let without_version = || match Vec::from_iter(word.split('/'))[..] {
+        ["v1", name] => catalog.by_word(name),
+        [group, _, name] => catalog.by_word(&format!("{name}.{group}")),
+        _ => None,
+    };
+    let kind = catalog.by_resource(word).or_else(|| catalog.by_word(word));
+    kind.or_else(without_version)
+}
+
 impl LiveState {
     pub fn builtin() -> Self {
         Self::parse(include_str!("live_state.yaml")).expect("every script test parses this table")
@@ -111,7 +123,7 @@ impl LiveState {
             })?;
             let of_objects = more.objects.iter_mut().flat_map(|it| &mut it.resources);
             for word in of_objects.chain(more.autoscalers.iter_mut().map(|it| &mut it.resource)) {
-                match catalog.by_resource(word).or_else(|| catalog.by_word(word)) {
+                match kind_of(catalog, word) {
                     Some(kind) => *word = kind.resource(),
                     None => table.unknown.push(UnknownKind {
                         source: key.clone(),

@@ -1,7 +1,7 @@
 //! Everything that a restore can say of an object, as data. `verdict::render` has the words.
 
 use eventstore::{Key, Text, Time};
-use past::stale::{Gap, NoRollout};
+use past::stale::{Command, Gap, NoRollout};
 
 use crate::hold::Hold;
 
@@ -165,10 +165,13 @@ pub enum Reason {
     StalePod {
         source: Key,
         why: NotReplaced,
+        command: Command,
     },
 
     // It stays in whole or in part.
     KeptByRequest,
+    /// It is Helm's record of an operation that is not the release's last.
+    EarlierHelmRecord,
     WithoutOwner(Key),
     ClaimOfStatefulSet {
         name: Text,
@@ -274,6 +277,7 @@ impl Reason {
             Self::Exempt {
                 is_named: false, ..
             }
+            | Self::EarlierHelmRecord
             | Self::WithoutOwner(_)
             | Self::ClaimOfStatefulSet { .. }
             | Self::DeletionPolicyStays
@@ -322,6 +326,8 @@ pub enum Exemption {
     Node,
     Completed,
     OwnersGone,
+    /// It is a pod with lasting storage, and its custom resource is there already.
+    OperatorMayReplace,
     MayHoldData,
     Irreversible(Irreversible),
     /// Its deletion would take this object along.
@@ -514,6 +520,8 @@ pub enum Warning {
     PartlyRead {
         bound: usize,
     },
+    /// The sandbox shows a new fault that is no loss.
+    WouldHaveFault(String),
 }
 
 /// A cluster-scoped object outside the scope, and the moment that has it.
@@ -549,6 +557,11 @@ pub enum Notice {
     CleanUpMayHaveRun {
         finalizers: Vec<String>,
     },
+    CleanUpHasRun {
+        finalizers: Vec<String>,
+    },
+    /// A workload with a claim gets an earlier image.
+    DataStays,
     TokensValidAgain,
     PodsNeedTokens {
         pods: Vec<Key>,

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use admission::write::Environment;
 use eventstore::{Body, Change, Key, Mutation, Object, VERSION_FACTS, View};
-use past::trial::{Harm, HasCreated, Trial};
+use past::trial::{Findings, Harm, HasCreated, Trial};
 use past::{Cut, Moment, Read, Reader, Replacements};
 use protocol::{RestoreRequest, RestoreResult};
 use serde_json::json;
@@ -126,8 +126,18 @@ impl Run {
         }
     }
 
+    pub fn add_findings(&mut self, findings: Findings) {
+        for harm in findings.harm {
+            self.add_harm(harm);
+        }
+        for (key, fault) in findings.faults {
+            self.notes
+                .add(&key, Reason::Warning(Warning::WouldHaveFault(fault)));
+        }
+    }
+
     /// Harm stops the run, unless the request reverts the object behind it by name.
-    pub fn add_harm(&mut self, harm: Harm) {
+    fn add_harm(&mut self, harm: Harm) {
         if self.answers.reverts(&harm.culprit) {
             self.notes.extend([harm_note(&harm, Stance::Accepted)]);
             return;

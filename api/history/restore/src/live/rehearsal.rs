@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use past::copy_state;
-use past::trial::{Harm, Untried};
+use past::trial::{Findings, Untried};
 use restore_rules::Run;
 use restore_rules::notes::Notes;
 use restore_rules::step::MAX_WAIT_S;
@@ -23,7 +23,7 @@ impl Restore {
         self.rights = rehearsal.rights;
         self.try_conflicts(&last).await;
         match found {
-            Ok(found) => found.into_iter().for_each(|it| self.run.add_harm(it)),
+            Ok(found) => self.run.add_findings(found),
             Err(why) => return Ok(Some(why)),
         }
         Ok(None)
@@ -45,7 +45,7 @@ impl Restore {
         let Ok(last) = answered.plan_and_apply().await else {
             return;
         };
-        for harm in answered.find_harm(&last).await.unwrap_or_default() {
+        for harm in answered.find_harm(&last).await.unwrap_or_default().harm {
             if conflicts.contains(&harm.culprit) {
                 self.run.add_harm_of_conflict(&harm);
             }
@@ -77,12 +77,12 @@ impl Restore {
     }
 
     /// For a rehearsal that has ended with the notes `last`.
-    async fn find_harm(&self, last: &Notes) -> Result<Vec<Harm>, Untried> {
+    async fn find_harm(&self, last: &Notes) -> Result<Findings, Untried> {
         let Sink::DryRun(after, _) = &self.sink else {
             unreachable!("a rehearsal is a dry run");
         };
         if last.is_stopped() || self.written.is_empty() {
-            return Ok(Vec::new());
+            return Ok(Findings::default());
         }
         let trial = self.run.trial(&self.written, after.view());
         self.sandbox

@@ -12,6 +12,9 @@ use crate::commands::{event_text, unseen, why};
 use crate::output;
 use crate::rest::{Client, RequestError};
 
+pub const BACK: &str = "The service is back: the changed objects, and all that depends on them, are as well as before.";
+pub const NOT_BACK: &str = "The service is not back.";
+
 pub struct Subject<'a> {
     pub client: &'a Client,
     /// None for the cluster.
@@ -49,19 +52,21 @@ pub async fn scope(client: &Client, namespace: &str) -> Result<Option<String>> {
 }
 
 impl Subject<'_> {
-    pub async fn poll(&self, limits: Limits) -> Result<Outcome, RequestError> {
+    pub async fn faults(&self, watch: &Watch) -> Result<Faults, RequestError> {
         let path = format!(
-            "/reckon/v1/faults?namespace={}&{}",
+            "/reckon/v1/faults?namespace={}&{}&probes={}",
             escape(self.scope.as_deref().unwrap_or_default()),
-            self.query
+            self.query,
+            watch.needs_probes()
         );
+        self.client.read(&path).await
+    }
+
+    pub async fn poll(&self, limits: Limits) -> Result<Outcome, RequestError> {
         let began = Instant::now();
         let mut watch = Watch::new(limits);
         loop {
-            let answer = self
-                .client
-                .read(&format!("{path}&probes={}", watch.needs_probes()))
-                .await;
+            let answer = self.faults(&watch).await;
             let elapsed = began.elapsed();
             let Some(pause) = watch.observe(elapsed, answer.as_ref().ok()) else {
                 return answer.map(|faults| Outcome {
@@ -82,13 +87,11 @@ impl Subject<'_> {
         // No release is on trial, so every verdict of guilt means the same.
         let verdict = release_gate::verdict(&outcome.faults, 0);
         output::line(match verdict {
-            Verdict::Passed => {
-                "The service is back: the changed objects, and all that depends on them, are as well as before."
-            }
+            Verdict::Passed => BACK,
             Verdict::Incomplete => {
                 "It is not known whether the service is back, because the check reached a bound."
             }
-            _ => "The service is not back.",
+            _ => NOT_BACK,
         });
         Ok(verdict == Verdict::Passed)
     }

@@ -22,6 +22,9 @@ pub mod targets;
 mod text;
 mod wait;
 
+/// That of `--wait` without a value.
+const DEFAULT_WAIT_S: u64 = 300;
+
 #[derive(Default, clap::Args)]
 #[group(id = "live")]
 pub struct Flags {
@@ -40,7 +43,7 @@ pub struct Flags {
     #[arg(long)]
     restart: bool,
     /// Wait at most this long for the service to be back, and exit with 1 if it is not [default: 5m]
-    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "5m", value_parser = crate::input::duration::seconds, conflicts_with_all = ["dry_run", "output", "apply_to"])]
+    #[arg(long, value_name = "DURATION", num_args = 0..=1, require_equals = true, default_missing_value = "5m", overrides_with = "wait", value_parser = crate::input::duration::seconds, conflicts_with_all = ["dry_run", "output", "apply_to"])]
     wait: Option<u64>,
     /// Bring deleted custom resources back without their last status
     #[arg(long)]
@@ -102,6 +105,12 @@ pub async fn run(
         output::eprint_line(&format!("Interrupted: {}.", restore.so_far()));
         return Ok(ExitCode::from(INTERRUPTED));
     };
+    let awaited = flags
+        .wait
+        .map(|limit_s| (limit_s, protocol::RestoreResult::clone(&answer)));
+    if let Some(limit_s) = flags.wait {
+        wait::add_to_commands(&mut answer, limit_s);
+    }
     if format.is_none() && !flags.show_secrets {
         mask_secrets(&mut answer);
     }
@@ -121,7 +130,7 @@ pub async fn run(
         output::eprint_line(&failure);
         return Ok(ExitCode::FAILURE);
     }
-    let Some(limit_s) = flags.wait else {
+    let Some((limit_s, answer)) = awaited else {
         return Ok(ExitCode::SUCCESS);
     };
     tokio::select! {

@@ -1392,6 +1392,11 @@ export interface Faults {
    */
   unfinished: Key[];
   /**
+   * With `affectedBy`: the changed workloads and dependants that had ready pods before, and have none. Finished Jobs, and those that an
+   * autoscaler has scaled to zero, are left out. Absent before 0.6.
+   */
+  withoutPods?: Key[];
+  /**
    * What the answer could not see. Absent before 0.4.
    */
   unseen?: Unseen[];
@@ -3547,6 +3552,11 @@ export interface RestoreResult {
    */
   kept?: RestoreNote[];
   /**
+   * The selected objects that are not known to be back, because their comparison or the search for their pods was cut or forbidden.
+   * They are among the `warnings` too, and do not change the exit code. Servers before 0.6 omit it.
+   */
+  unchecked?: RestoreNote[];
+  /**
    * Whether a conflict or harm without an answer stopped it. Servers before 0.5 omit it.
    */
   stopped?: boolean | null;
@@ -3555,9 +3565,13 @@ export interface RestoreResult {
    */
   untried?: string | null;
   /**
-   * The pods that will go on carrying the change.
+   * The pods, and a CronJob's Jobs, that will go on carrying the change.
    */
   stalePods?: RestoreNote[];
+  /**
+   * The keys of those that are Jobs or their pods, and so are meant to end by themselves. Servers before 0.6 omit it.
+   */
+  ofJobs?: string[];
   /**
    * The same request with `restart`, if that replaces one of those pods.
    */

@@ -191,6 +191,7 @@ pub(crate) fn config(place: Place, data_dir: &Path) -> Config {
         election_timeout_ms: Config::ELECTION_TIMEOUT_MS,
         max_outcomes: 100,
         scrub_rate: Config::SCRUB_RATE,
+        max_walk: None,
         manual_upgrade: false,
         manifests_dir: None,
         virtual_ip: None,

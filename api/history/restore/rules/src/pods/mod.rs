@@ -48,9 +48,12 @@ pub fn plan(inputs: &Inputs, undo: Option<&Undo>) -> Read<Plan> {
     let (mut plan, refusals) = writes::for_pods(inputs, writes);
     for (stale, place) in found.pods.into_iter().zip(outcomes) {
         if let Err(why) = place.and_then(|place| refusals[place].clone()) {
-            let source = stale.source;
-            plan.notes
-                .add(&stale.pod.key, Reason::StalePod { source, why });
+            let reason = Reason::StalePod {
+                source: stale.source,
+                why,
+                command: stale.command,
+            };
+            plan.notes.add(&stale.pod.key, reason);
         }
     }
     for (key, gap) in found.gaps {

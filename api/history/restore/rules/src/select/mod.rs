@@ -12,7 +12,8 @@ use std::collections::BTreeSet;
 
 use eventstore::Key;
 use kinds::catalog::Catalog;
-use past::{Moment, Read};
+use past::{Moment, Read, Version};
+use types::error::StatusError;
 
 use crate::definitions::RestoreCatalog;
 use crate::inputs::{Context, Inputs};
@@ -58,6 +59,8 @@ impl Selector {
 
     pub(crate) fn select(&mut self, context: &Context) -> Read<Selection> {
         let Context { moment, view, .. } = *context;
+        check_kept(context)?;
+
         let mut catalog = self.catalog.build(moment, view, Some(&self.scope))?;
         let inverse = match &mut self.undo {
             Some(undo) => undo.invert(context, &catalog, &mut self.scope)?,
@@ -88,6 +91,27 @@ impl Selector {
             notes: inverse.notes,
         })
     }
+}
+
+/// A misspelt name would keep nothing, and the object that was meant would go back.
+fn check_kept(context: &Context) -> Read<()> {
+    for key in context.request.keep.iter().map(Key::from) {
+        let is_known = !context.caller.sees(&key)
+            || context.view.get(&key).is_some()
+            || past::retained(context.moment.get(&key))?
+                .flatten()
+                .is_some()
+            || context
+                .reader
+                .newest(&key, u64::MAX, Version::is_alive)?
+                .is_some();
+        if !is_known {
+            return Err(StatusError::bad_request(format!(
+                "cannot keep {key}: neither the cluster nor its history has such an object"
+            )));
+        }
+    }
+    Ok(())
 }
 
 impl Selection {

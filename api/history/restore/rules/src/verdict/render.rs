@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use eventstore::Key;
-use past::stale::{Gap, NoRollout};
+use past::stale::{Command, Gap, NoRollout};
 use protocol::{RestoreNote, RestoreQuestion, RestoreResult, shell_quote};
 
 use super::{Commands, Verdict, Verdicts};
@@ -57,16 +57,14 @@ pub(crate) fn result(
     let conflicts = notes.iter();
     let conflicts = conflicts.filter(|it| matches!(it.reason, Reason::Conflict { .. }));
 
-    let needs_restart = |note: &Note| {
-        matches!(
-            note.reason,
-            Reason::StalePod {
-                why: NotReplaced::NeedsRestart,
-                ..
-            }
-        )
+    let stale = |wanted: NotReplaced| {
+        let is_wanted = move |note: &&Note| matches!(&note.reason, Reason::StalePod { why, .. } if *why == wanted);
+        notes.iter().filter(is_wanted)
     };
-    let can_restart = notes.iter().any(needs_restart);
+    let can_restart = stale(NotReplaced::NeedsRestart).next().is_some();
+    let of_jobs = stale(NotReplaced::NoRollout(NoRollout::Job));
+    let of_jobs = of_jobs.filter(|note| caller.sees(&note.key));
+
     let mut cures = notes.cures.clone();
     cures.retain(|cure| match cure {
         Cure::Revert(key) | Cure::Keep(key) => has_failed && caller.sees(key),
@@ -85,6 +83,7 @@ pub(crate) fn result(
         ]),
         unchecked: lists.shown(&unchecked),
         stale_pods: lists.of(&[Class::StalePod]),
+        of_jobs: Vec::from_iter(of_jobs.map(|note| note.key.to_string())),
         restart: can_restart.then(|| commands.again(|it| it.restart = true)),
         questions: lists.questions(&asked, commands),
         cures: commands.cure(&cures).into_iter().collect(),
@@ -327,12 +326,19 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         Reason::DataInDoubt(it) => data_doubt(it),
         Reason::Differs { difference: it, .. } => difference(it),
         Reason::Unchecked(why) => unchecked(why),
-        Reason::StalePod { source, why } => format!(
+        Reason::StalePod {
+            source,
+            why,
+            command,
+        } => format!(
             "it started with the change of {source}; {}",
-            not_replaced(why)
+            not_replaced(why, command)
         ),
 
         Reason::KeptByRequest => "the request keeps it".to_owned(),
+        Reason::EarlierHelmRecord => {
+            "Helm has recorded a later operation on its release".to_owned()
+        }
         Reason::WithoutOwner(owner) => format!("it is without its owner {owner}, which is gone"),
         Reason::ClaimOfStatefulSet { name } => {
             format!("not deleted, because the StatefulSet {name} uses it (see {DELETE_DATA_FLAG})")
@@ -406,6 +412,9 @@ fn exemption(why: &Exemption, is_named: bool) -> String {
         Exemption::OwnersGone => {
             left_out("all of its owners are gone, and none of them is restored")
         }
+        Exemption::OperatorMayReplace => left_out(
+            "its owner is there already, and its operator may start another pod on the same storage",
+        ),
         Exemption::MayHoldData => {
             format!("not deleted, because it may hold a claim's data (see {DELETE_DATA_FLAG})")
         }
@@ -612,25 +621,24 @@ fn unchecked(why: &Unchecked) -> String {
     }
 }
 
-fn not_replaced(why: &NotReplaced) -> &str {
-    match why {
-        NotReplaced::NeedsRestart => "nothing replaces it",
+fn not_replaced(why: &NotReplaced, command: &Command) -> String {
+    let why = match why {
+        // The result has the command with `--restart`.
+        NotReplaced::NeedsRestart => return "nothing replaces it".to_owned(),
         NotReplaced::NotServed => "its kind is not served",
         NotReplaced::Refused(message) => message,
         NotReplaced::JustRestarted => "it was restarted a moment ago",
         NotReplaced::NoRollout(why) => match why {
-            NoRollout::NoWorkload => "no workload rolls it, so replace it yourself",
-            NoRollout::OnDelete => {
-                "its workload has the strategy OnDelete, so delete it when it suits you"
-            }
+            NoRollout::NoWorkload => "no workload rolls it",
+            NoRollout::OnDelete => "its workload has the strategy OnDelete",
             NoRollout::Paused => "its Deployment is paused",
             NoRollout::BelowPartition => "it is below its StatefulSet's partition",
-            NoRollout::Unsupported => {
-                "its workload makes no rollouts, so delete it when it suits you"
-            }
+            NoRollout::Unsupported => "its workload makes no rollouts",
             NoRollout::Blocked => "its StatefulSet waits for a pod that is not ready",
+            NoRollout::Job => "a Job runs until it ends",
         },
-    }
+    };
+    format!("{why}. When it suits you, run: {command}")
 }
 
 fn warning(warning: &Warning, caller: &dyn Caller) -> String {
@@ -690,6 +698,9 @@ fn warning(warning: &Warning, caller: &dyn Caller) -> String {
             "{}; the restore would wait up to {limit_s} s for that pod to stop",
             risk_of_hold(hold, caller)
         ),
+        Warning::WouldHaveFault(fault) => {
+            format!("in a sandbox, the result gives it a fault: {fault}")
+        }
         Warning::PartlyRead { bound } => format!("only its newest {bound} changes were read"),
     }
 }
@@ -738,6 +749,11 @@ fn notice(notice: &Notice) -> String {
             "its deletion is cancelled, but the clean-up of {} may have run, also outside the cluster",
             finalizers.join(", ")
         ),
+        Notice::CleanUpHasRun { finalizers } => format!(
+            "its deletion had finished, so the clean-up of {} may have run, also outside the cluster",
+            finalizers.join(", ")
+        ),
+        Notice::DataStays => "it gets an earlier image, but the data in its volumes stays as it is".to_owned(),
         Notice::TokensValidAgain => "it has its uid again, so unexpired tokens that are bound to it are valid again; delete it if they \
              were revoked on purpose".to_owned(),
         Notice::PodsNeedTokens { pods } => format!(

@@ -2,8 +2,9 @@
 
 use super::Planner;
 use super::observed::NODES;
+use crate::finalizers;
 use crate::notes::Cure;
-use crate::reason::{Exemption, Reason};
+use crate::reason::{Exemption, Notice, Reason};
 use crate::step::Action;
 use admission::write::{Stage, Write, claims};
 use eventstore::{Key, Object, VERSION_CHOSEN_UID};
@@ -50,6 +51,10 @@ impl Planner<'_> {
             self.leave_out(key, Exemption::Completed);
             return Ok(None);
         }
+        if self.is_left_to_operator(kind, key, &was) {
+            self.leave_out(key, Exemption::OperatorMayReplace);
+            return Ok(None);
+        }
         let Some(version) = self.returning_version(past, &was)? else {
             return Ok(None);
         };
@@ -93,6 +98,7 @@ impl Planner<'_> {
                 }
                 self.warn_of_tokens(past, uid);
                 self.warn_of_credential(key, &was);
+                self.warn_of_clean_up(past)?;
                 if let Some(manager) = &manager {
                     *self.dependent_count(kind, manager) += 1;
                 }
@@ -106,6 +112,16 @@ impl Planner<'_> {
             Err(refusal) => self.note(key, Reason::Refused(refusal.status.message)),
         }
         Ok(None)
+    }
+
+    /// Its operator may take it for one that it has set up already, although it has taken that down.
+    fn warn_of_clean_up(&mut self, past: &Arc<Object>) -> Result<(), StatusError> {
+        let reader = self.inputs.reader;
+        let finalizers = finalizers::foreign(&*reader.last(past, Version::is_alive)?);
+        if !finalizers.is_empty() && reader.deletion(past)?.is_some() {
+            self.notify(&past.key, Notice::CleanUpHasRun { finalizers });
+        }
+        Ok(())
     }
 
     pub(super) fn create_with_other_claims(&mut self, kind: &Kind, conflict: ClaimConflict) {

@@ -12,7 +12,7 @@ use past::desired::rolled_back;
 use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
-use types::json::{items, take_from, text};
+use types::json::{items, take_from, text, values_at};
 use types::write::Operation;
 
 /// The field managers of tools that keep applying a repository.
@@ -182,6 +182,10 @@ impl Planner<'_> {
         if old["data"] != new["data"] {
             self.warn_of_credential(key, new);
         }
+        if has_claim(new) && has_other_image(old, new) {
+            self.notify(key, Notice::DataStays);
+        }
+
         let mut managers = items(&old["metadata"]["managedFields"])
             .iter()
             .map(|entry| text(&entry["manager"]));
@@ -189,4 +193,30 @@ impl Planner<'_> {
             self.notify(key, Notice::ManagedByTool(tool.to_owned()));
         }
     }
+}
+
+/// Of a workload or a pod.
+fn pod_spec(object: &Value) -> &Value {
+    let places = [
+        "/spec/template/spec",
+        "/spec/jobTemplate/spec/template/spec",
+    ];
+    let template = places.into_iter().find_map(|it| object.pointer(it));
+    template.unwrap_or(&object["spec"])
+}
+
+fn has_claim(workload: &Value) -> bool {
+    !items(&workload["spec"]["volumeClaimTemplates"]).is_empty()
+        || !values_at(pod_spec(workload), "volumes.persistentVolumeClaim").is_empty()
+}
+
+/// Whether a container that both versions have changes its image.
+fn has_other_image(old: &Value, new: &Value) -> bool {
+    ["initContainers", "containers"].into_iter().any(|list| {
+        let differs = |now: &Value| {
+            let mut earlier = items(&pod_spec(new)[list]).iter();
+            earlier.any(|it| it["name"] == now["name"] && it["image"] != now["image"])
+        };
+        items(&pod_spec(old)[list]).iter().any(differs)
+    })
 }

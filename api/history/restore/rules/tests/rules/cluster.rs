@@ -10,7 +10,7 @@ use admission::write::{Environment, Origin, Overlay, Transaction, Write};
 use eventstore::{Actor, Command, Facts, Intent, Key};
 use kinds::catalog::Catalog;
 use kinds::kind::Kind;
-use past::{History, Moment};
+use past::{Bounds, History, Moment};
 use protocol::RestoreResult;
 use restore_rules::definitions::RestoreCatalog;
 use serde_json::{Value, json};
@@ -19,13 +19,15 @@ use types::json::ensure_map;
 use types::write::Operation;
 use uuid::Uuid;
 
-use crate::memory::{Memory, Request};
+use crate::memory::{Administrator, Memory, Request};
 
 pub struct Cluster {
     pub history: Arc<Memory>,
     pub catalogs: RestoreCatalog,
     pub last: RestoreResult,
     pub meanwhile: Vec<String>,
+    pub bounds: Bounds,
+    pub caller: Administrator,
     random: Random,
     variables: BTreeMap<String, String>,
 }
@@ -89,6 +91,8 @@ impl Cluster {
             catalogs: RestoreCatalog::new(Catalog::builtin(), Arc::default()),
             last: RestoreResult::default(),
             meanwhile: Vec::new(),
+            bounds: Bounds::default(),
+            caller: Administrator::default(),
             random,
             variables: BTreeMap::new(),
         };
@@ -214,6 +218,8 @@ impl Cluster {
                     .insert(format!("${rest}"), self.history.view().revision.to_string()),
             ),
             "meanwhile" => self.meanwhile.push(rest.to_owned()),
+            "bound" => self.bounds.versions = second.parse().unwrap(),
+            "forbid" => self.caller.forbidden = Some(second.to_owned()),
             "define" => self.define(second, third, tail),
             "bind" => self.bind(second, third, yaml(tail)),
             "ready" => {
@@ -230,7 +236,7 @@ impl Cluster {
                 self.variables.insert("$uid".to_owned(), uid);
             }
             "show" => return vec![self.show(second, word(rest).1)],
-            "recover" => return self.recover(second.parse().unwrap(), third == "running", tail),
+            "recover" => return self.recover(second.parse().unwrap(), third, tail),
             "run" => {
                 let mut request = json!({"namespace": "default"});
                 merge(&mut request, yaml(rest));

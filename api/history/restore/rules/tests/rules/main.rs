@@ -9,6 +9,8 @@
 //! | `run YAML`, `yes`, `no`, `cure` | a request for the namespace `default`; the last result's first answer, or its cures |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
+//! | `recover REVISION without-nodes` | the same with `--without-nodes` |
+//! | `bound N`, `forbid RESOURCE` | from now on, a walk reads at most N versions; the caller may not read that resource |
 //! | `ready pods/NAME [YAML]` | a ready pod on the node `n`, whose uid becomes `$uid` |
 //! | `let NAME TEXT` | `$NAME` becomes the text, in this and all later clusters of the script |
 //! | `show KIND/NAME POINTER…` | which of the name's uids the object has, and these fields |
@@ -90,5 +92,6 @@ scripts!(
     answers,
     merging,
     pods,
+    unchecked,
     predecessors
 );

@@ -165,14 +165,18 @@ impl History for Memory {
     }
 }
 
-pub struct Administrator;
+#[derive(Default)]
+pub struct Administrator {
+    /// A resource that the caller may not read.
+    pub forbidden: Option<String>,
+}
 
 impl Caller for Administrator {
     fn is_administrator(&self) -> bool {
         true
     }
-    fn sees(&self, _: &Key) -> bool {
-        true
+    fn sees(&self, key: &Key) -> bool {
+        self.forbidden.as_deref() != Some(&*key.resource)
     }
     fn masks(&self, _: &Key) -> bool {
         false

@@ -18,7 +18,6 @@ use restore_rules::{Goal, Run};
 use serde_json::{Value, json};
 
 use crate::cluster::Cluster;
-use crate::memory::Administrator;
 
 /// In the words of the scripts.
 pub fn short(text: &str) -> String {
@@ -102,7 +101,7 @@ impl Cluster {
     }
 
     fn reader(&self) -> Reader {
-        Reader::new(self.history.clone())
+        Reader::new(self.history.clone()).with_bounds(self.bounds)
     }
 
     fn start(&mut self, request: RestoreRequest) -> Read<Run> {
@@ -119,7 +118,7 @@ impl Cluster {
                 Undo::new(
                     &reader,
                     &mut catalog,
-                    &Administrator,
+                    &self.caller,
                     &request,
                     &selector(it),
                     at,
@@ -146,7 +145,7 @@ impl Cluster {
             assert!(lines.len() < 20, "{lines:?}");
             let mut plan = run.plan(
                 &self.environment(Origin::Restore, &request),
-                &Administrator,
+                &self.caller,
                 &self.history.view(),
             )?;
             run.accept(&mut plan);
@@ -165,10 +164,10 @@ impl Cluster {
                 }
             } else if steps.is_empty() {
                 if run.must_watch() {
-                    run.recheck(&Administrator, &mut plan.notes)?;
+                    run.recheck(&self.caller, &mut plan.notes)?;
                 }
                 if let Some(last) = run.end_stage(plan.notes) {
-                    self.last = run.result(last, &Administrator);
+                    self.last = run.result(last, &self.caller);
                     return Ok(lines);
                 }
             }
@@ -198,7 +197,7 @@ impl Cluster {
         }
     }
 
-    pub fn recover(&self, at: u64, keeps_running: bool, pointers: &str) -> Vec<String> {
+    pub fn recover(&self, at: u64, mode: &str, pointers: &str) -> Vec<String> {
         let open = |secret: &Arc<eventstore::Object>| Some(secret.to_value());
         let then = self
             .history
@@ -211,10 +210,10 @@ impl Cluster {
             at,
             then,
             &self.history.view(),
-            if keeps_running {
-                recovery::Pods::Running(&open)
-            } else {
-                recovery::Pods::OfMoment
+            match mode {
+                "running" => recovery::Pods::Running(&open),
+                "without-nodes" => recovery::Pods::None,
+                _ => recovery::Pods::OfMoment,
             },
             &|_, _| Ok(()),
         )

@@ -62,6 +62,7 @@ pub fn exceptions(notes: &Notes) -> String {
         "These removed pods keep their whole grace period, and their successors wait for them";
     let on_nfs = "Warning: a successor on another node does not wait for these removed pods; if their data allows only one writer, stop them \
                   before you start the server";
+    let local = "Warning: the data of these built-in volumes is lost, unless their nodes return with their disks";
 
     [
         line(&unreadable, &notes.unreadable),
@@ -77,6 +78,7 @@ pub fn exceptions(notes: &Notes) -> String {
         list(not_rolling, &notes.not_rolling, usize::MAX),
         list(slow, &notes.slow_to_stop, usize::MAX),
         list(on_nfs, &notes.nfs_writers, usize::MAX),
+        list(local, &notes.on_lost_nodes, usize::MAX),
         awaited(&notes.awaited_nodes),
         if notes.may_run_twice {
             MAY_RUN_TWICE

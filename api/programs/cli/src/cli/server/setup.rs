@@ -127,6 +127,7 @@ pub async fn config(args: Args) -> Result<Config> {
         queue: QueueLimits::default(),
         disk_reserve: tunables.disk_reserve,
         scrub_rate: tunables.scrub_rate,
+        max_walk: None,
         virtual_ip,
         manual_upgrade: tunables.manual_upgrade,
         manifests_dir: Some(manifests_dir),

@@ -44,6 +44,12 @@ impl Restore {
         }
     }
 
+    #[must_use]
+    pub fn without_progress(mut self) -> Self {
+        self.bar = ProgressBar::hidden();
+        self
+    }
+
     pub fn request(&self) -> &RestoreRequest {
         &self.asked
     }

@@ -9,6 +9,14 @@ use protocol::{
 /// Such as `Restore of the namespace shop to revision 120: 2 recreated, 1 deleted.`
 pub fn heading(request: &RestoreRequest, answer: &RestoreResult, moment: &str) -> String {
     let what = match &request.undo {
+        // A revision or a request names its own objects.
+        Some(undo)
+            if undo.since.is_none()
+                && request.namespace.is_none()
+                && request.exclude.is_empty() =>
+        {
+            format!("Undo of {}", selection(undo))
+        }
         Some(undo) => format!("Undo of {} in {}", selection(undo), scope(request)),
         None => format!("Restore of {} to {moment}", scope(request)),
     };

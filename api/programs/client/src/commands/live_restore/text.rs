@@ -312,7 +312,7 @@ mod tests {
                 json!({}),
                 false,
                 "Nothing to undo: no effect of those changes is left.",
-                "Undo of revision 7 in the whole cluster: no changes.",
+                "Undo of revision 7: no changes.",
             ),
             (
                 written(json!({})),
@@ -336,7 +336,7 @@ mod tests {
                 json!({"kept": note}),
                 false,
                 "Nothing was changed.",
-                "Undo of revision 7 in the whole cluster: 1 kept.",
+                "Undo of revision 7: 1 kept.",
             ),
             (
                 written(json!({"kept": note, "conflicts": note})),

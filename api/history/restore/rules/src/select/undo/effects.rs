@@ -1,7 +1,7 @@
 //! What a selected update or creation did that no controller will take back: objects without an owner were deleted, as by a taint, or a
 //! definition's new schema pruned the fields of its resources.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
 
@@ -15,7 +15,7 @@ use crate::dependents::owner_uids;
 use crate::volumes::VOLUMES;
 use past::Read;
 use past::desired::{desired_state, with_body};
-use past::{Reader, Version};
+use past::{Reader, Version, owners};
 
 /// The revisions after each change that are searched for its effects.
 const MAX_REVISIONS: u64 = 10_000;
@@ -30,6 +30,7 @@ pub(super) fn deletions(
     let roots = selected.iter().filter(|it| it.is_alive());
     // From each event's last revision to its first.
     let mut causes = BTreeMap::from_iter(roots.map(|it| (it.event.last, it.event.first)));
+    let edited = BTreeSet::from_iter(selected.iter().map(|it| &it.record.key));
     let mut found = Vec::new();
     for range in ranges(causes.keys().copied(), at) {
         let mut later = Vec::<Arc<Envelope>>::new();
@@ -51,7 +52,8 @@ pub(super) fn deletions(
             }
             causes.insert(event.last, event.first);
             for version in reader.versions_of(event).filter(|it| !it.is_alive()) {
-                if is_lasting(reader, catalog, &version)? {
+                let is_edited = edited.contains(&version.record.key);
+                if is_lasting(reader, catalog, &version, is_edited)? {
                     found.push(version);
                 }
             }
@@ -71,8 +73,14 @@ fn ranges(roots: impl Iterator<Item = u64>, at: u64) -> Vec<RangeInclusive<u64>>
     ranges
 }
 
-/// Whether it starts the deletion of an object that nothing creates again. A volume follows its claim.
-fn is_lasting(reader: &Reader, catalog: &Catalog, deletion: &Version) -> Read<bool> {
+/// Whether it starts the deletion of an object that nothing creates again. A volume follows its claim. `is_edited`: a selected change
+/// wrote the object, and may have given it an owner that does not exist.
+fn is_lasting(
+    reader: &Reader,
+    catalog: &Catalog,
+    deletion: &Version,
+    is_edited: bool,
+) -> Read<bool> {
     let resource = &*deletion.record.key.resource;
     let kind = catalog.by_resource(resource);
     if [VOLUMES, LEASES].contains(&resource)
@@ -81,7 +89,20 @@ fn is_lasting(reader: &Reader, catalog: &Catalog, deletion: &Version) -> Read<bo
         return Ok(false);
     }
     let before = reader.object(&deletion.record.key, deletion.record.before)?;
-    Ok(before.is_some_and(|it| !it.is_terminating() && owner_uids(&it).is_empty()))
+    let Some(before) = before.filter(|it| !it.is_terminating()) else {
+        return Ok(false);
+    };
+    if !is_edited {
+        return Ok(owner_uids(&before).is_empty());
+    }
+
+    for owner in owners::all(catalog, &before.to_value()) {
+        let found = reader.object(&owner.key, deletion.event.first - 1)?;
+        if found.is_some_and(|it| it.uid().to_string() == owner.uid) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }
 
 /// For each custom resource that was written since a change of its definition: what the new schema did to it, as a change of its own.

@@ -5,14 +5,62 @@
 
 use crate::caller::{Caller, SECRET_NEEDS_RIGHT};
 use crate::needs::RELEASE_NAMESPACE;
-use eventstore::{Key, Object};
+use eventstore::{Key, Object, View};
 use past::{Reader, Version};
 use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 use types::error::StatusError;
 use types::json::text;
 
 const STORAGE: [&str; 2] = ["secrets", "configmaps"];
 const UNINSTALLING: &str = "uninstalling";
+
+/// The record of one revision of a release.
+struct Record<'a> {
+    /// Its namespace and name.
+    release: (&'a str, &'a str),
+    number: u64,
+}
+
+impl<'a> Record<'a> {
+    fn of(key: &'a Key) -> Option<Self> {
+        if !STORAGE.contains(&&*key.resource) {
+            return None;
+        }
+        let (name, number) = key
+            .name
+            .strip_prefix("sh.helm.release.v1.")?
+            .rsplit_once(".v")?;
+        Some(Self {
+            release: (&key.namespace, name),
+            number: number.parse().ok()?,
+        })
+    }
+}
+
+/// The records among `selected` of the releases that have had a later operation. Their earlier versions would show two revisions as
+/// deployed.
+pub(super) fn superseded_records(view: &View, selected: &[Version]) -> BTreeSet<Key> {
+    let mut newest = BTreeMap::new();
+    for creation in selected.iter().filter(|it| it.record.before == 0) {
+        if let Some(record) = Record::of(&creation.record.key) {
+            let number = newest.entry(record.release).or_insert(record.number);
+            *number = record.number.max(*number);
+        }
+    }
+
+    newest.retain(|release, number| {
+        let (namespace, _) = *release;
+        let live = STORAGE.iter().flat_map(|it| view.list(it, Some(namespace)));
+        let mut records = live.filter_map(|it| Record::of(&it.key));
+        records.any(|it| it.release == *release && it.number > *number)
+    });
+
+    let keys = selected.iter().map(|it| &it.record.key);
+    let is_superseded =
+        |key: &&Key| Record::of(key).is_some_and(|it| newest.contains_key(&it.release));
+    keys.filter(is_superseded).cloned().collect()
+}
 
 pub(super) fn last_operation(
     reader: &Reader,
@@ -21,17 +69,8 @@ pub(super) fn last_operation(
     release: &str,
     at: u64,
 ) -> Result<Vec<Version>, StatusError> {
-    let is_record = |key: &Key| {
-        let name = key
-            .name
-            .strip_prefix("sh.helm.release.v1.")
-            .unwrap_or_default();
-        key.namespace == namespace
-            && STORAGE.contains(&&*key.resource)
-            && name
-                .rsplit_once(".v")
-                .is_some_and(|(name, _)| name == release)
-    };
+    let is_record =
+        |key: &Key| Record::of(key).is_some_and(|it| it.release == (namespace, release));
     let view = reader.view();
     let records = STORAGE
         .iter()

@@ -113,14 +113,16 @@ impl Undo {
             cascades: Vec::new(),
             targets: BTreeMap::new(),
         };
-        undo.follow(
-            reader,
-            catalogs,
-            caller,
-            &Answers::of(request)?,
-            versions,
-            &mut is_inside,
-        )?;
+
+        let answers = Answers::of(request)?;
+        let mut superseded = helm::superseded_records(&reader.view(), &versions);
+        superseded.retain(|key| !answers.reverts(key));
+        versions.retain(|it| !superseded.contains(&it.record.key));
+        let notes = superseded.iter();
+        undo.warnings
+            .extend(notes.map(|key| Note::new(key, Reason::EarlierHelmRecord)));
+
+        undo.follow(reader, catalogs, caller, &answers, versions, &mut is_inside)?;
         for (key, changes) in &mut undo.changes {
             let after = changes
                 .iter()

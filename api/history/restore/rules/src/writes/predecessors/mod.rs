@@ -10,6 +10,8 @@ mod workload;
 use std::collections::BTreeSet;
 
 use eventstore::{Expectation, Key, PODS};
+use kinds::kind::Kind;
+use serde_json::Value;
 use types::pod::storage::Storage;
 
 use super::Planner;
@@ -19,7 +21,7 @@ use crate::notes::Cure;
 use crate::reason::{Class, Reason};
 use crate::step::{Action, Step};
 use past::Read;
-use past::owners::is_left_to_controller;
+use past::owners::{self, is_left_to_controller};
 use past::set_claims::STATEFUL_SETS;
 use pods::{Finder, WritingPod};
 use workload::{DEPLOYMENTS, REPLICA_SETS, Workload, stops_pods};
@@ -71,6 +73,24 @@ impl Planner<'_> {
             self.plan.notes.cures.push(Cure::Again);
         }
         Ok(())
+    }
+
+    /// Whether it is a pod that would return after its custom resource. The operator would have seen that without a pod.
+    pub(super) fn is_left_to_operator(&self, kind: &Kind, key: &Key, was: &Value) -> bool {
+        if key.resource != PODS || self.inputs.is_named(key) {
+            return false;
+        }
+        let reference = owners::controller(was);
+        let Some(owner) = reference.and_then(|it| owners::resolve(self.inputs.catalog, was, it))
+        else {
+            return false;
+        };
+
+        let is_there = self.inputs.view.get(&owner.key).is_some()
+            && !self.presumed.cancelled.contains_key(&owner.key);
+        is_there
+            && owner.kind.definition.is_some()
+            && Workload::of(kind, key, was.clone()).is_some()
     }
 
     fn note_holds(&mut self, holds: Vec<Hold>) {
