@@ -1,33 +1,28 @@
 //! Makes a drawn mistake in one of two clusters, and later commands in both. After `undo --restart --wait`, the two must agree.
 
 mod application;
+mod circumstances;
 mod edits;
+mod judge;
 mod observed;
 mod world;
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::time::Duration;
 
 use http::Method;
-use protocol::{Faults, RestoreResult};
-use release_gate::{Limits, Verdict, Watch};
-use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use serde_json::Value;
 use types::json::text;
 
 use super::{done, run_scenario, seeds};
 use crate::fakes::SimRng;
 use crate::workload::Answer;
 use application::CORE;
+use circumstances::Circumstances;
 use edits::Edit;
+use judge::Score;
 use world::World;
 
-const LIMITS: Limits = Limits {
-    wait: Duration::from_secs(90),
-    quiet: None,
-    undoes: false,
-};
 /// The fields of a workload whose later edits break nothing, so that both twins finish their rollouts.
 const HARMLESS: [&str; 5] = [
     "/metadata/",
@@ -41,11 +36,11 @@ const HARMLESS: [&str; 5] = [
 const PULL_SECRETS: &str = "imagePullSecrets";
 
 /// The generator's own record.
-#[derive(Debug, Default)]
+#[derive(Default)]
 struct Record {
     path: String,
-    /// The edit, for the log. Empty for a deletion.
-    edit: String,
+    /// None for a deletion.
+    mistake: Option<Edit>,
     /// The pointers of the fields that the mistake changed.
     fields: BTreeSet<String>,
     revision: u64,
@@ -63,6 +58,7 @@ struct Twins {
     mistaken: World,
     untouched: World,
     record: Record,
+    circumstances: Circumstances,
 }
 
 /// The fields that an edit would change. None if the API refuses it.
@@ -93,6 +89,54 @@ async fn edit(world: &World, user: &str, path: &str, edit: &Edit) -> u64 {
 }
 
 impl Twins {
+    async fn new(seed: u64, circumstances: Circumstances) -> Self {
+        let mut mistaken = World::new(circumstances.bound).await;
+        let untouched = World::new(None).await;
+        if circumstances.is_sick_from_start {
+            mistaken.sick = circumstances.sick;
+            mistaken.settle().await;
+        }
+        Self {
+            rng: SimRng::new(seed, 3),
+            mistaken,
+            untouched,
+            record: Record::default(),
+            circumstances,
+        }
+    }
+
+    /// All that happens before the undo.
+    async fn stage(&mut self) {
+        self.make_mistake().await;
+        self.mistaken.settle().await;
+        if !self.circumstances.is_sick_from_start {
+            for _ in 0..self.rng.below(4) {
+                self.later_command().await;
+            }
+        }
+        if self.circumstances != Circumstances::default() {
+            self.arrange().await;
+        }
+    }
+
+    fn describe(&self) -> String {
+        let Record {
+            path,
+            mistake,
+            later,
+            has_conflict,
+            ..
+        } = &self.record;
+        let edit = mistake
+            .as_ref()
+            .map(|it| format!("{} = {:?}", it.pointer(), it.value));
+        let edit = edit.unwrap_or_default();
+        format!(
+            "{path} {edit}, then {later:?}, conflict {has_conflict}, {:?}",
+            self.circumstances
+        )
+    }
+
     /// Workloads and their settings are drawn more often than the rest.
     fn draw_path(&self) -> String {
         let manifests = application::manifests();
@@ -131,7 +175,7 @@ impl Twins {
             fields: try_edit(&self.mistaken, &path, &drawn).await.unwrap(),
             revision: edit(&self.mistaken, "ops", &path, &drawn).await,
             has_lost_claim: path == World::ring_path(),
-            edit: format!("{} = {:?}", drawn.pointer(), drawn.value),
+            mistake: Some(drawn),
             path,
             ..Record::default()
         };
@@ -234,30 +278,6 @@ impl Twins {
         }
     }
 
-    async fn undo(&self, request: &Value) -> RestoreResult {
-        let answer = self
-            .mistaken
-            .call("responder", Method::POST, "/reckon/v1/restore", request)
-            .await;
-        serde_json::from_value(done(answer)).unwrap()
-    }
-
-    /// Whether `--wait` says that the service is back.
-    async fn wait(&mut self, result: &RestoreResult) -> bool {
-        let path = format!("/reckon/v1/faults?{}", release_gate::after_undo(result));
-        let began = Instant::now();
-        let mut watch = Watch::new(LIMITS);
-        loop {
-            self.mistaken.settle().await;
-            let faults: Faults = serde_json::from_value(self.mistaken.get(&path).await).unwrap();
-            if watch.observe(began.elapsed(), Some(&faults)).is_none() {
-                return result.stale_pods.is_empty()
-                    && release_gate::verdict(&faults, 0) == Verdict::Passed;
-            }
-            sleep(Duration::from_secs(14)).await;
-        }
-    }
-
     async fn differences(&self) -> BTreeSet<String> {
         let mistaken = observed::of(&self.mistaken, &self.record.unsettled).await;
         let untouched = observed::of(&self.untouched, &self.record.unsettled).await;
@@ -265,95 +285,48 @@ impl Twins {
     }
 }
 
-#[derive(Default)]
-struct Score {
-    /// The cases in which the record has no conflict and no lost claim, and those of them that agree after one command.
-    plain: usize,
-    agreeing: usize,
-    errors: Vec<String>,
-}
-
-async fn run(seed: u64, score: &mut Score) {
-    let mut twins = Twins {
-        rng: SimRng::new(seed, 3),
-        mistaken: World::new().await,
-        untouched: World::new().await,
-        record: Record::default(),
-    };
-    twins.make_mistake().await;
-    twins.mistaken.settle().await;
-    for _ in 0..twins.rng.below(4) {
-        twins.later_command().await;
-    }
-    let mut result = twins
-        .undo(&json!({"undo": {"revision": twins.record.revision}, "restart": true}))
-        .await;
-    let Record {
-        path,
-        edit,
-        later,
-        has_conflict,
-        ..
-    } = &twins.record;
-    let case = format!("seed {seed}: {path} {edit}, then {later:?}, conflict {has_conflict}");
-    let is_plain = !twins.record.has_conflict && !twins.record.has_lost_claim;
-    if twins.record.has_lost_claim {
-        match result.cures.first().filter(|_| result.exit_code == Some(1)) {
-            Some(cure) => result = twins.undo(&cure.request).await,
-            None => score
-                .errors
-                .push(format!("{case}: no cure is offered for the claim")),
-        }
-    }
-    let is_back = result.exit_code == Some(0) && twins.wait(&result).await;
-    let differences = twins.differences().await;
-    let agrees = is_back && differences.is_empty();
-    score.plain += usize::from(is_plain);
-    score.agreeing += usize::from(is_plain && agrees);
-    let said = json!([result.not_back, result.kept, result.stale_pods]);
-    println!(
-        "{} {case}: back {is_back}, {said}, {differences:?}",
-        if agrees { "agrees" } else { "differs" }
-    );
-    println!("answer {seed}: {}", json!(result));
-    if (result.is_complete() || is_back) && !differences.is_empty() {
-        score
-            .errors
-            .push(format!("{case}: a false Undone, with {differences:?}"));
-    }
-    if twins.record.has_lost_claim && !agrees {
-        score
-            .errors
-            .push(format!("{case}: the cure has not helped: {said}"));
-    }
-}
-
-fn check(seeds: Range<u64>) {
+fn check(seeds: Range<u64>, circumstances: fn(u64) -> Circumstances) {
     let mut score = Score::default();
     for seed in seeds {
-        run_scenario(run(seed, &mut score));
+        run_scenario(judge::run(seed, circumstances(seed), &mut score));
     }
+
     println!(
-        "{} of {} cases without a conflict agree after one undo",
+        "{} of {} plain cases agree after one undo",
         score.agreeing, score.plain
     );
+    println!("{} undos were stopped for harm", score.stopped_for_harm);
+    for (name, (cases, successes)) in &score.met {
+        println!("{name}: {cases} cases, and the wait succeeded in {successes}");
+    }
     assert!(score.errors.is_empty(), "{}", score.errors.join("\n"));
     assert!(score.plain > 0 && score.agreeing * 100 >= score.plain * 95);
 }
 
 #[test]
 fn an_undone_mistake_leaves_no_trace() {
-    check(0..4);
+    check(0..4, Circumstances::none);
 }
 
 /// The mistake is in a ServiceAccount, and the autoscaler then adds pods.
 #[test]
 fn a_pod_carries_the_pull_secrets_of_its_account() {
-    check(1_188..1_189);
+    check(1_188..1_189, Circumstances::none);
+}
+
+#[test]
+fn no_circumstance_leads_to_a_false_verdict() {
+    check(0..12, Circumstances::draw);
 }
 
 #[test]
 #[ignore = "long"]
 fn full_500_undone_mistakes_leave_no_trace() {
-    check(seeds(1_000..1_500));
+    check(seeds(1_000..1_500), Circumstances::none);
+}
+
+#[test]
+#[ignore = "long"]
+fn full_500_circumstances_lead_to_no_false_verdict() {
+    check(seeds(2_000..2_500), Circumstances::draw);
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::{Value, json};
-use types::json::{drop_nulls, ensure_map, items, text};
+use types::json::{drop_nulls, ensure_map, items, text, values_at};
 
 use super::application;
 use super::world::World;
@@ -90,4 +90,25 @@ pub async fn of(world: &World, unsettled: &BTreeSet<String>) -> Value {
         same_app.sort_by_key(|it| it["volumes"].to_string());
     }
     json!({"objects": objects, "pods": pods})
+}
+
+/// By the pods' label `app`, and for the Service.
+pub fn ready_pods(world: &World) -> BTreeMap<String, usize> {
+    let mut counts = BTreeMap::new();
+    for pod in world.list("pods").iter().filter(|it| is_ready(it)) {
+        let app = text(&pod["metadata"]["labels"]["app"]);
+        *counts.entry(app.to_owned()).or_default() += 1;
+    }
+
+    for endpoints in world.list("endpoints") {
+        let name = format!("Service {}", text(&endpoints["metadata"]["name"]));
+        counts.insert(name, values_at(&endpoints, "subsets.addresses.ip").len());
+    }
+    counts
+}
+
+pub fn is_ready(pod: &Value) -> bool {
+    let status = &pod["status"];
+    pod["metadata"]["deletionTimestamp"].is_null()
+        && types::conditions::find(status, "Ready").is_some_and(|it| it["status"] == "True")
 }

@@ -9,6 +9,7 @@ use tokio::time::sleep;
 use types::json::{items, text};
 
 use super::application::{self, APPS, CORE, RINGS};
+use super::observed;
 use crate::cluster::SimCluster;
 use crate::invariants::leaks::Incarnations;
 use crate::scenarios::{Harness, SEED, done};
@@ -24,6 +25,8 @@ pub struct World {
     pub harness: Harness,
     /// The replicas that the autoscaler wants.
     pub load: i64,
+    /// The application of which only one pod is ready at a time.
+    pub sick: Option<&'static str>,
     /// By a pod's uid: the values of the ConfigMap and the Secret at its start.
     pub started_with: BTreeMap<String, Value>,
     /// The number of volumes that each claim's name has had.
@@ -31,11 +34,13 @@ pub struct World {
 }
 
 impl World {
-    pub async fn new() -> Self {
-        let cluster = SimCluster::new(SEED, 1, None, NODE_GRACE_S, Incarnations::default());
+    pub async fn new(max_walk: Option<usize>) -> Self {
+        let mut cluster = SimCluster::new(SEED, 1, None, NODE_GRACE_S, Incarnations::default());
+        cluster.max_walk = max_walk;
         let mut world = Self {
             harness: Harness::from_cluster(cluster, 0).await,
             load: 2,
+            sick: None,
             started_with: BTreeMap::new(),
             volumes: BTreeMap::new(),
         };
@@ -86,6 +91,7 @@ impl World {
             self.autoscale().await;
             self.provision().await;
             self.run_pods().await;
+            self.probe().await;
             sleep(Duration::from_millis(300)).await;
             quiet = if self.revision() == before {
                 quiet + 1
@@ -238,15 +244,39 @@ impl World {
                 json!({"running": {"startedAt": self.harness.replica(0).now().to_string()}})
             };
             let runs = state["running"].is_object();
+            let is_ready = runs && self.sick != Some(text(&pod["metadata"]["labels"]["app"]));
             let status = json!({"status": {
                 "phase": if runs { "Running" } else { "Pending" },
                 "podIP": format!("10.1.0.{}", 1 + self.started_with.len() % 250),
-                "conditions": [{"type": "Ready", "status": if runs { "True" } else { "False" }}],
+                "conditions": [{"type": "Ready", "status": if is_ready { "True" } else { "False" }}],
                 "containerStatuses": [{"name": container["name"], "image": "app", "ready": runs, "restartCount": 0, "state": state}],
             }});
             if pod["status"]["containerStatuses"][0]["state"] != state {
                 self.call(MACHINE, Method::PATCH, &format!("{path}/status"), &status)
                     .await;
+            }
+        }
+    }
+
+    /// Of a sick application, the first running pod by name is ready.
+    async fn probe(&self) {
+        let mut has_ready_pod = false;
+        for pod in self.list("pods") {
+            if pod["status"]["phase"] != "Running"
+                || pod["metadata"]["deletionTimestamp"].is_string()
+            {
+                continue;
+            }
+
+            let is_sick = self.sick == Some(text(&pod["metadata"]["labels"]["app"]));
+            let passes = !is_sick || !has_ready_pod;
+            has_ready_pod |= is_sick;
+            if passes != observed::is_ready(&pod) {
+                let ready =
+                    json!({"type": "Ready", "status": if passes { "True" } else { "False" }});
+                let path = format!("{CORE}/pods/{}/status", text(&pod["metadata"]["name"]));
+                let status = json!({"status": {"conditions": [ready]}});
+                self.call(MACHINE, Method::PATCH, &path, &status).await;
             }
         }
     }
