@@ -42,6 +42,19 @@ scenarios! {
     a_restored_release_names_its_cluster_scoped_objects: "31-restore-uninstalled-release.sh" with simulated_nodes, needs "helm";
     an_undo_takes_back_a_whole_helm_operation: "undo-a-release.sh" with simulated_nodes, needs "helm";
 
+    an_undo_names_the_job_that_blocks_a_cron_job: "undo-blocked-cron-job.sh" with simulated_nodes;
+    the_wait_lasts_until_a_job_with_the_change_ends: "undo-waits-for-a-job.sh" with simulated_nodes;
+    the_wait_fails_if_the_change_is_applied_again: "undo-applied-again.sh" with simulated_nodes;
+    the_wait_fails_if_the_object_is_deleted_again: "undo-deleted-again.sh" with simulated_nodes;
+    the_wait_fails_for_a_stopped_workload: "undo-after-a-stop.sh" with simulated_nodes;
+    the_wait_finds_a_stale_pod_behind_many_edits: "undo-after-many-edits.sh" with simulated_nodes;
+    a_surge_pod_without_room_is_no_harm: "undo-on-a-full-cluster.sh" with simulated_nodes;
+    new_pods_without_room_are_no_harm: "undo-scaled-to-zero.sh" with simulated_nodes;
+    an_undo_spares_the_ready_pods_of_a_sick_workload: "undo-sick-worker.sh" with simulated_nodes;
+    an_undo_brings_back_what_a_wrong_owner_cost: "undo-wrong-owner.sh" with simulated_nodes;
+    an_undo_names_a_finalizer_that_has_finished: "undo-finished-finalizer.sh" with simulated_nodes;
+    an_undo_leaves_the_records_of_an_earlier_helm_operation: "undo-earlier-helm-operation.sh" with simulated_nodes, needs "helm";
+
     history_names_the_holder_of_an_issued_certificate: "certificate-in-history.sh" with simulated_nodes;
     history_shows_the_part_of_a_value_that_changed: "history-shows-the-change.sh" with simulated_nodes;
     hold_list_creates_no_hold: "hold-list.sh" with simulated_nodes;
@@ -51,6 +64,7 @@ scenarios! {
     yaml_aliases_count_towards_the_size_limit: "apply-aliases.sh" with limited_memory;
     an_auditor_gets_no_secret_from_an_annotation: "secret-annotation.sh" with limited_memory;
     a_reused_namespace_hides_its_predecessors_history: "reused-namespace.sh" with limited_memory;
+    no_route_or_flag_reaches_a_namespaces_predecessor: "marked-predecessor.sh" with simulated_nodes;
     full_a_large_template_gets_its_pods: "large-template.sh" with limited_memory;
 
     a_recovered_custom_resource_has_its_status: "29-recover-custom-status.sh" with simulated_nodes;
@@ -90,7 +104,7 @@ fn keep_workloads_keeps_statuses() {
 fn every_script_has_a_test() {
     for file in std::fs::read_dir(format!("{TESTS}/e2e/scenarios")).unwrap() {
         let name = file.unwrap().file_name().into_string().unwrap();
-        let is_library = ["lib.sh", "more.sh", "team.sh"].contains(&name.as_str());
+        let is_library = ["lib.sh", "more.sh", "team.sh", "undo.sh"].contains(&name.as_str());
         assert!(
             is_library || include_str!("scenarios.rs").contains(&name),
             "no test runs {name}"
