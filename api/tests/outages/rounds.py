@@ -15,6 +15,7 @@ NAMES = [*OPERATIONS, *SHAPE_NAMES, *CIRCUMSTANCES]
 WEIGHTS = {"deletion_undone": 10, "deletion_restored": 10, "failover": 16, "recovery": 14, "recovery_keeping_pods": 6, "recovery_with_silent_node": 8, "drain": 4}
 CIRCUMSTANCE_CHANCES = {"dead_node": 0.25, "late_server": 0.6, "hung_runtime": 0.25}
 RECONNECTING = {"agent_restart", "agent_kill", "upgrade", "failover", *(name for name in OPERATIONS if name.startswith("recovery"))}
+STOP_AN_AGENT = {"agent_restart", "agent_kill", "failover"}
 MAX_DRAWS = 10_000
 
 
@@ -65,6 +66,10 @@ class Round:
 
         end += sum(it.delay_s for it in self.circumstances)
         found = [Allowance(part, begin, end + seconds) for it in self.circumstances for part, seconds in it.costs.items()]
+        # Neither node then has a session, for longer than a server waits for one of a webhook's agents.
+        if "late_server" in names and len(names & STOP_AN_AGENT) > 1:
+            found.append(Allowance("webhook", begin, end))
+
         for operation in operations:
             for part, seconds in operation.costs.items():
                 if part != "database":
