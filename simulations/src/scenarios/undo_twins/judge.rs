@@ -63,7 +63,13 @@ impl Twins {
                 again: Some(self.undo(&json!(watch.recheck())).await),
             };
             if watch.observe(began.elapsed(), &round).is_none() {
-                return watch.verdict(&round) == Service::Back;
+                let verdict = watch.verdict(&round);
+                if verdict != Service::Back {
+                    let obstacles = watch.obstacles(&round);
+                    let faults = round.faults.as_ref().map(|it| (&it.watched, &it.unseen));
+                    println!("{verdict:?}: {obstacles:?}, {}", json!(faults));
+                }
+                return verdict == Service::Back;
             }
             rounds += 1;
             sleep(PAUSE).await;
@@ -135,8 +141,12 @@ pub async fn run(seed: u64, circumstances: Circumstances, score: &mut Score) {
 
     // `Undone` says nothing of a rollout that has no room yet, or of what a second writer does afterwards.
     let is_hindered = twins.circumstances.sick.is_some() || twins.circumstances.is_full;
+    let has_writer = twins.circumstances.second_writer.is_some();
     let mut after_undo = None;
-    if !is_hindered {
+    if has_writer && !is_hindered {
+        // A controller whose pods were refused tries again after a backoff.
+        sleep(WAIT).await;
+        twins.mistaken.settle().await;
         after_undo = Some(twins.differences().await);
     }
 
@@ -146,7 +156,7 @@ pub async fn run(seed: u64, circumstances: Circumstances, score: &mut Score) {
         errors.push(format!("a false success of --wait, with {differences:?}"));
     }
 
-    if is_hindered && twins.circumstances.second_writer.is_none() {
+    if !has_writer {
         twins.relieve().await;
         twins.mistaken.settle().await;
         after_undo = Some(twins.differences().await);

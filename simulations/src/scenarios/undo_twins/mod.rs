@@ -41,6 +41,8 @@ struct Record {
     path: String,
     /// None for a deletion.
     mistake: Option<Edit>,
+    /// What takes the mistake back.
+    inverse: Option<Edit>,
     /// The pointers of the fields that the mistake changed.
     fields: BTreeSet<String>,
     revision: u64,
@@ -171,7 +173,12 @@ impl Twins {
                 }
             },
         };
+        let earlier = self.mistaken.get(&path).await;
         self.record = Record {
+            inverse: Some(Edit {
+                segments: drawn.segments.clone(),
+                value: earlier.pointer(&drawn.pointer()).cloned(),
+            }),
             fields: try_edit(&self.mistaken, &path, &drawn).await.unwrap(),
             revision: edit(&self.mistaken, "ops", &path, &drawn).await,
             has_lost_claim: path == World::ring_path(),
@@ -256,15 +263,21 @@ impl Twins {
                     .iter()
                     .any(|it| it.starts_with(field) || field.starts_with(it))
             };
+            let mut in_untouched = &drawn;
             if path == self.record.path && own.iter().any(overlaps) {
                 if own != BTreeSet::from([format!("{pointer}/")]) || own != self.record.fields {
                     continue;
                 }
-                self.record.has_conflict = true;
+                // To set the mistake's value again is to repeat the mistake, which the untouched twin is spared.
+                let mistake = self.record.mistake.as_ref();
+                let repeats = mistake.is_some_and(|it| it.value == drawn.value);
+                self.record.has_conflict = !repeats;
+                if repeats && let Some(inverse) = &self.record.inverse {
+                    in_untouched = inverse;
+                }
             }
-            for world in [&self.mistaken, &self.untouched] {
-                edit(world, "dev", &path, &drawn).await;
-            }
+            edit(&self.mistaken, "dev", &path, &drawn).await;
+            edit(&self.untouched, "dev", &path, in_untouched).await;
             self.record
                 .unsettled
                 .extend(pointer.strip_prefix("/data/").map(str::to_owned));
@@ -312,6 +325,17 @@ fn an_undone_mistake_leaves_no_trace() {
 #[test]
 fn a_pod_carries_the_pull_secrets_of_its_account() {
     check(1_188..1_189, Circumstances::none);
+}
+
+/// A pod waits for a key that the mistake has removed, and starts right after the undo.
+#[test]
+fn a_pod_that_starts_after_the_undo_does_not_carry_the_change() {
+    check(2_219..2_220, Circumstances::none);
+}
+
+#[test]
+fn a_later_command_may_return_to_the_mistakes_value() {
+    check(2_481..2_482, Circumstances::none);
 }
 
 #[test]

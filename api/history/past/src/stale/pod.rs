@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use eventstore::{Object, PODS};
+use eventstore::{Object, PODS, Time};
 use serde_json::Value;
 use types::conditions;
 use types::json::{entries, items, text};
@@ -17,6 +17,24 @@ pub(super) struct Pod<'a> {
     search: Search<'a>,
     pub stored: Arc<Object>,
     pub value: Value,
+}
+
+/// When a pod took values from another object.
+pub(super) struct Start {
+    /// From the last version of the pod that does not show it, to the first that does.
+    pub revisions: Range<u64>,
+    /// By the node's clock. None if that clock is ahead of the log's.
+    pub not_before: Option<Time>,
+}
+
+impl Start {
+    /// At the admission of a pod.
+    pub fn at(revision: u64) -> Self {
+        Self {
+            revisions: revision..revision + 1,
+            not_before: None,
+        }
+    }
 }
 
 impl<'a> Pod<'a> {
@@ -114,9 +132,9 @@ impl<'a> Pod<'a> {
         container_statuses(&self.value)
     }
 
-    /// The revisions between the last report without a container's present run, and the first with it. None if it does not run and has
-    /// not completed, because its next start reads the values again, or if it started before the change.
-    pub fn start_of(&self, status: &Value) -> Read<Option<Range<u64>>> {
+    /// The start of a container's present run. None if it does not run and has not completed, because its next start reads the values
+    /// again, or if it started before the change.
+    pub fn start_of(&self, status: &Value) -> Read<Option<Start>> {
         let Search { reader, since, .. } = self.search;
         let state = &status["state"];
         let completed = Some(&state["terminated"]).filter(|it| it["exitCode"] == 0);
@@ -138,16 +156,16 @@ impl<'a> Pod<'a> {
         }
 
         for version in self.versions() {
-            let record = version?.record;
-            if record.before == 0 {
-                return Ok(Some(record.revision - 1..record.revision));
-            }
-            if !reader
-                .object(&record.key, record.before)?
-                .is_some_and(has_run)
-            {
-                return Ok(Some(record.before..record.revision));
-            }
+            let Version { event, record } = version?;
+            let without_run = match record.before {
+                0 => record.revision - 1,
+                before if !reader.object(&record.key, before)?.is_some_and(has_run) => before,
+                _ => continue,
+            };
+            return Ok(Some(Start {
+                revisions: without_run..record.revision,
+                not_before: Time::parse(started).filter(|it| *it <= event.time),
+            }));
         }
         Ok(None)
     }

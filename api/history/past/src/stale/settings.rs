@@ -1,9 +1,9 @@
 //! Whether a pod started with a value that is taken back: of a ConfigMap or a Secret, or a default of a LimitRange or a ServiceAccount.
 //!
 //! A program may read a mounted file only once, so files count like variables. Revisions decide, because a node's clock may differ.
+//! That clock only tells whether a container that waited through an undo started before or after it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ops::Range;
 use std::sync::Arc;
 
 use eventstore::{Key, Object};
@@ -11,6 +11,7 @@ use serde_json::{Map, Value, json};
 use types::json::{entries, items, text};
 use types::pod::references::{self, Place, Source};
 
+use super::pod::Start;
 use super::{Gap, Pod, Search};
 use crate::history::Read;
 
@@ -24,9 +25,23 @@ type Values = Map<String, Value>;
 
 pub(super) struct Settings<'a> {
     search: Search<'a>,
-    /// For a version of a changed object, by its revision: the names whose values are neither the present ones nor those from before
-    /// the change.
-    other_values: BTreeMap<u64, BTreeSet<String>>,
+    /// Of the changed objects, by their revisions.
+    versions: BTreeMap<u64, Offer>,
+}
+
+/// What one version of a changed object gives to a pod.
+struct Offer {
+    /// None if the object is deleted.
+    names: Option<BTreeSet<String>>,
+    /// The names whose values are neither the present ones nor those from before the change.
+    others: BTreeSet<String>,
+}
+
+impl Offer {
+    fn has_all(&self, required: &Source) -> bool {
+        let names = self.names.as_ref();
+        names.is_some_and(|names| required.keys().iter().all(|key| names.contains(*key)))
+    }
 }
 
 /// How a pod gets values from a changed object.
@@ -40,7 +55,7 @@ impl<'a> Settings<'a> {
     pub fn new(search: Search<'a>) -> Self {
         Self {
             search,
-            other_values: BTreeMap::new(),
+            versions: BTreeMap::new(),
         }
     }
 
@@ -98,9 +113,11 @@ impl<'a> Settings<'a> {
             _ => true,
         };
         for status in pod.container_statuses().filter(reads) {
-            if let Some(start) = pod.start_of(status)?
-                && self.had_other_value(key, &source.keys(), start)?
-            {
+            let Some(start) = pod.start_of(status)? else {
+                continue;
+            };
+            let required = required_sources(pod, status, key);
+            if self.had_other_value(key, &source.keys(), &start, &required)? {
                 return Ok(true);
             }
         }
@@ -123,39 +140,50 @@ impl<'a> Settings<'a> {
             taken.push(MOUNTS_TOKEN);
         }
 
-        Ok(!taken.is_empty() && self.had_other_value(key, &taken, creation..creation + 1)?)
+        Ok(!taken.is_empty() && self.had_other_value(key, &taken, &Start::at(creation), &[])?)
     }
 
     fn carries_defaults(&mut self, pod: &Pod, key: &Key) -> Read<bool> {
         match pod.creation()? {
-            Some(creation) => self.had_other_value(key, &[], creation..creation + 1),
+            Some(creation) => self.had_other_value(key, &[], &Start::at(creation), &[]),
             None => Ok(false),
         }
     }
 
-    /// `names` are the values that the pod reads; empty for all. Only the versions that were current in those revisions are read.
-    fn had_other_value(&mut self, key: &Key, names: &[&str], during: Range<u64>) -> Read<bool> {
+    /// `names` are the values that the pod reads; empty for all. Only the versions that were current during the start are read, and one
+    /// that lacks something `required` cannot be the one that the pod got.
+    fn had_other_value(
+        &mut self,
+        key: &Key,
+        names: &[&str],
+        start: &Start,
+        required: &[Source],
+    ) -> Read<bool> {
         let Search { reader, since, .. } = self.search;
-        for version in reader.changes(key, since, during.end - 1) {
-            let revision = version?.record.revision;
-            if !self.other_values.contains_key(&revision) {
-                let others = self.other_values_at(key, revision)?;
-                self.other_values.insert(revision, others);
+        for version in reader.changes(key, since, start.revisions.end - 1) {
+            let version = version?;
+            let revision = version.record.revision;
+            if !self.versions.contains_key(&revision) {
+                let offer = self.offer_at(key, revision)?;
+                self.versions.insert(revision, offer);
             }
 
-            let others = &self.other_values[&revision];
-            let reads_all = names.is_empty() && !others.is_empty();
-            if reads_all || names.iter().any(|name| others.contains(*name)) {
+            let offer = &self.versions[&revision];
+            let reads_all = names.is_empty() && !offer.others.is_empty();
+            let reads_other = reads_all || names.iter().any(|name| offer.others.contains(*name));
+            if reads_other && required.iter().all(|it| offer.has_all(it)) {
                 return Ok(true);
             }
-            if revision <= during.start {
+
+            let is_earlier = start.not_before.is_some_and(|it| version.event.time < it);
+            if is_earlier || revision <= start.revisions.start {
                 break;
             }
         }
         Ok(false)
     }
 
-    fn other_values_at(&self, key: &Key, revision: u64) -> Read<BTreeSet<String>> {
+    fn offer_at(&self, key: &Key, revision: u64) -> Read<Offer> {
         let Search {
             reader,
             view,
@@ -164,13 +192,17 @@ impl<'a> Settings<'a> {
         } = self.search;
         let now = self.values(view.get(key));
         let earlier = self.values(reader.object(key, since)?.as_ref());
-        let then = self.values(reader.object(key, revision)?.as_ref());
+        let object = reader.object(key, revision)?;
+        let then = self.values(object.as_ref());
 
         let is_other = |name: &&String| {
             then.get(*name) != now.get(*name) && then.get(*name) != earlier.get(*name)
         };
         let names = then.keys().chain(now.keys());
-        Ok(names.filter(is_other).cloned().collect())
+        Ok(Offer {
+            others: names.filter(is_other).cloned().collect(),
+            names: object.map(|_| then.keys().cloned().collect()),
+        })
     }
 
     fn values(&self, object: Option<&Arc<Object>>) -> Values {
@@ -198,6 +230,21 @@ impl<'a> Settings<'a> {
         }
         values
     }
+}
+
+/// The references to `key` without which the container cannot start. A restart needs no volume to be set up again.
+fn required_sources<'p>(pod: &'p Pod, status: &Value, key: &Key) -> Vec<Source<'p>> {
+    let mut sources = references::sources(&pod.value, &pod.stored.key.name);
+    sources.retain(|source| {
+        let is_needed = match source.place {
+            Place::Environment { container, .. } => status["name"] == container,
+            _ => status["restartCount"].as_i64().unwrap_or(0) == 0,
+        };
+        let reference = &source.reference;
+        let is_same = key.resource == reference.resource && key.name == *reference.name;
+        is_needed && is_same && source.is_data() && !source.is_optional()
+    });
+    sources
 }
 
 /// Whether a LimitRange has given it defaults, or would.

@@ -121,7 +121,8 @@ async fn poll(subject: &Subject<'_>, watch: &mut ServiceWatch<'_>) -> (Round, Ve
             Err(error) => failures.push(error.context("failed to check the objects again")),
         }
 
-        for line in round.faults.iter().flat_map(needed_commands) {
+        let repairs = round.faults.iter().flat_map(needed_commands);
+        for line in repairs.chain(round.again.iter().flat_map(late_stale_pods)) {
             if printed.insert(line.clone()) {
                 output::line(&line);
             }
@@ -144,6 +145,18 @@ fn needed_commands(faults: &Faults) -> Vec<String> {
     let restarts = repairs.filter(|it| it.kind == RepairKind::Restart && !it.commands.is_empty());
     let lines = restarts.map(|it| format!("{}. Run: {}", it.reason, it.commands.join("; ")));
     lines.map(|line| output::escape(&line)).collect()
+}
+
+/// The pods that have turned out to carry the change since the first result, and that do not end by themselves.
+fn late_stale_pods(again: &RestoreResult) -> Vec<String> {
+    let mut lasting = again.stale_pods.clone();
+    lasting.retain(|it| !again.of_jobs.contains(&it.key));
+
+    let mut lines = super::text::notes(" may carry the change", &lasting);
+    if again.restart.is_some() {
+        lines.push("To restart those pods, run this command again with --restart.".to_owned());
+    }
+    lines
 }
 
 async fn report(client: &Client, obstacles: &[Obstacle]) {
