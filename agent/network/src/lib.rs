@@ -3,6 +3,7 @@
 
 pub mod cluster;
 pub mod family;
+mod netfilter;
 pub mod nft;
 pub mod pods;
 pub mod policy;

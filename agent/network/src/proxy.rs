@@ -8,11 +8,11 @@ mod health;
 mod host;
 mod layout;
 mod listeners;
-pub(crate) mod netlink;
 mod rules;
 mod ruleset;
 mod script;
 mod service;
+mod slots;
 mod table;
 #[cfg(test)]
 mod tests;

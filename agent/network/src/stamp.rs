@@ -5,7 +5,7 @@
 
 use std::io;
 
-use crate::proxy::netlink::Netlink;
+use crate::netfilter::Netlink;
 use crate::tables::{self, TableFamily};
 
 /// The first half of a [`Stamp`].

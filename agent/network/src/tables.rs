@@ -6,8 +6,8 @@ use std::io;
 use netlink_packet_netfilter::NetfilterProtoFamily;
 
 use crate::family::Family;
+use crate::netfilter::Netlink;
 use crate::nft;
-use crate::proxy::netlink::Netlink;
 
 /// The families in which the agent has tables.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -13,8 +13,8 @@ use netlink_packet_netfilter::NetfilterProtoFamily;
 
 use super::guard::mark_chains;
 use super::rules::{Rules, Set, name_after};
+use crate::netfilter::{Inventory, Netlink};
 use crate::nft;
-use crate::proxy::netlink::{Inventory, Netlink};
 
 /// A base chain, whose rules are the same for all policies.
 pub(super) const FIXED_CHAIN: &str = "pod-forward";

@@ -17,12 +17,12 @@ use netlink_packet_netfilter::conntrack::{
 use netlink_packet_netfilter::{NetfilterMessage, NetfilterMessageInner};
 use tokio::sync::watch;
 
-use super::netlink::{Netlink, Reply};
 use super::ruleset::UdpTargets;
 use super::service::Frontend;
 use super::{blocking, host};
 use crate::cluster::Protocol;
 use crate::family::Family;
+use crate::netfilter::{Netlink, Reply};
 
 /// Between two passes, each of which makes the kernel walk its whole conntrack table.
 const PAUSE: Duration = Duration::from_millis(200);

@@ -5,12 +5,12 @@ use std::io;
 use std::sync::Arc;
 
 use super::host::Host;
-use super::netlink::{Inventory, Netlink};
 use super::rules::Item;
 use super::ruleset::Change;
 use super::script::{Script, chain_name};
 use super::{blocking, layout};
 use crate::family::Family;
+use crate::netfilter::{Inventory, Netlink};
 use crate::nft;
 use crate::stamp::Stamp;
 use crate::tables::TableFamily;
@@ -77,7 +77,7 @@ impl Table {
                 Item::Slot(slot) => Some(slot),
                 _ => None,
             });
-            Netlink::of(family)?.add_slots(&table, generation, slots)?;
+            super::slots::add(&mut Netlink::of(family)?, &table, generation, slots)?;
             Ok(switch_script(&table, generation, &host, &items, existing))
         };
         let switch = async {

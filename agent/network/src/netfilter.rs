@@ -3,15 +3,13 @@
 use std::collections::BTreeSet;
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr as Destination};
 
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_CREATE, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader,
     NetlinkMessage, NetlinkPayload, NlasIterator,
 };
 use netlink_packet_netfilter::nftables::{
-    ChainMessage, DataAttribute, ListAttribute, NfTablesMessage, RuleAttribute, RuleMessage,
-    SetElementAttribute, SetElementList, SetElementMessage, SetMessage, TableAttribute,
+    ChainMessage, NfTablesMessage, RuleAttribute, RuleMessage, SetMessage, TableAttribute,
     TableMessage,
 };
 use netlink_packet_netfilter::none::ControlMessage;
@@ -24,13 +22,9 @@ use netlink_sys::{Socket, SocketAddr};
 use nix::sys::socket::{setsockopt, sockopt};
 use nix::sys::time::TimeVal;
 
-use super::layout;
-use super::rules::Slot;
 use crate::family::Family;
 use crate::tables::{ListedTable, TableFamily};
 
-/// An element takes up to 64 bytes, and the list of them is one attribute of at most 64 kB.
-const SLOTS_PER_MESSAGE: usize = 1_000;
 /// The kernel's limit for one datagram of a dump is 32 kB.
 const RECEIVE_BUFFER_BYTES: usize = 64 * 1024;
 const RECEIVE_TIMEOUT_S: i64 = 10;
@@ -231,31 +225,7 @@ impl Netlink {
         Ok(self.rule_handles(table, chain)?.len())
     }
 
-    /// Adds elements to the `endpoints` maps, in many transactions.
-    pub(super) fn add_slots<'a>(
-        &mut self,
-        table: &str,
-        generation: u32,
-        slots: impl Iterator<Item = &'a Slot> + Clone,
-    ) -> io::Result<()> {
-        for protocol in layout::PROTOCOLS {
-            let slots = slots.clone().filter(|slot| slot.protocol == protocol);
-            let mut elements = slots.map(slot_element).peekable();
-            while elements.peek().is_some() {
-                let attributes = vec![
-                    SetElementList::Table(table.to_owned()),
-                    SetElementList::Set(layout::endpoints_map(protocol, generation)),
-                    SetElementList::Elements(elements.by_ref().take(SLOTS_PER_MESSAGE).collect()),
-                ];
-                self.transaction(NfTablesMessage::NewSetElement(SetElementMessage {
-                    attributes,
-                }))?;
-            }
-        }
-        Ok(())
-    }
-
-    fn transaction(&mut self, message: NfTablesMessage) -> io::Result<()> {
+    pub fn transaction(&mut self, message: NfTablesMessage) -> io::Result<()> {
         let subsystem = u8::from(NetfilterSubsystem::NfTables).into();
         let header = NetfilterHeader::new(NetfilterProtoFamily::Unspec, 0, subsystem);
         let control =
@@ -267,23 +237,6 @@ impl Netlink {
         ];
         self.exchange(&batch.concat(), drop)
     }
-}
-
-/// Each field of a concatenation is padded to four bytes. `numgen` yields the host's byte order.
-fn slot_element(slot: &Slot) -> ListAttribute<SetElementAttribute> {
-    let padded = |address: Destination| {
-        let octets = match address.ip() {
-            IpAddr::V4(ip) => ip.octets().to_vec(),
-            IpAddr::V6(ip) => ip.octets().to_vec(),
-        };
-        [&octets[..], &address.port().to_be_bytes(), &[0; 2]].concat()
-    };
-    let mut key = padded(slot.service);
-    key.extend(slot.index.to_ne_bytes());
-    ListAttribute::Element(vec![
-        SetElementAttribute::Key(DataAttribute::Value(key)),
-        SetElementAttribute::Data(DataAttribute::Value(padded(slot.endpoint))),
-    ])
 }
 
 fn of_family(
