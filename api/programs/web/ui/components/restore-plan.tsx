@@ -116,7 +116,8 @@ function Steps({ request, subject }: Props) {
 
 function Result({ request, subject, report, children }: Props & { report: Report; children: ReactNode }) {
   const { done } = request.undo ? UNDO : RESTORE;
-  const isPartial = report.exitCode === 1 || [report.left, report.conflicts, report.stalePods, report.unchecked].some((notes) => notes?.length);
+  const isPartial =
+    report.exitCode === 1 || [report.left, report.conflicts, report.stalePods, report.unchecked].some((notes) => notes?.length);
   return (
     <div className="stack">
       <div className="card row" role="status">

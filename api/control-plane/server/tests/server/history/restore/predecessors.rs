@@ -202,7 +202,7 @@ async fn a_namespace_is_back_at_once_and_its_database_after_the_old_pod() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_custom_resource_and_its_pod_return_after_a_slow_shutdown() {
+async fn a_custom_resource_returns_after_a_slow_shutdown_and_its_pod_is_left_to_the_operator() {
     let server = server_with_node().await;
     define_runs(&server).await;
     let owner = put(&server, RUNS, a_run("db")).await;
@@ -223,8 +223,11 @@ async fn a_custom_resource_and_its_pod_return_after_a_slow_shutdown() {
     })
     .await;
     assert_eq!(done["exitCode"], 0, "{done}");
-    let owner_uid = field(&server, &pod, "/metadata/ownerReferences/0/uid").await;
-    assert_eq!(owner_uid, owner["metadata"]["uid"]);
+    let uid = field(&server, &run, "/metadata/uid").await;
+    assert_eq!(uid, owner["metadata"]["uid"]);
+    // For three seconds the operator has seen its resource without a running pod.
+    assert_eq!(server.get(&pod).await.0, 404);
+    assert_eq!(done["kept"][0]["key"], "pods/default/db", "{done}");
 }
 
 /// The user `team` may restore Deployments in `default`, and may not read pods.
