@@ -17,8 +17,8 @@ macro_rules! cases {
 
 cases! {
     #[ignore = "system"] saved_view_revives_no_database,
-    #[ignore = "system"] restore_waits_for_the_deleted_database,
-    #[ignore = "system"] recovery_waits_for_the_database_on_a_host_path,
+    #[ignore = "long"] full_restore_waits_for_the_deleted_database,
+    #[ignore = "long"] full_recovery_waits_for_the_database_on_a_host_path,
     #[ignore = "long"] full_saved_view_restarts_a_crashed_container,
     #[ignore = "long"] full_undo_waits_for_the_deleted_database,
     #[ignore = "long"] full_dead_node_holds_no_pod_after_a_recovery,

@@ -29,7 +29,7 @@ fn full_a_recovered_pod_waits_for_a_silent_node() {
     passes("outage_judge.py", &[reckon(), "recovery_with_silent_node"]);
 }
 
-/// Each round has a cluster of its own, because two writers can ruin the database.
+/// Each round has a cluster and a network of its own, because two writers can ruin the database.
 #[test]
 #[ignore = "long"]
 fn full_the_judge_finds_the_faults_of_0_5() {
@@ -48,8 +48,8 @@ fn full_the_judge_finds_the_faults_of_0_5() {
         ),
     ] {
         let folder = tempfile::tempdir().unwrap();
-        let mut command = Command::new("python3");
-        command.args(["-B", &judge, &released, round]);
+        let mut command = Command::new(format!("{TESTS}/../../.ci/isolated"));
+        command.args(["--root", "python3", "-B", &judge, &released, round]);
         let output = run(command.env("TMPDIR", folder.path()), "");
 
         let said = said_by(&output);
