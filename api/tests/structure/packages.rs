@@ -37,17 +37,18 @@ const LAYERS: &[(&str, &str)] = &[
         "admission agent-protocol atomic-file cel encoding eventstore eventstore-disk kinds outbound protocol replica schema seams shares tasks types",
     ),
     ("past", "eventstore kinds protocol schema types"),
+    ("gitops", "encoding eventstore kinds past protocol types"),
     (
         "restore-rules",
-        "admission encoding eventstore kinds past protocol schema types",
+        "admission encoding eventstore gitops kinds past protocol schema types",
     ),
     (
         "recovery-rules",
-        "eventstore kinds past restore-rules types",
+        "eventstore gitops kinds past restore-rules types",
     ),
     (
         "diagnosis",
-        "admission eventstore kinds past protocol types",
+        "admission eventstore gitops kinds past protocol types",
     ),
     ("release-gate", "protocol"),
     ("archive-planner", "eventstore"),
@@ -57,7 +58,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "audit",
-        "admission apiserver encoding eventstore eventstore-disk kinds past protocol reconcilers replica schema seams types",
+        "admission apiserver encoding eventstore eventstore-disk gitops kinds past protocol reconcilers replica schema seams types",
     ),
     (
         "replay",
@@ -69,7 +70,7 @@ const LAYERS: &[(&str, &str)] = &[
     ),
     (
         "why",
-        "apiserver audit diagnosis eventstore eventstore-disk kinds past protocol reconcilers replay replica seams shares types",
+        "apiserver audit diagnosis eventstore eventstore-disk gitops kinds past protocol reconcilers replay replica seams shares types",
     ),
     (
         "recovery",

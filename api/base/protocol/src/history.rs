@@ -56,6 +56,9 @@ pub struct Change {
     /// With `summarize=true`: the Helm operation that made the change.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operation: Option<HelmOperation>,
+    /// Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub managed: Option<crate::ManagedBy>,
 }
 
 /// An install, upgrade, rollback or uninstall.

@@ -246,6 +246,9 @@ pub struct RestoreResult {
     /// The command that brings back more of the rest. It destroys no data, and reverts no lock. Servers before 0.5 may give several, to be run in order.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub cures: Vec<RestoreCommand>,
+    /// The managers of Argo CD or Flux that will take back a part of it. Their objects are also in `left`. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub taken_back: Vec<TakenBack>,
     /// Only the kinds that the caller may list were compared.
     #[serde(skip_serializing_if = "Not::not")]
     pub only_readable: bool,
@@ -295,6 +298,23 @@ pub struct RestoreQuestion {
     pub yes: RestoreCommand,
     /// The same request with the answer no.
     pub no: RestoreCommand,
+}
+
+/// A manager that will take objects back, and what to do instead.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct TakenBack {
+    /// The manager.
+    pub manager: Key,
+    /// What to do in git first, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub in_git: Option<String>,
+    /// In place of `inGit`: the undo of the manager's edit, which must come first.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub first: Option<RestoreCommand>,
+    /// The command that afterwards returns what git cannot: data, addresses and generated Secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub afterwards: Option<RestoreCommand>,
 }
 
 /// A further restore or undo.

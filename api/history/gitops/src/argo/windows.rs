@@ -1,0 +1,139 @@
+//! The sync windows of an AppProject.
+
+use chrono::{DateTime, Datelike, Timelike};
+use chrono_tz::Tz;
+use encoding::duration::{self, SECOND, Units};
+use eventstore::Time;
+use serde_json::Value;
+use types::cron::Schedule;
+use types::json::{items, text};
+
+use crate::manager::Manager;
+
+/// The minutes before now in which a window's start is searched for.
+const MAX_MINUTES: i64 = 366 * 24 * 60;
+
+/// Whether an automated sync is forbidden: a `deny` window is open, or there are `allow` windows and none is open.
+pub(super) fn forbid(project: &Value, application: &Manager, now: Time) -> bool {
+    let mut has_allow = false;
+    let mut is_allowed = false;
+    for window in items(&project["spec"]["syncWindows"]) {
+        if !covers(window, application) {
+            continue;
+        }
+
+        // Argo CD does not sync under a window that it cannot read.
+        let Some(is_open) = is_open(window, now) else {
+            return true;
+        };
+        if window["kind"] == "deny" && is_open {
+            return true;
+        }
+        if window["kind"] == "allow" {
+            has_allow = true;
+            is_allowed |= is_open;
+        }
+    }
+    has_allow && !is_allowed
+}
+
+fn covers(window: &Value, application: &Manager) -> bool {
+    let destination = &application.spec()["destination"];
+    let clusters = [text(&destination["name"]), text(&destination["server"])];
+    let criteria: [(&str, &[&str]); 3] = [
+        ("applications", &[&application.key.name]),
+        ("clusters", &clusters),
+        ("namespaces", &[text(&destination["namespace"])]),
+    ];
+
+    let mut results = Vec::new();
+    for (field, values) in criteria {
+        let patterns = items(&window[field]);
+        let is_match = |pattern: &Value| values.iter().any(|it| matches(text(pattern), it));
+        if !patterns.is_empty() {
+            results.push(patterns.iter().any(is_match));
+        }
+    }
+
+    if window["andOperator"] == true && results.contains(&false) {
+        return false;
+    }
+    results.contains(&true)
+}
+
+/// Only `*` is special. A pattern with other wildcards matches nothing, so its manager counts as able to sync.
+fn matches(pattern: &str, value: &str) -> bool {
+    let Some((prefix, rest)) = pattern.split_once('*') else {
+        return pattern == value;
+    };
+    let (middle, suffix) = rest.rsplit_once('*').unwrap_or(("", rest));
+    let inner = value
+        .strip_prefix(prefix)
+        .and_then(|it| it.strip_suffix(suffix));
+
+    let mut parts = middle.split('*');
+    let left =
+        inner.and_then(|inner| parts.try_fold(inner, |left, part| Some(left.split_once(part)?.1)));
+    left.is_some()
+}
+
+/// None if its schedule or duration is invalid.
+fn is_open(window: &Value, now: Time) -> Option<bool> {
+    let Ok(Schedule::Calendar(calendar)) = Schedule::parse(text(&window["schedule"])) else {
+        return None;
+    };
+    let seconds = duration::signed(text(&window["duration"]), Units::Go).ok()? / SECOND;
+    let zone = text(&window["timeZone"]).parse().unwrap_or(Tz::UTC);
+
+    let this_minute = now.s() - now.s().rem_euclid(60);
+    let starts = (0..MAX_MINUTES).map(|back| this_minute - 60 * back);
+    let mut starts = starts.take_while(|start| now.s() - start < seconds);
+    Some(starts.any(|start| {
+        let utc = DateTime::from_timestamp(start, 0).unwrap_or_default();
+        let local = utc.with_timezone(&zone);
+        let weekday = local.weekday().num_days_from_sunday();
+        calendar.includes_time(local.hour(), local.minute())
+            && calendar.includes_day(local.month(), local.day(), weekday)
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn a_window_is_open_from_its_start_for_its_duration() {
+        let now = Time::parse("2027-01-05T23:30:00Z").unwrap();
+        let rows = [
+            ("* * * * *", "1h", "", Some(true)),
+            ("0 22 * * *", "2h", "", Some(true)),
+            ("0 22 * * *", "90m", "", Some(false)),
+            ("0 0 * * 3", "1h", "Europe/Berlin", Some(true)),
+            ("0 0 * * 3", "1h", "", Some(false)),
+            ("0 22 * *", "2h", "", None),
+            ("0 22 * * *", "2d", "", None),
+        ];
+        for (schedule, duration, zone, expected) in rows {
+            let window = json!({"schedule": schedule, "duration": duration, "timeZone": zone});
+            assert_eq!(is_open(&window, now), expected, "{window}");
+        }
+    }
+
+    #[test]
+    fn a_star_matches_any_text() {
+        let rows = [
+            ("*", "shop", true),
+            ("shop", "shop", true),
+            ("shop", "shops", false),
+            ("*-prod", "shop-prod", true),
+            ("a*b*c", "a-b-c", true),
+            ("a*b*c", "a-c", false),
+            ("ab*b", "ab", false),
+        ];
+        for (pattern, value, expected) in rows {
+            assert_eq!(matches(pattern, value), expected, "{pattern} {value}");
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! Follows what Argo CD and Flux write down: from a write to its manager, and on to a commit or a person. It does no I/O.
+//!
+//! A *manager* is an Application, an ApplicationSet, a Kustomization or a HelmRelease. An `adapter` for each tool reads its fields.
+//! [`Links`] checks that a write belongs to a manager, `origin` finds what made the manager write, and `report` puts that into words.
+
+mod adapter;
+mod argo;
+mod flux;
+mod link;
+mod manager;
+mod origin;
+pub mod report;
+mod source;
+mod versions;
+
+pub use adapter::{Deviation, Listed, Lookup, Name, Pause};
+pub use link::{Link, Links, Unknown, Work};
+pub use manager::{Manager, is_manager};
+pub use origin::{Origin, changed_paths, overlap};
+pub use source::{Source, SourceKind};

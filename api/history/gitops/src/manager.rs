@@ -1,0 +1,106 @@
+//! One version of a manager, with the questions that its adapter answers.
+
+use eventstore::{Key, Object, Time};
+use serde_json::Value;
+
+use crate::adapter::{ADAPTERS, Adapter, Deviation, Listed, Lookup, Pause};
+use crate::source::Source;
+
+pub struct Manager {
+    pub key: Key,
+    /// Of this version.
+    pub revision: u64,
+    pub is_terminating: bool,
+    pub kind: &'static str,
+    pub value: Value,
+    pub(crate) adapter: &'static dyn Adapter,
+}
+
+/// Whether the objects of this resource are managers.
+pub fn is_manager(resource: &str) -> bool {
+    adapter_of(resource).is_some()
+}
+
+/// With the resource's kind.
+pub(crate) fn adapter_of(resource: &str) -> Option<(&'static dyn Adapter, &'static str)> {
+    let mut adapters = ADAPTERS.into_iter();
+    adapters.find_map(|adapter| Some((adapter, adapter.kind(resource)?)))
+}
+
+impl Manager {
+    /// None if the object is no manager.
+    pub fn new(object: &Object) -> Option<Self> {
+        let (adapter, kind) = adapter_of(&object.key.resource)?;
+        Some(Self {
+            key: object.key.clone(),
+            revision: object.revision(),
+            is_terminating: object.is_terminating(),
+            kind,
+            value: object.to_value(),
+            adapter,
+        })
+    }
+
+    /// `Argo CD` or `Flux`.
+    pub fn tool(&self) -> &'static str {
+        self.adapter.tool()
+    }
+
+    pub fn uid(&self) -> &str {
+        types::json::text(&self.value["metadata"]["uid"])
+    }
+
+    /// The objects in its status.
+    pub fn listed(&self) -> Vec<Listed> {
+        self.adapter.listed(self)
+    }
+
+    /// Whether its own records have the object.
+    pub fn lists(&self, object: &Value) -> bool {
+        self.adapter.lists(self, object)
+    }
+
+    /// Whether its source had the object when it last looked.
+    pub fn wants(&self, object: &Value) -> bool {
+        let listed = self.listed();
+        let is_extra = listed.iter().any(|it| it.is(object) && !it.is_wanted);
+        !is_extra && self.lists(object)
+    }
+
+    pub fn is_syncing(&self) -> bool {
+        self.adapter.is_syncing(self)
+    }
+
+    /// The part of its spec that says what is applied, and where.
+    pub fn target(&self) -> Value {
+        self.adapter.target(self)
+    }
+
+    /// What it is syncing, or tried last.
+    pub fn attempted(&self, lookup: Lookup) -> Vec<Source> {
+        self.adapter.attempted(self, lookup)
+    }
+
+    /// Why it would not sync by itself if the cluster deviated now. None: it would.
+    pub fn pause(&self, lookup: Lookup, now: Time) -> Option<Pause> {
+        self.adapter.pause(self, lookup, now)
+    }
+
+    /// Whether a sync corrects this deviation of the object.
+    pub fn corrects(&self, object: &Value, deviation: Deviation) -> bool {
+        self.adapter.corrects(self, object, deviation)
+    }
+
+    /// Whether its deletion takes the object along.
+    pub fn takes_along(&self, object: &Value) -> bool {
+        self.adapter.takes_along(self, object)
+    }
+
+    pub(crate) fn spec(&self) -> &Value {
+        &self.value["spec"]
+    }
+
+    pub(crate) fn status(&self) -> &Value {
+        &self.value["status"]
+    }
+}

@@ -1,0 +1,206 @@
+//! Puts a link into the words and the JSON that history, diagnosis and undo share.
+
+use eventstore::Key;
+use past::Version;
+use protocol::{Actor, ManagedBy, ManagedCause, ManagedReason, SyncedSource};
+
+use crate::adapter::Pause;
+use crate::link::{Link, Unknown, Work};
+use crate::origin::Origin;
+use crate::source::{Source, SourceKind, short};
+
+/// What the reader of an answer may see.
+pub trait Audience {
+    /// Whether they may read this object's history at this revision.
+    fn reads(&self, key: &Key, revision: u64) -> bool;
+
+    /// The author of a change that they may read.
+    fn author(&self, change: &Version) -> Actor;
+}
+
+/// The chain of a link as far as the audience may follow it. Of a manager that they may not read, they get only the name.
+pub fn managed_by(link: &Link, audience: &dyn Audience) -> ManagedBy {
+    let mut report = ManagedBy {
+        tool: link.tool.to_owned(),
+        kind: link.kind.to_owned(),
+        manager: (&link.key).into(),
+        reason: ManagedReason::Unknown,
+        text: format!("{}'s {}", link.tool, name(link.kind, &link.key)),
+        ..ManagedBy::default()
+    };
+
+    let mut current = link;
+    loop {
+        let manager = match (&current.manager, current.work) {
+            (Some(manager), _) => manager,
+            (None, work) => {
+                report.text += unknown(work);
+                return report;
+            }
+        };
+        if !audience.reads(&current.key, manager.revision) {
+            report.text += ", which you may not read";
+            return report;
+        }
+
+        // The sources of the topmost sync are those in which the change was made.
+        if !current.sources.is_empty() {
+            report.sources = current.sources.iter().map(synced_source).collect();
+        }
+        let Some(above) = &current.above else {
+            add_origin(&mut report, current, audience);
+            return report;
+        };
+        report.through.push((&above.key).into());
+        report.text += &format!(
+            ", {} by {}",
+            participle(&current.origin),
+            name(above.kind, &above.key)
+        );
+        current = above;
+    }
+}
+
+fn add_origin(report: &mut ManagedBy, link: &Link, audience: &dyn Audience) {
+    report.reason = match &link.origin {
+        Origin::Commit => ManagedReason::Commit,
+        Origin::Edit(_) => ManagedReason::Edit,
+        Origin::Deletion(_) => ManagedReason::Deletion,
+        Origin::Drift(_) => ManagedReason::Drift,
+        Origin::Unknown if link.work == Work::Deletion => ManagedReason::Deletion,
+        Origin::Unknown => ManagedReason::Sync,
+    };
+
+    let cause = link.origin.cause();
+    let cause = cause.filter(|it| audience.reads(&it.record.key, it.record.revision));
+    report.cause = cause.map(|change| ManagedCause {
+        revision: change.event.last,
+        time: change.event.time.milli(),
+        actor: audience.author(change),
+        key: (&change.record.key).into(),
+    });
+
+    let by = report.cause.as_ref().map_or_else(String::new, |cause| {
+        let name = match cause.actor.name.as_str() {
+            "" => "an unknown user",
+            name => name,
+        };
+        format!(" by {name} at revision {}", cause.revision)
+    });
+    report.text += &match &link.origin {
+        Origin::Commit => format!(", which synced {}", sources(&link.sources)),
+        Origin::Drift(_) => format!(", which took back the change{by}"),
+        Origin::Edit(_) if link.sources.is_empty() => format!(", {}{by}", participle(&link.origin)),
+        Origin::Edit(_) => {
+            format!(
+                ", {}{by}, which synced {}",
+                participle(&link.origin),
+                sources(&link.sources)
+            )
+        }
+        Origin::Deletion(_) => format!(", deleted{by}"),
+        Origin::Unknown if link.work == Work::Deletion => ", which was being deleted".to_owned(),
+        Origin::Unknown if link.sources.is_empty() => ", whose reason is not on record".to_owned(),
+        Origin::Unknown => format!(", which synced {}", sources(&link.sources)),
+    };
+}
+
+/// `Application argocd/shop`.
+pub fn name(kind: &str, key: &Key) -> String {
+    if key.namespace.is_empty() {
+        return format!("{kind} {}", key.name);
+    }
+    format!("{kind} {}/{}", key.namespace, key.name)
+}
+
+/// The sources that have moved, or else all, for people.
+pub fn sources(all: &[Source]) -> String {
+    let has_moved = all.iter().any(Source::has_moved);
+    let shown = all.iter().filter(|it| it.has_moved() || !has_moved);
+    let shown = Vec::from_iter(shown.map(source));
+    if shown.is_empty() {
+        return "an unknown revision".to_owned();
+    }
+    shown.join(" and ")
+}
+
+/// What to do in git about a sync whose origin is a commit. It follows `In git: `.
+pub fn git_step(link: &Link) -> String {
+    let is_git = link
+        .sources
+        .iter()
+        .any(|it| it.has_moved() && it.kind == SourceKind::Git);
+    let action = if is_git {
+        "revert the commit that did this, among"
+    } else {
+        "go back from"
+    };
+    let manager = name(link.kind, &link.key);
+    format!(
+        "{action} {}, and let {manager} sync",
+        sources(&link.sources)
+    )
+}
+
+/// Why a manager leaves a deviation for now, and what ends that. It follows the manager's name.
+pub fn pause(pause: Pause) -> &'static str {
+    match pause {
+        Pause::Suspended => "is suspended, and may take this back when it is resumed",
+        Pause::Manual => "does not sync by itself, and may take this back with its next sync",
+        Pause::SyncWindow => "is held by a sync window, and may take this back when that ends",
+        Pause::UnableToSync => "is unable to sync, and may take this back when it can",
+        Pause::NextCommit => {
+            "does not heal, and may take this back with the next commit or version"
+        }
+    }
+}
+
+pub fn synced_source(source: &Source) -> SyncedSource {
+    let is_chart = source.kind == SourceKind::Chart;
+    let path = Some(source.path.clone()).filter(|it| !it.is_empty());
+    SyncedSource {
+        repository: source.repository.clone(),
+        path: path.clone().filter(|_| !is_chart),
+        chart: path.filter(|_| is_chart),
+        revision: source.revision.clone(),
+        previous: source.previous.clone(),
+        command: source.command(),
+    }
+}
+
+fn source(source: &Source) -> String {
+    let revision = short(&source.revision);
+    let mut text = match (source.command(), source.kind) {
+        (Some(command), _) => format!("`{command}`"),
+        (None, _) if revision.is_empty() => "an unknown revision".to_owned(),
+        (None, SourceKind::Git) => format!("commit {revision}"),
+        (None, SourceKind::Chart) if source.path.is_empty() => format!("chart version {revision}"),
+        (None, SourceKind::Chart) => format!("chart {} {revision}", source.path),
+        (None, SourceKind::Artifact) => format!("version {revision}"),
+    };
+
+    if let Some(previous) = source.previous.as_ref().filter(|_| source.has_moved())
+        && source.kind != SourceKind::Git
+    {
+        text += &format!(" (before: {})", short(previous));
+    }
+    if !source.repository.is_empty() {
+        text += &format!(" of {}", source.repository);
+    }
+    text
+}
+
+fn participle(origin: &Origin) -> &'static str {
+    match origin {
+        Origin::Deletion(_) => "deleted",
+        Origin::Edit(change) if change.record.before == 0 => "created",
+        Origin::Edit(_) | Origin::Commit | Origin::Drift(_) | Origin::Unknown => "edited",
+    }
+}
+
+fn unknown(work: Work) -> &'static str {
+    if work == Work::Unknown(Unknown::HistoryExpired) {
+        return ", whose history has expired; the rest is unknown";
+    }
+    ", which is not recorded in this cluster; the rest is unknown"
+}
