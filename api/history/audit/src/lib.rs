@@ -12,6 +12,7 @@ pub mod history;
 pub mod holders;
 pub mod holds;
 pub mod last_change;
+pub mod managed;
 pub mod mutations;
 pub mod objects;
 pub mod policy_check;
