@@ -49,7 +49,7 @@ CLIENT := $(CARGO_TARGET_DIR)/release/kubectl-reckon
 ARGS :=
 SUDO := $(if $(filter 0,$(shell id -u)),,sudo)
 
-.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint lint-without-clippy audit fuzz exchanges \
+.PHONY: help up demo test test-system check-tiers test-full test-seeds simulate test-outages test-gitops test-differential test-host test-upgrade test-console test-release test-release-pgo quick build build-tests tools lint lint-without-clippy audit fuzz exchanges \
 	compatibility conformance release release-pgo package node-image package-arm64 test-arm64 client package-client check-platforms docs reference bench-failover bench bench-kubernetes bench-scale bench-soak kubebench bench-log bench-network bench-node bench-recovery bench-mirror bench-isolation bench-growth bench-console clean configure target sudo \
 	packages-build packages-run packages-test packages-browser packages-conformance packages-host packages-arm64 packages-release
 
@@ -62,6 +62,7 @@ help:
 	@echo "make test-seeds        run 100 seeds of the simulation, its injected bugs and 1,000 consensus seeds, optimised (RECKON_SEEDS=from..to: others)"
 	@echo "make simulate          run new seeds of the simulation for ten minutes, optimised (ARGS='--consensus --budget 1h': others)"
 	@echo "make test-outages      judge restarts, upgrades and recoveries by what an application sees (ARGS: seeds or names)"
+	@echo "make test-gitops       make mistakes under real Argo CD, and judge the advice of why and undo (ARGS: seeds or names)"
 	@echo "make test-differential compare the controllers, the scheduler and the API with real Kubernetes, on new seeds (ARGS: cases)"
 	@echo "make test-host         test the packages in an emulated Debian: reboots, a power cut, install.sh, WireGuard and Compose"
 	@echo "make test-arm64        cross-build for arm64, and run three servers on the released data under QEMU"
@@ -119,7 +120,7 @@ check-tiers: configure
 	@.ci/tiers
 
 test-full: build-tests
-	@$(FETCH) traefik prometheus patroni argocd kubelet haproxy weed azurite-blob containerd-2 python-grpc
+	@$(FETCH) traefik prometheus patroni kubelet haproxy weed azurite-blob containerd-2 python-grpc
 	@make lint
 	@cargo check --locked --package reckon
 	@cargo clippy --locked --all-targets --package reckon-benchmarks -- -D warnings
@@ -138,6 +139,11 @@ simulate: configure
 test-outages: build packages-run packages-test sudo
 	@$(FETCH) kubectl containerd postgres
 	@.ci/isolated --root python3 -u api/tests/outage_judge.py $(RECKON) $(ARGS)
+
+test-gitops: build packages-run packages-test sudo
+	@[ -n "$(RECKON_REFERENCE)" ] || { echo "RECKON_REFERENCE must name the folder that has manifests/argo-cd"; exit 1; }
+	@$(FETCH) kubectl argocd kube-apiserver etcd
+	@.ci/isolated python3 -u api/tests/gitops_judge.py $(RECKON) $(RECKON_REFERENCE)/manifests $(ARGS)
 
 test-differential: build packages-run sudo
 	@$(FETCH) kubectl kube-apiserver etcd
@@ -173,7 +179,7 @@ build-tests: sudo configure
 	@make tools & trap wait EXIT; cargo-nextest nextest run --locked --no-run && wait $$!
 
 tools: sudo configure packages-run packages-test packages-browser
-	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres ruff mypy promtool cargo-deny actionlint mdbook lychee
+	@$(FETCH) nextest kubectl containerd helm moto duckdb python-client python-mcp kube-apiserver etcd docker-registry postgres argocd ruff mypy promtool cargo-deny actionlint mdbook lychee
 	@api/tests/console install
 
 lint: lint-without-clippy
