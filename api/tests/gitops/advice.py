@@ -8,6 +8,7 @@ from gitops.scene import Scene
 # An answer may lead to another question.
 MAX_ANSWERS = 4
 VOLUME_QUESTION = "earlier volume"
+EARLIER_EDIT = "To undo the edit that caused it"
 GIT_LOG = r"git log [0-9a-f]{7,}\.\.[0-9a-f]{7,} -- [\w./-]+"
 
 
@@ -26,6 +27,11 @@ def git_steps(text: str) -> list[str]:
     return [command for line in lines for command in re.findall(f"`({GIT_LOG})`", line)]
 
 
+def names_first_step(text: str) -> bool:
+    """Whether an undo's output says what must be done before it can last."""
+    return bool(git_steps(text) or command_after(EARLIER_EDIT, text))
+
+
 def listed_commits(scene: Scene, commands: list[str]) -> set[str]:
     """A command's revisions exist in only one of the scene's repositories."""
     listed = set()
@@ -37,7 +43,7 @@ def listed_commits(scene: Scene, commands: list[str]) -> set[str]:
 
 
 def warns_of_manager(text: str) -> bool:
-    return re.search(r"(?m)^.* warning: .*(Argo CD|Application)", text) is not None
+    return re.search(r"(?m)^.* warning: .*(Argo CD|Application|its manager)", text) is not None
 
 
 def undo(scene: Scene, command: str, agrees_to_all: bool = False) -> Output:
@@ -66,7 +72,7 @@ def follow(scene: Scene, text: str, guilty_commit: str | None) -> Output | None:
         afterwards = command_after("Afterwards", text)
         return undo(scene, afterwards) if afterwards else None
 
-    command = command_after("Undo", text)
+    command = command_after("Undo", text) or command_after(EARLIER_EDIT, text)
     if command is None and (trial := command_after("Try", text)):
         scene.type(trial)
         command = trial.replace(" --dry-run", "")

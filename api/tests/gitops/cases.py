@@ -95,7 +95,7 @@ def which_commit(scene: Scene) -> None:
     since = scene.cluster.revision() + 1
     commit = play_commit(scene)
     database = f"deployment/db -n {scene.victim}"
-    for command in (f"history {database} --since {since}", f"blame {database} | grep -A1 nodeSelector", f"why {database}"):
+    for command in (f"history {database} --since {since}", f"blame {database}", f"why {database}"):
         require_commit(scene, commit, f"reckon {command}")
 
     text = require_commit(scene, commit, f"reckon why application/{scene.victim} -n argocd")

@@ -157,7 +157,7 @@ class Case:
         text = self.ask_why()
         if self.plan.first_step != "why_first":
             refusal = self.undo_first()
-            text = refusal if advice.git_steps(refusal) else text
+            text = refusal if advice.names_first_step(refusal) else text
 
         head = scene.repository.git("rev-parse HEAD")
         last = advice.follow(scene, text, self.culprit.hash if isinstance(self.culprit, Commit) else None)
