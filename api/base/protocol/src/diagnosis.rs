@@ -75,6 +75,9 @@ pub struct Diagnosis {
     /// What to do about it, if anything is known. Absent before 0.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
+    /// What to do in git, if a manager made the first of `causes`. Absent before 0.7.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub git: Option<GitRepair>,
     /// Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub other_faults: Vec<PathStep>,
@@ -167,10 +170,24 @@ open_enum! {
 pub struct Repair {
     /// Its sort.
     pub kind: RepairKind,
-    /// For `restart` and `supply`: the reason, for people.
+    /// The reason, for people. An undo has one only if it is for no cause.
     pub reason: String,
     /// To run in this order.
     pub commands: Vec<String>,
+}
+
+/// The advice for a change that Argo CD or Flux took from its source.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct GitRepair {
+    /// What to do in the source, for people.
+    pub step: String,
+    /// If the sync deleted something: the command that, after that step, returns data, addresses and generated Secrets.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub afterwards: Option<String>,
+    /// If an undo is not known to be taken back at once: what may take it back, for people.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// An object that an event has changed, or a dependant that is worse off since.

@@ -12,6 +12,8 @@ use crate::candidates::Candidate;
 use crate::graph::Relation;
 use crate::health::{Defect, defects, pods};
 use crate::inverse::{self, Inverse};
+use crate::managed::Managed;
+use crate::managed::remedy::{self, Undo};
 use crate::object::Decoded;
 use crate::rank::{Finding, Lead};
 use crate::reader::Reader;
@@ -24,8 +26,49 @@ use crate::{caveats, forecast, status};
 
 const MAX_NAMED_PODS: usize = 20;
 
-/// The repair if this lead comes first. It adds the lead's caveats. Only with `may_try` can it be an undo.
-pub fn of_lead(
+/// Adds to a lead its manager, its caveats, and the advice if it comes first. Only with `may_try` can that be a tested undo.
+pub fn add_to_lead(
+    scene: Scene,
+    path: &[Hop],
+    lead: &mut Lead,
+    may_try: bool,
+    sandboxes: Sandboxes,
+) {
+    let Some(managed) = Managed::of_candidate(scene.reader, &lead.candidate) else {
+        lead.repair = of_lead(scene, path, lead, may_try, sandboxes);
+        return;
+    };
+    lead.managed = Some(managed.report(scene.reader));
+
+    let remedy = remedy::of(scene, &managed);
+    let may_try = may_try && remedy.undo != Undo::Futile;
+    lead.repair = of_lead(scene, path, lead, may_try, sandboxes);
+    let kind = lead.repair.as_ref().map(|it| it.kind.clone());
+    let is_innocent =
+        lead.is_bystander || matches!(lead.finding, Finding::Exposed | Finding::Copied);
+    if is_innocent || kind == Some(RepairKind::Restart) {
+        return;
+    }
+
+    lead.git = remedy.git;
+    lead.caveats.extend(remedy.caveat);
+    match remedy.undo {
+        Undo::Usual => {}
+        Undo::Futile => lead.repair = None,
+        // A trial covers only this write, and the undo of its origin takes back the manager's other writes too.
+        Undo::Of(revision) => {
+            let command = remedy::undo_command(revision);
+            lead.repair = Some(if kind == Some(RepairKind::Undo) {
+                repair(RepairKind::Undo, String::new(), [command])
+            } else {
+                repair(RepairKind::DryRun, String::new(), [command + " --dry-run"])
+            });
+        }
+    }
+}
+
+/// The repair by the undo of the lead's own change. It adds the lead's caveats.
+fn of_lead(
     scene: Scene,
     path: &[Hop],
     lead: &mut Lead,
@@ -33,8 +76,8 @@ pub fn of_lead(
     sandboxes: Sandboxes,
 ) -> Option<Repair> {
     let hop = &path[lead.hop];
+    lead.caveats = caveats::of(scene, hop, lead);
     let candidate = &lead.candidate;
-    lead.caveats = caveats::of(scene, hop, candidate);
     let victim = match lead.finding {
         Finding::Cures(at) => &path[at],
         _ => hop,
@@ -49,7 +92,7 @@ pub fn of_lead(
     let is_futile = matches!(
         lead.finding,
         Finding::Remains | Finding::Exposed | Finding::Copied
-    ) || !caveats::repeaters(scene, candidate).is_empty()
+    ) || !caveats::repeaters(scene, lead).is_empty()
         || caveats::erased_data(candidate);
     if is_futile || deletes_a_need(path, lead) {
         return None;
@@ -124,7 +167,11 @@ fn all_defects(scene: Scene, object: &Decoded) -> Vec<Defect> {
     defects::of(scene.read_by(&reader), object, Stage::ALL)
 }
 
-fn repair(kind: RepairKind, reason: String, commands: impl IntoIterator<Item = String>) -> Repair {
+pub fn repair(
+    kind: RepairKind,
+    reason: String,
+    commands: impl IntoIterator<Item = String>,
+) -> Repair {
     Repair {
         kind,
         reason: types::error::shortened(reason),
@@ -133,14 +180,18 @@ fn repair(kind: RepairKind, reason: String, commands: impl IntoIterator<Item = S
 }
 
 fn undo_command(scene: Scene, candidate: &Candidate) -> String {
-    let namespace = &candidate.key().namespace;
     let fields = candidate.only_fields().into_iter();
     let fields = String::from_iter(fields.map(|path| format!(" --field {}", shell_quote(&path))));
     let command = format!("reckon undo {}{fields}", candidate.event.last);
-    match scene.reader.records.is_administrator() || namespace.is_empty() {
-        true => command,
-        false => format!("{command} -n {namespace}"),
+    in_namespace(scene, command, &candidate.key().namespace)
+}
+
+/// Limits an undo to the namespace, for a caller who may not undo in the whole cluster.
+pub fn in_namespace(scene: Scene, command: String, namespace: &str) -> String {
+    if scene.reader.records.is_administrator() || namespace.is_empty() {
+        return command;
     }
+    format!("{command} -n {namespace}")
 }
 
 /// Whether the undo would delete an object of the path, or the dependency that the change created. What only restricts it may go.

@@ -13,6 +13,7 @@ use types::error::shortened;
 use crate::candidates::{self, Candidate, Timing};
 use crate::graph::Relation;
 use crate::health::{Run, pods};
+use crate::managed::{Managed, contents, deletions};
 use crate::onset::{self, Onset};
 use crate::rank::{self, Finding, Lead};
 use crate::records::Records;
@@ -29,6 +30,8 @@ const MAX_LISTED: usize = 5;
 const MAX_LEADS: usize = 32;
 
 pub struct Case {
+    /// If the question is about a manager: from that to the one that lists the first object of `path`.
+    managers: Vec<Hop>,
     path: Vec<Hop>,
     leads: Vec<Lead>,
     diagnosis: Diagnosis,
@@ -67,6 +70,18 @@ impl Case {
             };
             (start.onset, start.fault) = (Onset::of(then, &object, &fault), Some(fault));
         }
+        if let Some(contents) = contents::of(scene, &start) {
+            let is_namespaced = !contents.walk.path[0].key.namespace.is_empty();
+            let context = Context {
+                is_as_asked: false,
+                lists_changes: is_namespaced,
+                lists_faults: false,
+            };
+            let mut case = Self::of_walk(scene, contents.walk, context, sandboxes)?;
+            case.managers = contents.managers;
+            return Ok(Some(case));
+        }
+
         let is_namespaced = !key.namespace.is_empty();
         let context = Context {
             is_as_asked: start.fault.is_some()
@@ -75,7 +90,10 @@ impl Case {
             lists_changes: is_namespaced,
             lists_faults: is_namespaced,
         };
-        Self::of_walk(scene, Walker::new(scene).walk(start), context, sandboxes).map(Some)
+        let replaced = deletions::of_replaced_claim(scene, &object);
+        let mut case = Self::of_walk(scene, Walker::new(scene).walk(start), context, sandboxes)?;
+        case.diagnosis.repair = case.diagnosis.repair.or(replaced);
+        Ok(Some(case))
     }
 
     pub(crate) fn of_walk(
@@ -89,6 +107,7 @@ impl Case {
         verdict::test(scene, &path, &mut leads, sandboxes);
         rank::sort(&mut leads, &path, "");
         let mut case = Self {
+            managers: Vec::new(),
             path,
             leads,
             diagnosis: Diagnosis::default(),
@@ -104,7 +123,10 @@ impl Case {
         case.advise(scene, sandboxes);
         if context.is_as_asked {
             case.diagnosis.repair = None;
-            case.leads.iter_mut().for_each(|it| it.repair = None);
+            for lead in &mut case.leads {
+                lead.repair = None;
+                lead.git = None;
+            }
         }
         let start = &case.path[0];
         if start.fault.is_none() {
@@ -147,9 +169,7 @@ impl Case {
         };
         let unlikely = Vec::from_iter(self.leads.extract_if(.., is_remote_chance));
         let unlikely = unlikely.iter().take(MAX_LISTED);
-        self.diagnosis.nearby = unlikely
-            .map(|it| link(scene.reader.records, &it.candidate))
-            .collect();
+        self.diagnosis.nearby = unlikely.map(|it| link(scene, &it.candidate)).collect();
         // The others are then only among the namespace's changes.
         if advice::has_expired(scene, &self.path[self.path.len() - 1]) {
             self.leads.retain(Lead::is_confirmed);
@@ -159,7 +179,7 @@ impl Case {
 
     fn advise(&mut self, scene: Scene, sandboxes: Sandboxes) {
         for (rank, lead) in self.leads.iter_mut().enumerate() {
-            lead.repair = advice::of_lead(scene, &self.path, lead, rank < MAX_CAUSES, sandboxes);
+            advice::add_to_lead(scene, &self.path, lead, rank < MAX_CAUSES, sandboxes);
         }
         let root = &self.path[self.path.len() - 1];
         self.diagnosis.repair = advice::of_root(scene, root);
@@ -207,7 +227,7 @@ impl Case {
             let listed = BTreeSet::from_iter(listed.map(|it| it.event.revision));
             let changes = surroundings::changes(scene, hop, &|revision| listed.contains(&revision));
             let nearby = &mut self.diagnosis.nearby;
-            nearby.extend(changes.iter().map(|it| link(scene.reader.records, it)));
+            nearby.extend(changes.iter().map(|it| link(scene, it)));
             nearby.sort_by_key(|it| std::cmp::Reverse(it.event.revision));
             nearby.dedup_by_key(|it| it.event.revision);
         }
@@ -265,10 +285,9 @@ impl Case {
         rank::sort(&mut self.leads, &self.path, &log);
         let mut causes = self.causes(records, &log);
         let reporter = self.reporter();
-        let of_lead = causes
-            .first()
-            .and(self.leads.first())
-            .and_then(|it| it.repair.clone());
+        let first = causes.first().and(self.leads.first());
+        let of_lead = first.and_then(|it| it.repair.clone());
+        let git = first.and_then(|it| it.git.clone());
         let repair = match (of_lead, self.diagnosis.repair.take()) {
             (Some(undo), _) if undo.kind == RepairKind::Undo => {
                 causes[0].undo = undo.commands.first().cloned();
@@ -302,9 +321,10 @@ impl Case {
         };
         diagnosis.nearby.retain(is_new);
         diagnosis.nearby.truncate(MAX_LISTED);
-        Diagnosis {
+        let mut diagnosis = Diagnosis {
             state: self.path[0].state.clone(),
             repair,
+            git,
             run: steps[reporter].run.take(),
             symptom: steps[0].symptom.clone(),
             since: steps[0].since.clone(),
@@ -316,7 +336,9 @@ impl Case {
             partial: !diagnosis.unseen.is_empty(),
             path: if steps.len() > 1 { steps } else { Vec::new() },
             ..diagnosis
-        }
+        };
+        contents::put_in_front(&self.managers, &self.path[0], &mut diagnosis);
+        diagnosis
     }
 
     fn causes(&self, records: &dyn Records, log: &str) -> Vec<Culprit> {
@@ -353,7 +375,10 @@ impl Case {
                     Some(_) => Certainty::Suspect,
                 },
                 evidence: lead.evidence(path, log) + doubt.unwrap_or_default(),
-                change: link(records, &lead.candidate),
+                change: Link {
+                    managed: lead.managed.clone(),
+                    ..change(records, &lead.candidate)
+                },
                 undo: None,
                 caveats: lead.caveats.clone(),
             }
@@ -401,7 +426,16 @@ pub(crate) fn step(hop: &Hop) -> PathStep {
     }
 }
 
-fn link(records: &dyn Records, candidate: &Candidate) -> Link {
+fn link(scene: Scene, candidate: &Candidate) -> Link {
+    let reader = scene.reader;
+    Link {
+        managed: Managed::of_candidate(reader, candidate).map(|it| it.report(reader)),
+        ..change(reader.records, candidate)
+    }
+}
+
+/// Without its manager.
+fn change(records: &dyn Records, candidate: &Candidate) -> Link {
     Link {
         event: records.describe(&candidate.event),
         key: Some(candidate.key().into()),
@@ -432,7 +466,7 @@ fn newest(scene: Scene, mut candidates: Vec<Candidate>) -> Vec<Link> {
     candidates
         .iter()
         .take(MAX_LISTED)
-        .map(|it| link(scene.reader.records, it))
+        .map(|it| link(scene, it))
         .collect()
 }
 

@@ -6,6 +6,7 @@ use crate::candidates::Candidate;
 use crate::graph::{Relation, facts};
 use crate::health::pods;
 use crate::object::Decoded;
+use crate::rank::Lead;
 use crate::resources::{CONFIG_MAPS, SECRETS, STATEFUL_SETS, VOLUMES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
@@ -14,7 +15,8 @@ use crate::{inverse, status};
 
 const MAX_PROGRAMS: usize = 2;
 
-pub fn of(scene: Scene, hop: &Hop, candidate: &Candidate) -> Vec<String> {
+pub fn of(scene: Scene, hop: &Hop, lead: &Lead) -> Vec<String> {
+    let candidate = &lead.candidate;
     let mut caveats = Vec::new();
     let failing = hop.fault.as_ref().and_then(|it| it.pod.as_ref());
     if let Some((why, pod)) = why_pods_stay(scene, hop, candidate).zip(failing) {
@@ -23,7 +25,7 @@ pub fn of(scene: Scene, hop: &Hop, candidate: &Candidate) -> Vec<String> {
             pod.key()
         ));
     }
-    for program in repeaters(scene, candidate).iter().take(MAX_PROGRAMS) {
+    for program in repeaters(scene, lead).iter().take(MAX_PROGRAMS) {
         let last = scene
             .reader
             .changes(program.key(), 0, candidate.event.first - 1)
@@ -62,9 +64,13 @@ pub fn erased_data(candidate: &Candidate) -> bool {
         })
 }
 
-/// The workloads that still run under the account which made the change.
-pub fn repeaters(scene: Scene, candidate: &Candidate) -> Vec<Decoded> {
-    let mut writers = facts::writers(scene, &candidate.version);
+/// The workloads that still run under the account which made the change. A manager's own fields say whether it repeats one.
+pub fn repeaters(scene: Scene, lead: &Lead) -> Vec<Decoded> {
+    if lead.managed.is_some() {
+        return Vec::new();
+    }
+
+    let mut writers = facts::writers(scene, &lead.candidate.version);
     writers.retain(|it| {
         scene
             .get(it.key())

@@ -2,7 +2,7 @@
 //!
 //! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
 //! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], `advice` chooses a repair, and
-//! `case` words the answer.
+//! `case` words the answer. `managed` goes on from what Argo CD or Flux did to the commit or the person.
 //! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan, and `harm` for an undo.
 //! See docs/reference/diagnosis.md.
 
@@ -18,6 +18,7 @@ pub mod harm;
 mod health;
 mod impact;
 mod inverse;
+mod managed;
 mod object;
 mod onset;
 mod policies;
@@ -39,6 +40,7 @@ mod workloads;
 
 pub use case::Case;
 pub use health::Run;
+pub use managed::deletions::{Return, of_deleted};
 pub use reader::Reader;
 pub use records::{Records, Refusal, Replacement, Sandbox};
 pub use scene::Scene;

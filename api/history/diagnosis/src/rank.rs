@@ -1,6 +1,6 @@
 //! Orders the candidates of a path, and says what links each to the fault. The order is a heuristic, and makes no change a cause.
 
-use protocol::{ChangeType, FieldChange, Repair};
+use protocol::{ChangeType, FieldChange, GitRepair, ManagedBy, Repair};
 
 use crate::candidates::{self, Candidate, Timing};
 use crate::fields;
@@ -51,6 +51,9 @@ pub struct Lead {
     pub caveats: Vec<String>,
     /// The advice if it comes first.
     pub repair: Option<Repair>,
+    pub git: Option<GitRepair>,
+    /// The manager that made the change. It has no weight in the order.
+    pub managed: Option<Box<ManagedBy>>,
 }
 
 /// The candidates of every hop with a fault. A change belongs to the deepest hop that it precedes.
@@ -97,6 +100,8 @@ pub fn leads(scene: Scene, path: &[Hop]) -> Vec<Lead> {
                 finding: Finding::Untried,
                 caveats: Vec::new(),
                 repair: None,
+                git: None,
+                managed: None,
             });
         }
         deeper = Some(hop);

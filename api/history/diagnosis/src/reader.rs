@@ -1,10 +1,11 @@
 //! Decodes and caches what one answer reads of history, and notes what it could not see. A read that fails gives nothing, and fails the answer at its end.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use eventstore::{Key, Object};
+use gitops::Links;
 use past::{Bounds, Cut, Read, Version};
 use protocol::{Unseen, UnseenReason};
 use types::error::StatusError;
@@ -24,6 +25,7 @@ pub struct Reader<'a> {
     unseen: RefCell<BTreeSet<(String, String)>>,
     failure: RefCell<Option<StatusError>>,
     cache: RefCell<Cache>,
+    links: OnceCell<Links>,
     pub(crate) policies: RefCell<crate::policies::Indexes>,
 }
 
@@ -53,6 +55,7 @@ impl<'a> Reader<'a> {
             unseen: RefCell::default(),
             failure: RefCell::default(),
             cache: RefCell::default(),
+            links: OnceCell::new(),
             policies: RefCell::default(),
         }
     }
@@ -85,6 +88,11 @@ impl<'a> Reader<'a> {
             "other objects".to_owned()
         };
         unseen.insert((reason.to_string(), what));
+    }
+
+    /// What the search for a link cuts only withholds that link, so it is no gap in the answer.
+    pub(crate) fn links(&self) -> &Links {
+        self.links.get_or_init(|| Links::new(&self.past.renewed()))
     }
 
     pub(crate) fn has_time(&self) -> bool {

@@ -17,7 +17,7 @@ use crate::state;
 /// The objects that one walk visits.
 pub const MAX_OBJECTS: usize = 300;
 const MAX_HOPS: usize = 24;
-const MAX_BRANCHES: usize = 8;
+pub const MAX_BRANCHES: usize = 8;
 /// Probes can report a dependency's failure this much later than its client's.
 const LAG_MS: i64 = 60_000;
 /// A doubtful defect counts for this long.

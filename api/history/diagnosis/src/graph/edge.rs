@@ -20,6 +20,7 @@ pub enum Relation {
     OperatedBy,
     Owns,
     OwnedBy,
+    Manages,
     GovernedBy,
     GrantedBy,
     AdmittedBy,
@@ -55,6 +56,7 @@ impl Relation {
             Self::OperatedBy => "is operated by",
             Self::Owns => "owns",
             Self::OwnedBy => "is owned by",
+            Self::Manages => "manages",
             Self::GovernedBy => "is governed by",
             Self::GrantedBy => "has rights from",
             Self::AdmittedBy => "is admitted by",
@@ -147,7 +149,7 @@ impl Edge {
     pub fn spread(&self, stages: Stages) -> Spread {
         use Relation as R;
         match self.relation {
-            R::Selects | R::RunsOn => Spread::Certain,
+            R::Selects | R::RunsOn | R::Manages => Spread::Certain,
             R::Calls | R::OperatedBy | R::Owns | R::CouldRunOn | R::Scales => Spread::Inferred,
             R::OwnedBy
             | R::SelectedBy

@@ -12,6 +12,7 @@ mod eviction;
 pub mod harm;
 pub mod health;
 mod log;
+mod managed;
 mod pod;
 pub mod records;
 mod state;
@@ -113,7 +114,7 @@ async fn explain(
         .as_ref()
         .is_some_and(|state| !state.waiting.is_empty() || state.scheduling.is_some());
     let mut answer = match revision.or(created) {
-        Some(start) => chain(call, viewer, key, start)?,
+        Some(start) => chain(call, viewer, key.clone(), start)?,
         None if has_state || is_stopped || diagnosis.is_some() => Chain::default(),
         None => {
             before_horizon(call, &key)?;
@@ -122,6 +123,7 @@ async fn explain(
     };
     answer.state = state.map(Box::new);
     answer.diagnosis = diagnosis;
+    seams::blocking(|| managed::add(call, viewer, &moment, &key, &mut answer))?;
     answer.controllers = fault.map(|(leader, mut fault)| {
         fault.object.take_if(|key| !viewer.sees(key));
         fault.describe(&leader)

@@ -164,6 +164,7 @@ fn text(target: &str, answer: &Chain, contents: String) -> String {
 fn present(state: &ObjectState) -> String {
     let mut text = state::waiting(&state.waiting);
     text.extend(state.deletion.as_ref().map(|it| deletion(it, state.exists)));
+    text += &diagnosis::of_deleted(state);
     if let Some(rescale) = &state.autoscaling {
         text += "\nLast scaled by its autoscaler:\n";
         text += &causes(rescale);
@@ -202,6 +203,9 @@ fn causes(answer: &Chain) -> String {
         if let Some(change @ ChangeType::Updated) = &link.change {
             let diff = link.diff.as_deref().unwrap_or_default();
             text.push_str(&format!("    {}\n", changes(change, diff)));
+        }
+        if let Some(managed) = &link.managed {
+            text.push_str(&format!("    for {}\n", output::escape(&managed.text)));
         }
         for mutation in mutations(&link.mutations) {
             text.push_str(&format!("    {mutation}\n"));

@@ -1,8 +1,8 @@
 //! The first lines of `reckon why`, and its answer for a namespace or the cluster.
 
 use protocol::{
-    Certainty, Diagnosis, Faults, HealthState, Key, Link, PathStep, Point, Repair, RepairKind,
-    Unseen,
+    Certainty, Diagnosis, Faults, GitRepair, HealthState, Key, Link, ObjectState, PathStep, Point,
+    Repair, RepairKind, Unseen,
 };
 
 use crate::commands::event_text::{actor, changes, key, subject};
@@ -57,6 +57,7 @@ pub fn text(diagnosis: &Diagnosis) -> String {
         .for_each(|why| lines.add("No log:", why));
     lines.path(&diagnosis.path);
     let mut repair = diagnosis.repair.as_ref();
+    let mut git = diagnosis.git.as_ref();
     for cause in &diagnosis.causes {
         lines.change(
             if cause.certainty == Certainty::Recorded {
@@ -71,6 +72,9 @@ pub fn text(diagnosis: &Diagnosis) -> String {
             Some(repair) => lines.repair(repair),
             // From a server before 0.5.
             None => cause.undo.iter().for_each(|it| lines.add("Undo:", it)),
+        }
+        if let Some(git) = git.take() {
+            lines.git(git);
         }
         cause.caveats.iter().for_each(|it| lines.add("But:", it));
     }
@@ -114,6 +118,18 @@ pub fn text(diagnosis: &Diagnosis) -> String {
         );
     }
     lines.unseen(&diagnosis.unseen);
+    lines.0
+}
+
+/// How an object that a manager has deleted comes back.
+pub fn of_deleted(state: &ObjectState) -> String {
+    if state.repair.is_none() && state.git.is_none() {
+        return String::new();
+    }
+
+    let mut lines = Lines("\n".to_owned());
+    state.repair.iter().for_each(|it| lines.repair(it));
+    state.git.iter().for_each(|it| lines.git(it));
     lines.0
 }
 
@@ -196,7 +212,7 @@ fn hop(step: &PathStep) -> String {
 
 impl Lines {
     fn add(&mut self, label: &str, rest: &str) {
-        self.0 += &format!("{label:<9}{}\n", escape(rest));
+        self.0 += &format!("{label:<8} {}\n", escape(rest));
     }
 
     fn report(&mut self, pod: Option<&Key>, reason: Option<&str>, log: &[String]) {
@@ -233,6 +249,9 @@ impl Lines {
         match (&repair.kind, commands.next()) {
             (RepairKind::Undo, Some(undo)) => self.add("Undo:", undo),
             (RepairKind::DryRun, Some(dry_run)) => {
+                if !repair.reason.is_empty() {
+                    self.add("Note:", &repair.reason);
+                }
                 self.add("Try:", &format!("{dry_run}  # untested"))
             }
             (RepairKind::Supply, _) => self.add("Missing:", &repair.reason),
@@ -242,6 +261,17 @@ impl Lines {
             }
         }
         commands.for_each(|it| self.add("Then:", it));
+    }
+
+    fn git(&mut self, git: &GitRepair) {
+        if let Some(warning) = &git.warning {
+            self.add("Warning:", warning);
+        }
+        self.add("In git:", &git.step);
+        if let Some(undo) = &git.afterwards {
+            let purpose = "returns what git cannot: data, addresses and generated Secrets";
+            self.add("Afterwards:", &format!("{undo}  # {purpose}"));
+        }
     }
 
     fn change(&mut self, label: &str, link: &Link, evidence: &str) {
@@ -263,6 +293,9 @@ impl Lines {
             "",
             &(subject(event, link.key.as_ref()) + &fields.unwrap_or_default()),
         );
+        if let Some(managed) = &link.managed {
+            self.add("", &format!("for {}", managed.text));
+        }
     }
 
     fn recent<'a>(&mut self, links: impl Iterator<Item = &'a Link>) {
