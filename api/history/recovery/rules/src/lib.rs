@@ -7,7 +7,7 @@ mod disks;
 mod finished_work;
 mod hidden;
 mod locks;
-
+mod managers;
 mod running;
 pub mod timers;
 mod volume_data;
@@ -15,6 +15,7 @@ mod workloads;
 
 use eventstore::{Body, Change, Key, Mutation, Object, View};
 pub use hidden::never_goes_back;
+pub use managers::{ManagerNote, Syncs};
 use past::desired::contains;
 use past::owners::controller;
 use past::{Cut, Reader};
@@ -84,6 +85,9 @@ pub struct Notes {
     /// The objects that changed so often after the moment that only their newest changes were examined.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub partly_read: Vec<String>,
+    /// The managers of Argo CD and Flux that would move the cluster forward again.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub managers: Vec<ManagerNote>,
     /// The format level is too low for pods to wait for their predecessors on other nodes.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub may_run_twice: bool,
@@ -227,6 +231,7 @@ impl<'a> Plan<'a> {
         locks::keep(self, reader, &table, at)?;
         disks::keep(self, reader)?;
         attachments::keep(self)?;
+        managers::list(self);
 
         for cut in reader.take_cuts() {
             if let Cut::EarlierVersions(key) = cut {

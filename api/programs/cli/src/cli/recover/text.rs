@@ -9,6 +9,8 @@ const MAY_RUN_TWICE: &str = "\nWarning: below format level 9, a pod may start wh
     of databases before you start the server.";
 const GRACE_PERIODS: &str = "\nA removed pod keeps its whole grace period if it has a claim or a StatefulSet's identity, and any other is \
     killed after 30 s at most. 'reckon status' names those that still run.";
+const HOLD_MANAGERS: &str = "\nCorrect git before their controllers run, or else hold them first: Argo CD with a 'deny' sync window, and Flux \
+    with 'spec.suspend'.";
 
 pub(super) fn summary(restored: &Restored) -> String {
     let ends = match (restored.before_revision, restored.archive_revision) {
@@ -86,9 +88,24 @@ pub fn exceptions(notes: &Notes) -> String {
             ""
         }
         .to_owned(),
+        managers(notes),
         list(revived, &notes.credentials, usize::MAX),
     ]
     .concat()
+}
+
+fn managers(notes: &Notes) -> String {
+    if notes.managers.is_empty() {
+        return String::new();
+    }
+
+    // Anybody who can edit a manager chooses the texts of its sources.
+    let lines = Vec::from_iter(notes.managers.iter().map(|it| Note {
+        object: it.object.clone(),
+        what: client::output::escape(&it.what),
+    }));
+    let heading = "Warning: these managers would move the cluster forward again, to what their sources have now";
+    list(heading, &lines, MAX_NAMED) + HOLD_MANAGERS
 }
 
 pub fn volumes(retained: &[String]) -> String {
