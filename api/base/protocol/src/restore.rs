@@ -289,6 +289,9 @@ pub struct RestoreQuestion {
     /// The object, to be added to `revert` or `keep`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub object: Option<Key>,
+    /// For a manager that would delete objects again: those to be added to `revert` or `keep`. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub keys: Vec<Key>,
     /// For a conflict: its fields, from their present values to the earlier ones. A Secret has none.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub diff: Vec<FieldChange>,

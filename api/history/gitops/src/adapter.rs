@@ -35,6 +35,12 @@ pub(crate) trait Adapter: Sync {
         self.listed(manager).iter().any(|it| it.is(object))
     }
 
+    /// False if its objects are in another cluster.
+    fn deploys_here(&self, manager: &Manager) -> bool;
+
+    /// False if all that it applies follows from its own spec.
+    fn has_source(&self, manager: &Manager) -> bool;
+
     fn is_syncing(&self, manager: &Manager) -> bool;
 
     /// Whether it has compared its present spec with the cluster, and has nothing to do.
@@ -54,6 +60,9 @@ pub(crate) trait Adapter: Sync {
 
     /// Whether a sync corrects this deviation of the object.
     fn corrects(&self, manager: &Manager, object: &Value, deviation: Deviation) -> bool;
+
+    /// The fields of the object, as JSON pointers, whose differences the manager is told to ignore.
+    fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String>;
 
     /// Whether the manager's deletion takes the object along.
     fn takes_along(&self, manager: &Manager, object: &Value) -> bool;

@@ -4,6 +4,7 @@
 //! [`Links`] checks that a write belongs to a manager, `origin` finds what made the manager write, and `report` puts that into words.
 
 mod adapter;
+mod applied;
 mod argo;
 mod flux;
 mod link;
@@ -16,5 +17,5 @@ mod versions;
 pub use adapter::{Deviation, Listed, Lookup, Name, Pause};
 pub use link::{Link, Links, Unknown, Work};
 pub use manager::{Manager, is_manager};
-pub use origin::{Origin, changed_paths, overlap};
+pub use origin::Origin;
 pub use source::{Source, SourceKind};

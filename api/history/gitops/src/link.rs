@@ -13,7 +13,7 @@ use serde_json::Value;
 
 use crate::adapter::{ADAPTERS, Adapter, Listed, Name};
 use crate::argo::{self, APPLICATIONS, PROJECTS, SETS};
-use crate::manager::{Manager, adapter_of};
+use crate::manager::{Manager, adapter_of, is_manager};
 use crate::origin::{self, Origin, Sync};
 use crate::source::Source;
 use crate::versions::Versions;
@@ -168,6 +168,9 @@ impl Links {
             before: change.before.as_deref().map(Object::to_value),
             after: change.after.as_deref().map(Object::to_value),
         };
+        if write.is_report_of_manager() {
+            return Ok(None);
+        }
         let Some(mut link) = self.find(&write)? else {
             return Ok(None);
         };
@@ -474,6 +477,17 @@ pub(crate) struct Write<'a> {
 }
 
 impl Write<'_> {
+    /// An Application has no status subresource, so its controller's reports are updates too.
+    fn is_report_of_manager(&self) -> bool {
+        let (Some(before), Some(after)) = (&self.before, &self.after) else {
+            return false;
+        };
+        is_manager(&self.version.record.key.resource)
+            && self.version.is_alive()
+            && before["spec"] == after["spec"]
+            && before["metadata"]["labels"] == after["metadata"]["labels"]
+    }
+
     fn object(&self) -> &Value {
         let side = self.after.as_ref().or(self.before.as_ref());
         side.unwrap_or(&Value::Null)

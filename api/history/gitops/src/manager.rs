@@ -4,6 +4,7 @@ use eventstore::{Key, Object, Time};
 use serde_json::Value;
 
 use crate::adapter::{ADAPTERS, Adapter, Deviation, Listed, Lookup, Pause};
+use crate::applied;
 use crate::source::Source;
 
 pub struct Manager {
@@ -67,6 +68,16 @@ impl Manager {
         !is_extra && self.lists(object)
     }
 
+    /// False if its objects are in another cluster.
+    pub fn deploys_here(&self) -> bool {
+        self.adapter.deploys_here(self)
+    }
+
+    /// False if all that it applies follows from its own spec, as with an ApplicationSet of lists.
+    pub fn has_source(&self) -> bool {
+        self.adapter.has_source(self)
+    }
+
     pub fn is_syncing(&self) -> bool {
         self.adapter.is_syncing(self)
     }
@@ -89,6 +100,11 @@ impl Manager {
     /// Whether a sync corrects this deviation of the object.
     pub fn corrects(&self, object: &Value, deviation: Deviation) -> bool {
         self.adapter.corrects(self, object, deviation)
+    }
+
+    /// Whether it would notice that `present` becomes `target`. `written` is the object as this manager last wrote it.
+    pub fn notices(&self, written: &Value, present: &Value, target: &Value) -> bool {
+        applied::deviates(self, written, present, target)
     }
 
     /// Whether its deletion takes the object along.

@@ -8,7 +8,6 @@ use past::diff::full_diff;
 use past::{Read, Reader, Version, retained};
 use serde_json::Value;
 
-use crate::argo;
 use crate::link::{Write, is_by};
 use crate::manager::Manager;
 use crate::source::Source;
@@ -52,6 +51,8 @@ pub(crate) struct Sync {
     target_edit: Option<Version>,
     /// The same for any other part of the spec, such as the permission to prune.
     policy_edit: Option<Version>,
+    /// The last version before it in which the manager had nothing to do.
+    settled: Option<Arc<Manager>>,
 }
 
 impl Sync {
@@ -62,6 +63,7 @@ impl Sync {
             sources: attempted(versions, manager)?,
             target_edit: None,
             policy_edit: None,
+            settled: None,
         };
 
         let mut period = Period::ThisSync;
@@ -99,6 +101,7 @@ impl Sync {
             }
 
             if manager.adapter.is_settled(&older) {
+                sync.settled = Some(older);
                 break;
             }
             newer = older;
@@ -112,7 +115,7 @@ impl Sync {
         for change in versions.reader.lineage(&set.key, set.revision, 0) {
             let change = change?;
             let is_too_old = write.event.time.since_ms(change.event.time) > MAX_REACTION_MS;
-            if is_too_old && !argo::is_self_contained(set) || change.is_baseline() {
+            if is_too_old && set.has_source() || change.is_baseline() {
                 break;
             }
             if change.event.intent == Intent::Status {
@@ -131,6 +134,7 @@ impl Sync {
             sources: Vec::new(),
             target_edit: edit,
             policy_edit: None,
+            settled: None,
         })
     }
 
@@ -199,7 +203,7 @@ pub(crate) fn of_write(
     sync: &Sync,
     write: &Write,
 ) -> Read<Origin> {
-    if let Some(drift) = drift(reader, manager, write)? {
+    if let Some(drift) = drift(reader, manager, sync, write)? {
         return Ok(Origin::Drift(drift));
     }
     if let Some(edit) = &sync.target_edit {
@@ -239,18 +243,14 @@ pub(crate) fn of_deletion(reader: &Reader, manager: &Manager) -> Read<Origin> {
 }
 
 /// The change by somebody else that the write took back, if the write did nothing besides.
-fn drift(reader: &Reader, manager: &Manager, write: &Write) -> Read<Option<Version>> {
+fn drift(reader: &Reader, manager: &Manager, sync: &Sync, write: &Write) -> Read<Option<Version>> {
     let record = &write.version.record;
-    let (Some(before), Some(after)) = (&write.before, &write.after) else {
-        return if write.before.is_none() {
-            foreign_deletion(reader, manager, &record.key, record.revision)
-        } else {
-            restored_object(reader, manager, write.version)
-        };
+    let Some(before) = &write.before else {
+        return foreign_deletion(reader, manager, &record.key, record.revision);
     };
-    if !write.version.is_alive() {
-        return restored_object(reader, manager, write.version);
-    }
+    let Some(after) = write.after.as_ref().filter(|_| write.version.is_alive()) else {
+        return restored_object(reader, manager, sync, write);
+    };
 
     let mut unexplained = None;
     let mut newest = None;
@@ -328,37 +328,35 @@ fn foreign_deletion(
     Ok(Some(start))
 }
 
-/// For a deletion: the undo or restore that brought the object back, if the manager has not written it since.
+/// For a deletion: the undo or restore that brought the object back, if the manager has never wanted it since.
 fn restored_object(
     reader: &Reader,
     manager: &Manager,
-    deletion: &Version,
+    sync: &Sync,
+    write: &Write,
 ) -> Read<Option<Version>> {
-    let record = &deletion.record;
-    for version in reader
-        .lineage(&record.key, record.before, 0)
-        .take(MAX_VERSIONS)
-    {
+    let record = &write.version.record;
+    let is_wanted = |it: &Arc<Manager>| write.before.as_ref().is_some_and(|was| it.wants(was));
+    if sync.settled.as_ref().is_some_and(is_wanted) {
+        return Ok(None);
+    }
+
+    let edit = sync.target_edit.as_ref().map_or(0, |it| it.event.last);
+    let since_edit = reader.lineage(&record.key, record.before, edit);
+    for version in since_edit.take(MAX_VERSIONS) {
         let version = version?;
         if version.event.intent != Intent::Status && is_by(manager.adapter, &version) {
             break;
         }
-        if version.record.before > 0 || !version.is_restore() {
-            continue;
+        if version.record.before == 0 && version.is_restore() {
+            return Ok(Some(version));
         }
-
-        // If the manager wanted it after its return, a later change of the source has removed it.
-        let then = reader.object(&manager.key, version.event.last)?;
-        let object = reader.object(&record.key, version.record.revision)?;
-        let then = then.and_then(|it| Manager::new(&it)).zip(object);
-        let was_wanted = then.is_some_and(|(then, object)| then.wants(&object.to_value()));
-        return Ok((!was_wanted).then_some(version));
     }
     Ok(None)
 }
 
 /// The fields of the desired state in which two versions differ, with list items named by their keys.
-pub fn changed_paths(before: &Value, after: &Value) -> Vec<String> {
+fn changed_paths(before: &Value, after: &Value) -> Vec<String> {
     let comparable = |object: &Value| {
         let mut desired = desired_state(object);
         desired["kind"] = object["kind"].clone();
@@ -380,7 +378,7 @@ pub fn changed_paths(before: &Value, after: &Value) -> Vec<String> {
 }
 
 /// Whether two paths name the same field, or one a field inside the other.
-pub fn overlap(one: &str, other: &str) -> bool {
+fn overlap(one: &str, other: &str) -> bool {
     let is_inside = |inner: &str, outer: &str| {
         inner
             .strip_prefix(outer)

@@ -126,20 +126,19 @@ pub fn sources(all: &[Source]) -> String {
 
 /// What to do in git about a sync whose origin is a commit. It follows `In git: `.
 pub fn git_step(link: &Link) -> String {
-    let is_git = link
-        .sources
-        .iter()
-        .any(|it| it.has_moved() && it.kind == SourceKind::Git);
-    let action = if is_git {
+    revert_step(link.kind, &link.key, &link.sources)
+}
+
+/// The same from the parts of a link.
+pub fn revert_step(kind: &str, manager: &Key, synced: &[Source]) -> String {
+    let is_commit = |it: &Source| it.has_moved() && it.kind == SourceKind::Git;
+    let action = if synced.iter().any(is_commit) {
         "revert the commit that did this, among"
     } else {
         "go back from"
     };
-    let manager = name(link.kind, &link.key);
-    format!(
-        "{action} {}, and let {manager} sync",
-        sources(&link.sources)
-    )
+    let manager = name(kind, manager);
+    format!("{action} {}, and let {manager} sync", sources(synced))
 }
 
 /// Why a manager leaves a deviation for now, and what ends that. It follows the manager's name.

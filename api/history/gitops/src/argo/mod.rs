@@ -14,7 +14,6 @@ use crate::adapter::{
 };
 use crate::manager::Manager;
 use crate::source::Source;
-pub(crate) use set::is_self_contained;
 
 pub(crate) const APPLICATIONS: &str = "argoproj.io/applications";
 pub(crate) const SETS: &str = "argoproj.io/applicationsets";
@@ -81,6 +80,17 @@ impl Adapter for ArgoCd {
         !is_set(manager) && application::last_sync_has(manager, object)
     }
 
+    fn deploys_here(&self, manager: &Manager) -> bool {
+        let destination = &manager.spec()["destination"];
+        is_set(manager)
+            || text(&destination["server"]).starts_with("https://kubernetes.default.svc")
+            || destination["name"] == "in-cluster"
+    }
+
+    fn has_source(&self, manager: &Manager) -> bool {
+        !is_set(manager) || !set::is_self_contained(manager)
+    }
+
     fn is_syncing(&self, manager: &Manager) -> bool {
         // An ApplicationSet records no sync, and may write at any time.
         is_set(manager) || application::is_syncing(manager)
@@ -125,6 +135,29 @@ impl Adapter for ArgoCd {
             return set::corrects(manager, deviation);
         }
         application::corrects(manager, object, deviation)
+    }
+
+    fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String> {
+        let spec = manager.spec();
+        let is_about_object = |rule: &&Value| {
+            let agrees = |field: &str, value: &str| ["", "*", value].contains(&text(&rule[field]));
+            agrees("group", group_of(object))
+                && agrees("kind", text(&object["kind"]))
+                && agrees("name", text(&object["metadata"]["name"]))
+                && agrees("namespace", text(&object["metadata"]["namespace"]))
+        };
+        let rules = items(&spec["ignoreDifferences"]).iter();
+        let rules = rules.chain(items(&spec["ignoreApplicationDifferences"]));
+
+        let mut pointers = Vec::new();
+        for rule in rules.filter(is_about_object) {
+            let plain = items(&rule["jsonPointers"]).iter();
+            pointers.extend(plain.map(|it| text(it).to_owned()));
+            // An expression that is more than a path of names gives a pointer to nothing.
+            let expressions = items(&rule["jqPathExpressions"]).iter();
+            pointers.extend(expressions.map(|it| text(it).replace('.', "/")));
+        }
+        pointers
     }
 
     fn takes_along(&self, manager: &Manager, object: &Value) -> bool {

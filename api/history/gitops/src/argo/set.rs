@@ -38,7 +38,7 @@ pub(super) fn corrects(set: &Manager, deviation: Deviation) -> bool {
 }
 
 /// Whether its Applications follow from its spec alone, because all its generators are lists.
-pub(crate) fn is_self_contained(set: &Manager) -> bool {
+pub(super) fn is_self_contained(set: &Manager) -> bool {
     are_lists(&set.spec()["generators"])
 }
 

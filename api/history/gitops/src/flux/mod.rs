@@ -84,6 +84,14 @@ impl Adapter for Flux {
         self.listed(manager).iter().any(|it| it.is(object))
     }
 
+    fn deploys_here(&self, manager: &Manager) -> bool {
+        manager.spec()["kubeConfig"].is_null()
+    }
+
+    fn has_source(&self, _: &Manager) -> bool {
+        true
+    }
+
     fn is_syncing(&self, manager: &Manager) -> bool {
         // After a failure the condition stays, with the reason `ProgressingWithRetry`.
         condition(manager, "Reconciling")
@@ -145,6 +153,20 @@ impl Adapter for Flux {
 
         let only_creates = is_marked(object, "kustomize.toolkit.fluxcd.io/ssa", "IfNotPresent");
         deviation == Deviation::Missing || !(is_ignored(object) || only_creates)
+    }
+
+    fn ignored(&self, manager: &Manager, object: &Value) -> Vec<String> {
+        let is_about_object = |rule: &&Value| {
+            let agrees = |field: &str, value: &Value| {
+                rule["target"][field].is_null() || rule["target"][field] == *value
+            };
+            agrees("kind", &object["kind"]) && agrees("name", &object["metadata"]["name"])
+        };
+        let rules = items(&manager.spec()["driftDetection"]["ignore"]).iter();
+        let paths = rules
+            .filter(is_about_object)
+            .flat_map(|it| items(&it["paths"]));
+        paths.map(|it| text(it).to_owned()).collect()
     }
 
     fn takes_along(&self, manager: &Manager, object: &Value) -> bool {

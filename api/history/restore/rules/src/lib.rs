@@ -26,6 +26,7 @@ mod run;
 pub mod scope;
 pub mod select;
 pub mod step;
+pub mod take_back;
 mod target;
 pub mod verdict;
 mod volume_problems;

@@ -40,6 +40,7 @@ deploymentTools:
   - Helm
   - Terraform
   - argocd-application-controller
+  - argocd-applicationset-controller
   - argocd-controller
   - configsync.gke.io
   - fleetagent

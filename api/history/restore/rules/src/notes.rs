@@ -7,6 +7,7 @@ use protocol::FieldChange;
 
 use crate::hold::Hold;
 use crate::reason::{Class, Deletion, Reason, Stance};
+use crate::take_back::ManagerName;
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Note {
@@ -20,6 +21,8 @@ pub enum Ask {
     User(Text),
     /// Whether the object gets its earlier version.
     Object(Key, Obstacle),
+    /// Whether to bring back claims or namespaces that this manager would delete again.
+    Manager(ManagerName),
 }
 
 /// Why an object does not get its earlier version without a question.
@@ -74,6 +77,7 @@ impl Note {
                 ..
             } => about_object(Obstacle::Conflict),
             Reason::Harm { .. } => about_object(Obstacle::Harm),
+            Reason::TakenBack { take_back, .. } => Some(Ask::Manager(take_back.manager.clone())),
             Reason::ClaimRemade(_) => about_object(Obstacle::OtherVolume),
             Reason::LiveState { .. } => about_object(Obstacle::LiveState),
             _ => None,
@@ -136,7 +140,7 @@ impl Notes {
                 Ask::Object(
                     _,
                     Obstacle::Conflict | Obstacle::Harm | Obstacle::MissingClaim
-                )
+                ) | Ask::Manager(_)
             )
         })
     }

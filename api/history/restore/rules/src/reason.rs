@@ -1,9 +1,11 @@
 //! Everything that a restore can say of an object, as data. `verdict::render` has the words.
 
 use eventstore::{Key, Text, Time};
+use gitops::Pause;
 use past::stale::{Command, Gap, NoRollout};
 
 use crate::hold::Hold;
+use crate::take_back::TakeBack;
 
 /// What a reason means for its object, and in which of a result's lists it goes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -20,6 +22,8 @@ pub enum Class {
     Asked,
     /// Written, and yet not back, such as a Service without its address.
     Lost,
+    /// Written, and not back, because Argo CD or Flux will take that back. A later plan could not tell.
+    TakenBack,
     /// A claim that is written, but perhaps without its data. A later plan could not tell.
     WithoutData,
     /// Not back by the final comparison.
@@ -155,6 +159,11 @@ pub enum Reason {
     },
     ValuesNotReadable,
     DataInDoubt(DataDoubt),
+    /// It is a question if it is about a claim or a namespace.
+    TakenBack {
+        take_back: Box<TakeBack>,
+        is_asked: bool,
+    },
 
     /// The final comparison has found this.
     Differs {
@@ -257,6 +266,7 @@ impl Reason {
             | Self::Harm { .. }
             | Self::NeedsClaim { .. }
             | Self::ClaimRemade(_)
+            | Self::TakenBack { is_asked: true, .. }
             | Self::ProgramChange { is_kept: false, .. }
             | Self::LiveState {
                 is_chosen: true, ..
@@ -266,6 +276,9 @@ impl Reason {
             | Self::FieldChangedByProgram { .. }
             | Self::ValuesNotReadable => Class::Lost,
             Self::DataInDoubt(_) => Class::WithoutData,
+            Self::TakenBack {
+                is_asked: false, ..
+            } => Class::TakenBack,
             Self::Differs {
                 is_assigned: false, ..
             } => Class::Difference,
@@ -568,7 +581,14 @@ pub enum Notice {
     },
     TokenStaysInvalid,
     CredentialValidAgain(&'static str),
-    ManagedByTool(String),
+    /// Its manager does not want the restored version, and leaves it for now. None: it does not correct such a deviation.
+    NotInSource {
+        take_back: Box<TakeBack>,
+        pause: Option<Pause>,
+    },
+    ManagerAbsent(Key),
+    /// It is a manager that gets its earlier source, and does not sync by itself.
+    ManagerIdle,
     SnapshotCouldFill {
         claim: Key,
         snapshot: Snapshot,
@@ -590,6 +610,7 @@ pub enum Risk {
     OperatorsCleanUp,
     Replacement,
     Removal,
+    Manager,
     NotBack,
 }
 

@@ -239,7 +239,11 @@ impl Run {
         let written = BTreeSet::from_iter(plan.steps.iter().map(|step| &step.key));
         let known = BTreeSet::from_iter(self.notes.iter());
         let is_lasting = |note: &&Note| match note.class() {
-            Class::Notice | Class::WithoutData | Class::LiveState | Class::Chosen => true,
+            Class::Notice
+            | Class::WithoutData
+            | Class::TakenBack
+            | Class::LiveState
+            | Class::Chosen => true,
             Class::Kept | Class::Asked => written.contains(&note.key),
             _ => false,
         };

@@ -10,6 +10,21 @@ const OBJECTS_MAX = 20;
 export function Questions({ report, onAnswer }: { report: Report; onAnswer: (request: RestoreRequest) => void }) {
   return (
     <>
+      {report.takenBack?.map(({ manager, inGit, first, afterwards }) => (
+        <section className="card" key={JSON.stringify([manager, inGit, first])} aria-label="Manager">
+          {inGit && <p>In git: {visible(inGit)}</p>}
+          {first && (
+            <p>
+              To undo the edit that caused it: <code>{visible(first.command)}</code>
+            </p>
+          )}
+          {afterwards && (
+            <p>
+              Afterwards: <code>{visible(afterwards.command)}</code>
+            </p>
+          )}
+        </section>
+      ))}
       {report.questions?.map(({ text, objects, yes, no }) => (
         <section className="card" key={text} aria-label="Question">
           <p>

@@ -1,5 +1,6 @@
 //! What the holders of an object's finalizers deleted while it was terminating. That is part of its cascade if it belongs with a
-//! returning object. The user is asked about the rest, because a busy operator also deletes other things.
+//! returning object. The user is asked about the rest, because a busy operator also deletes other things. A deletion that is linked to
+//! a manager of Argo CD or Flux needs no such guess.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -16,6 +17,7 @@ use crate::finalizers;
 use crate::notes::Notes;
 use crate::reason::Did;
 use crate::related::Related;
+use crate::select::synced::Synced;
 use crate::volumes::{CLAIMS, VOLUMES};
 use past::Read;
 use past::desired::with_body;
@@ -34,6 +36,25 @@ pub struct Deleted {
     pub object: Arc<Object>,
     /// The terminating objects whose finalizers that user held.
     pub roots: Vec<Key>,
+}
+
+impl Deleted {
+    /// The deletions among the writes of the manager `root`. Those of the garbage collector are in an owner's cascade.
+    pub(super) fn all(reader: &Reader, writes: Vec<Version>, root: &Key) -> Read<Vec<Self>> {
+        let mut all = Vec::new();
+        for version in writes.into_iter().filter(|it| !it.is_alive()) {
+            if let Some((user, object)) = version.user().zip(reader.change(&version.record)?.before)
+            {
+                all.push(Self {
+                    user,
+                    version,
+                    object,
+                    roots: vec![root.clone()],
+                });
+            }
+        }
+        Ok(all)
+    }
 }
 
 #[derive(Clone, Default)]
@@ -60,6 +81,15 @@ impl Cleanup {
     ) -> Read<Self> {
         let mut found = Self::under_finalizers(reader, catalog, caller, returning, answers)?;
         let mut later = super::late_cleanup::find(reader, catalog, caller, returning)?;
+        let synced = Synced::new(reader, catalog);
+        for manager in returning {
+            later.extend(Deleted::all(
+                reader,
+                synced.after_deletion(manager)?,
+                &manager.key,
+            )?);
+        }
+
         let is_among = |all: &[Deleted], one: &Deleted| {
             all.iter()
                 .any(|it| it.version.record.revision == one.version.record.revision)
@@ -95,7 +125,7 @@ impl Cleanup {
             });
             Vec::from_iter(open.map(|it| it.root.clone()))
         };
-        let mut others = deletions(reader, catalog, caller, first..=last, roots)?;
+        let mut others = unlinked_deletions(reader, catalog, caller, first..=last, roots)?;
         let mut related = Related::default();
         returning.iter().for_each(|it| related.insert(it));
         let mut included = related.absorb(&mut others, |it| &it.object);
@@ -134,6 +164,24 @@ impl Cleanup {
             }
         }
     }
+}
+
+/// Those of [`deletions`] that belong to no manager.
+pub(super) fn unlinked_deletions(
+    reader: &Reader,
+    catalog: &Catalog,
+    caller: &dyn Caller,
+    range: RangeInclusive<u64>,
+    roots: impl Fn(&Text, &Version) -> Vec<Key>,
+) -> Read<Vec<Deleted>> {
+    let synced = Synced::new(reader, catalog);
+    let mut unlinked = Vec::new();
+    for deleted in deletions(reader, catalog, caller, range, roots)? {
+        if !synced.is_linked(&deleted.version)? {
+            unlinked.push(deleted);
+        }
+    }
+    Ok(unlinked)
 }
 
 /// The deletions in a range for which `roots` gives any. It leaves out what controllers replace by themselves, and volumes, which

@@ -3,10 +3,12 @@
 use std::sync::Arc;
 
 use eventstore::Object;
+use gitops::Manager;
 use kinds::catalog::Catalog;
 use past::{Read, namespace_of};
 
-use super::cleanup::{Cleanup, MAX_DEPTH};
+use super::cleanup::{Cleanup, Deleted, MAX_DEPTH};
+use super::synced::Synced;
 use crate::finalizers;
 use crate::inputs::{Context, Inputs};
 use crate::scope::Scope;
@@ -16,6 +18,8 @@ use crate::scope::Scope;
 struct Deletions {
     /// Each as it was just before its deletion.
     returning: Vec<Arc<Object>>,
+    /// What managers in scope deleted because of the edits that the restore takes back.
+    after_edits: Vec<Deleted>,
     /// A program has deleted one, which stays away unless it is found to be part of a clean-up.
     has_deletion_by_program: bool,
 }
@@ -43,6 +47,7 @@ pub(super) fn find(context: &Context, catalog: &Catalog, scope: &mut Scope) -> R
             &deletions.returning,
             context.answers,
         )?;
+        found.included.extend(deletions.after_edits);
         found.retain(&mut |key| {
             caller.sees(key)
                 && caller.may_restore_in(namespace_of(key))
@@ -63,10 +68,20 @@ pub(super) fn find(context: &Context, catalog: &Catalog, scope: &mut Scope) -> R
 
 fn deletions(inputs: &Inputs, known: &Cleanup) -> Read<Deletions> {
     let mut found = Deletions::default();
+    let synced = Synced::new(inputs.reader, inputs.catalog);
     for (was, is) in inputs.differing()?.into_values() {
         let Some(was) = was else {
             continue;
         };
+        if let Some((then, now)) = Manager::new(&was).zip(is.as_deref().and_then(Manager::new))
+            && then.value["spec"] != now.value["spec"]
+        {
+            let writes = synced.after_edits(&was, inputs.since)?;
+            found
+                .after_edits
+                .extend(Deleted::all(inputs.reader, writes, &was.key)?);
+        }
+
         let is_same = is.is_some_and(|is| is.uid() == was.uid());
         if is_same && finalizers::foreign(&was).is_empty() {
             continue;

@@ -10,7 +10,7 @@ use kinds::catalog::Catalog;
 use crate::caller::Caller;
 use crate::finalizers;
 use crate::related::Related;
-use crate::select::cleanup::{Deleted, deletions};
+use crate::select::cleanup::{Deleted, unlinked_deletions};
 use past::Read;
 use past::{Reader, Version};
 
@@ -48,7 +48,7 @@ pub fn find(
     let (mut candidates, mut next) = (Vec::new(), 0);
     for (_, revisions) in &absent {
         if *revisions.end() >= next {
-            candidates.extend(deletions(
+            candidates.extend(unlinked_deletions(
                 reader,
                 catalog,
                 caller,

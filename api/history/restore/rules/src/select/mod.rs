@@ -1,11 +1,12 @@
 //! The first stage: which objects a request covers, and which version each is meant to have.
 //!
 //! A restore takes the objects of its scope at the moment, and those that a `cleanup` deleted with them. An `undo` inverts the selected
-//! changes on top of the live objects.
+//! changes on top of the live objects. `synced` has what Argo CD or Flux deleted.
 
 pub(crate) mod cleanup;
 mod followers;
 mod late_cleanup;
+pub(crate) mod synced;
 pub mod undo;
 
 use std::collections::BTreeSet;

@@ -1,10 +1,12 @@
 //! The last stage: says of each selected object whether it is back.
 //!
 //! A verdict starts as unchecked. Only `compare`, the final comparison with the cluster, makes it back. `recheck` looks for what an
-//! operator has deleted again, `render` makes the result, and `command` and `report` its commands and items.
+//! operator has deleted again, `render` makes the result, `command` and `report` its commands and items, and `managers`
+//! its words about Argo CD and Flux.
 
 mod command;
 mod compare;
+mod managers;
 mod recheck;
 pub mod render;
 pub mod report;
@@ -75,6 +77,7 @@ impl Verdict {
             | Class::Asked
             | Class::Lost
             | Class::WithoutData
+            | Class::TakenBack
             | Class::Difference => Some(Self::NotBack(reason())),
             Class::Kept | Class::LiveState | Class::Assigned | Class::Chosen => {
                 Some(Self::Kept(reason()))

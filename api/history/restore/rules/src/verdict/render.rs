@@ -6,7 +6,7 @@ use eventstore::Key;
 use past::stale::{Command, Gap, NoRollout};
 use protocol::{RestoreNote, RestoreQuestion, RestoreResult, shell_quote};
 
-use super::{Commands, Verdict, Verdicts};
+use super::{Commands, Verdict, Verdicts, managers};
 use crate::caller::{Caller, SECRET_NEEDS_RIGHT};
 use crate::hold::{Hold, Shutdown};
 use crate::notes::{Ask, Cure, Note, Notes, Obstacle};
@@ -87,6 +87,7 @@ pub(crate) fn result(
         restart: can_restart.then(|| commands.again(|it| it.restart = true)),
         questions: lists.questions(&asked, commands),
         cures: commands.cure(&cures).into_iter().collect(),
+        taken_back: managers::advice(notes, commands, caller),
         left: lists.shown(left),
         warnings: lists.shown(warnings),
         live_state: lists.of(&[Class::LiveState]),
@@ -148,6 +149,7 @@ impl<'a> Lists<'a> {
         // A pod that waits for its namesake is held too.
         left.retain(|it| it.class() != Class::Terminating || !held.contains(&it.key));
         left.extend(questions);
+        left.extend(self.notes.of(&[Class::TakenBack]));
 
         let listed = BTreeSet::from_iter(left.iter().map(|it| &it.key));
         let without_data = self.notes.of(&[Class::WithoutData]);
@@ -162,7 +164,16 @@ impl<'a> Lists<'a> {
     ) -> Vec<RestoreQuestion> {
         let mut questions = Vec::new();
         for (ask, notes) in asked.iter().take(MAX_QUESTIONS) {
-            let mut question = question(ask, self.shown(notes.iter().copied()), commands);
+            let objects = self.shown(notes.iter().copied());
+            let mut question = match ask {
+                Ask::User(user) => question_about_user(user, objects, commands),
+                Ask::Object(key, obstacle) => {
+                    question_about_object(key, *obstacle, objects, commands)
+                }
+                Ask::Manager(manager) => {
+                    managers::question(manager, self.notes, objects, commands, self.caller)
+                }
+            };
             if let Ask::Object(key, Obstacle::Conflict) = ask {
                 let fields = self.notes.conflict_fields.get(key);
                 question.diff = fields.cloned().unwrap_or_default();
@@ -173,22 +184,29 @@ impl<'a> Lists<'a> {
     }
 }
 
-fn question(ask: &Ask, objects: Vec<RestoreNote>, commands: &Commands) -> RestoreQuestion {
-    let (key, obstacle) = match ask {
-        Ask::Object(key, obstacle) => (key, *obstacle),
-        Ask::User(user) => {
-            return RestoreQuestion {
-                text: format!(
-                    "Revert these changes by {user}? If they record a failover, that sends writes to a former primary."
-                ),
-                user: Some(user.to_string()),
-                objects,
-                yes: commands.again(|it| it.revert_users.push(user.to_string())),
-                no: commands.again(|it| it.keep_users.push(user.to_string())),
-                ..RestoreQuestion::default()
-            };
-        }
-    };
+fn question_about_user(
+    user: &str,
+    objects: Vec<RestoreNote>,
+    commands: &Commands,
+) -> RestoreQuestion {
+    RestoreQuestion {
+        text: format!(
+            "Revert these changes by {user}? If they record a failover, that sends writes to a former primary."
+        ),
+        user: Some(user.to_owned()),
+        objects,
+        yes: commands.again(|it| it.revert_users.push(user.to_owned())),
+        no: commands.again(|it| it.keep_users.push(user.to_owned())),
+        ..RestoreQuestion::default()
+    }
+}
+
+fn question_about_object(
+    key: &Key,
+    obstacle: Obstacle,
+    objects: Vec<RestoreNote>,
+    commands: &Commands,
+) -> RestoreQuestion {
     let claim = format!("{}/{}", key.namespace, key.name);
     let text = match obstacle {
         Obstacle::Conflict => {
@@ -223,6 +241,7 @@ fn question(ask: &Ask, objects: Vec<RestoreNote>, commands: &Commands) -> Restor
 fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
     match reason {
         Reason::Refused(message) => message.clone(),
+        Reason::TakenBack { take_back, .. } => managers::taken_back(take_back),
         Reason::SecretNeedsRight => SECRET_NEEDS_RIGHT.to_owned(),
         Reason::NotRecordedByMirror { kind } => {
             format!("the mirror did not record this {kind}'s values")
@@ -372,7 +391,7 @@ fn sentence(reason: &Reason, caller: &dyn Caller) -> String {
         ),
 
         Reason::Warning(it) => warning(it, caller),
-        Reason::Notice(it) => notice(it),
+        Reason::Notice(it) => notice(it, caller),
     }
 }
 
@@ -743,7 +762,7 @@ fn snapshot(
     format!("the VolumeSnapshot {name} (taken at {taken}{age})")
 }
 
-fn notice(notice: &Notice) -> String {
+fn notice(notice: &Notice, caller: &dyn Caller) -> String {
     match notice {
         Notice::CleanUpMayHaveRun { finalizers } => format!(
             "its deletion is cancelled, but the clean-up of {} may have run, also outside the cluster",
@@ -763,7 +782,9 @@ fn notice(notice: &Notice) -> String {
         Notice::TokenStaysInvalid => "its token stays invalid, because its ServiceAccount has a new uid; it gets a new token, which its \
              users need".to_owned(),
         Notice::CredentialValidAgain(credential) => format!("this {credential} is accepted again; delete it if it was revoked on purpose"),
-        Notice::ManagedByTool(tool) => format!("{tool} manages it, and may change it again; correct its source too"),
+        Notice::NotInSource { take_back, pause } => managers::not_in_source(take_back, *pause, caller),
+        Notice::ManagerAbsent(manager) => managers::absent(manager),
+        Notice::ManagerIdle => "it does not sync by itself now, so its objects stay as they are until it does".to_owned(),
         Notice::SnapshotCouldFill { claim, snapshot: it, moment } => format!(
             "its volume is gone, and {} reports that it is ready; to fill the claim from it, use 'reckon restore pvc/{} -n {} {} \
              --from-snapshots'",
@@ -798,6 +819,7 @@ fn retained(claim: &Key, risk: Risk, data: VolumeData) -> String {
         Risk::OperatorsCleanUp => format!("an operator's clean-up may still delete {name}"),
         Risk::Replacement => format!("the restore replaces {name}"),
         Risk::Removal => format!("the restore can remove {name} (see {DELETE_DATA_FLAG})"),
+        Risk::Manager => format!("Argo CD will delete {name} again"),
         Risk::NotBack => format!("{name} is not back"),
     };
     let data = match data {

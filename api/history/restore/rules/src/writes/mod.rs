@@ -3,6 +3,7 @@
 //! A live object keeps its uid and status (`update`). A deleted one returns (`create`, `identity`, `cancel`), and a newer one is
 //! deleted. What the cluster itself wrote is left alone (`observed`, `managed`), and so is `live_state`. An owner and its dependents
 //! return together (`family`), and a workload waits for the pods of its `predecessors`. `order` and `batch` make events of the steps.
+//! `taken_back` says which of them Argo CD or Flux will not let stand.
 
 mod admit;
 pub mod batch;
@@ -25,6 +26,7 @@ mod predecessors;
 pub(crate) mod reallocate;
 mod replace;
 mod secrets;
+mod taken_back;
 mod update;
 mod volume_binding;
 mod volume_data;
@@ -110,7 +112,12 @@ pub(crate) fn only_retain(inputs: &Inputs, stopped: Plan) -> Result<Plan, Status
     findings.missing_claims.extend(cured);
 
     let mut notes = stopped.notes;
-    notes.retain(|note| matches!(note.class(), Class::Asked | Class::Chosen));
+    notes.retain(|note| {
+        matches!(
+            note.class(),
+            Class::Asked | Class::Chosen | Class::TakenBack
+        )
+    });
     let mut planner = Planner::new(inputs, &presumed, notes, findings);
     planner.plan.steps = planner.retain_volumes(&[])?;
     Ok(planner.plan)
@@ -181,6 +188,7 @@ impl<'a> Planner<'a> {
     fn finish(mut self) -> Result<Plan, StatusError> {
         self.guard_against_operators()?;
         self.hold_returning_workloads()?;
+        self.foresee_managers()?;
         self.plan.notes.cures.append(&mut self.findings.cures);
         self.plan
             .notes

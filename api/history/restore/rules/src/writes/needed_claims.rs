@@ -14,6 +14,7 @@ use crate::notes::{Cure, Note};
 use crate::reason::{Class, Reason};
 use crate::related::Related;
 use crate::select::cleanup::Cleanup;
+use crate::select::synced::Synced;
 use crate::step::{Action, Step};
 use crate::volume_problems::volume_problem;
 use crate::volumes::{CLAIMS, volume_of};
@@ -169,10 +170,20 @@ fn claims_of(inputs: &Inputs, cleanup: &Cleanup, key: &Key) -> Read<Vec<Arc<Obje
                     .get(&it.key)
                     .is_none_or(|live| live.is_terminating() || live.uid() != it.uid())
         };
-        claims.extend(
-            all.into_iter()
-                .filter(|it| has_gone(it) && related.includes(it)),
-        );
+        let synced = Synced::new(inputs.reader, inputs.catalog);
+        for claim in all
+            .into_iter()
+            .filter(|it| has_gone(it) && related.includes(it))
+        {
+            // A manager's own claims are known from their links.
+            if gitops::is_manager(&key.resource)
+                && let Some(deletion) = inputs.reader.deletion(&claim)?
+                && synced.is_linked(&deletion)?
+            {
+                continue;
+            }
+            claims.push(claim);
+        }
     }
     Ok(claims)
 }

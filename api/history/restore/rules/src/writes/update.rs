@@ -12,16 +12,8 @@ use past::desired::rolled_back;
 use serde_json::Value;
 use std::sync::Arc;
 use types::error::StatusError;
-use types::json::{items, take_from, text, values_at};
+use types::json::{items, take_from, values_at};
 use types::write::Operation;
-
-/// The field managers of tools that keep applying a repository.
-const GITOPS_MANAGERS: [&str; 4] = [
-    "argocd-application-controller",
-    "argocd-controller",
-    "helm-controller",
-    "kustomize-controller",
-];
 
 impl Planner<'_> {
     /// Plans the update, unless it changes the object's claims: that is returned, to be planned together with the others that do.
@@ -184,13 +176,6 @@ impl Planner<'_> {
         }
         if has_claim(new) && has_other_image(old, new) {
             self.notify(key, Notice::DataStays);
-        }
-
-        let mut managers = items(&old["metadata"]["managedFields"])
-            .iter()
-            .map(|entry| text(&entry["manager"]));
-        if let Some(tool) = managers.find(|manager| GITOPS_MANAGERS.contains(manager)) {
-            self.notify(key, Notice::ManagedByTool(tool.to_owned()));
         }
     }
 }

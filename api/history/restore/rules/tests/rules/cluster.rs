@@ -244,6 +244,10 @@ impl Cluster {
             }
             "yes" => return self.run(self.last.questions[0].yes.request.clone()),
             "no" => return self.run(self.last.questions[0].no.request.clone()),
+            "afterwards" => {
+                let command = self.last.taken_back[0].afterwards.clone();
+                return self.run(command.unwrap().request);
+            }
             "cure" => {
                 return self
                     .last

@@ -6,7 +6,7 @@
 //! | `WHO VERB KIND/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `foreground` and `orphan` (its other policies), `remove` (no grace period) or `find` (as an import does) |
 //! | `define GROUP KIND SCOPE`, `bind CLAIM VOLUME [YAML]` | a definition; a claim with a built-in or, if it is named `csi`, another volume |
 //! | `mark NAME` | `$NAME` becomes the newest revision. `$command` is the last command's id, and `$owner(KIND/NAME)` a controller reference |
-//! | `run YAML`, `yes`, `no`, `cure` | a request for the namespace `default`; the last result's first answer, or its cures |
+//! | `run YAML`, `yes`, `no`, `cure`, `afterwards` | a request for the namespace `default`; the last result's first answer, its cures, or its command for after git |
 //! | `meanwhile LINE` | runs when the next request waits or watches |
 //! | `recover REVISION [running [POINTER…]]` | a recovery's notes and changes; with `--keep-running`, and these fields |
 //! | `recover REVISION without-nodes` | the same with `--without-nodes` |
@@ -93,5 +93,7 @@ scripts!(
     merging,
     pods,
     unchecked,
+    argo_cd,
+    flux,
     predecessors
 );

@@ -96,6 +96,12 @@ impl Cluster {
                 .iter()
                 .map(|it| format!("cure: {}", it.command)),
         );
+        for entry in &result.taken_back {
+            lines.extend(entry.in_git.iter().map(|it| format!("in git: {it}")));
+            lines.extend(entry.first.iter().map(|it| format!("first: {}", it.command)));
+            let afterwards = entry.afterwards.iter();
+            lines.extend(afterwards.map(|it| format!("afterwards: {}", it.command)));
+        }
         lines.push(format!("exit {}", result.exit_code.unwrap()));
         lines.iter().map(|it| short(it)).collect()
     }

@@ -85,6 +85,10 @@ pub async fn answered(
             }
             request.restart = true;
         }
+        if open.iter().any(|it| !it.keys.is_empty()) {
+            let lines = super::text::steps_before(&plan);
+            lines.iter().for_each(|line| output::eprint_line(line));
+        }
         for question in open {
             let notes = super::text::notes("", &question.objects);
             let lines = notes
@@ -94,6 +98,7 @@ pub async fn answered(
             if ask(&output::escape(&question.text)).await? {
                 request.revert_users.extend(question.user.clone());
                 request.revert.extend(question.object.clone());
+                request.revert.extend(question.keys.clone());
                 // A server of 0.4 names only the claim.
                 request
                     .replace_claims
@@ -103,7 +108,9 @@ pub async fn answered(
                 request
                     .revert
                     .retain(|key| Some(key) != question.object.as_ref());
+                request.revert.retain(|key| !question.keys.contains(key));
                 request.keep.extend(question.object.clone());
+                request.keep.extend(question.keys.clone());
             }
         }
     }

@@ -84,6 +84,9 @@ fn verdict(
     let result = match answer.stale_pods.len() {
         _ if answer.dry_run => return None,
         _ if outcomes.is_stopped => format!("Not {done}"),
+        _ if !answer.taken_back.is_empty() => {
+            format!("Not {done}, because a manager will take it back")
+        }
         _ if answer.is_complete() => done[..1].to_uppercase() + &done[1..],
         _ if has_failed || !answer.conflicts.is_empty() => format!("Partly {done}"),
         _ if !answer.unchecked.is_empty() => format!("Not known to be {done}"),
@@ -145,9 +148,35 @@ pub fn conflict_diff(question: &RestoreQuestion) -> impl Iterator<Item = String>
     question.diff.iter().map(field)
 }
 
+/// What must be mended before Argo CD or Flux lets the objects stand, and the command for what git cannot return.
+pub fn steps_before(answer: &RestoreResult) -> Vec<String> {
+    let mut lines = Vec::new();
+    for entry in &answer.taken_back {
+        let in_git = entry.in_git.iter().map(|step| format!("In git: {step}"));
+        let first = entry.first.iter();
+        let first = first.map(|it| format!("To undo the edit that caused it: {}", it.command));
+        for line in in_git.chain(first).map(|line| escape(&line)) {
+            if !lines.contains(&line) {
+                lines.push(line);
+            }
+        }
+    }
+
+    let mut afterwards = answer
+        .taken_back
+        .iter()
+        .filter_map(|it| it.afterwards.as_ref());
+    lines.extend(
+        afterwards
+            .next()
+            .map(|it| escape(&format!("Afterwards: {}", it.command))),
+    );
+    lines
+}
+
 /// The open questions with the commands that answer them, and the commands for what is left.
 pub fn advice(request: &RestoreRequest, answer: &RestoreResult) -> Vec<String> {
-    let mut lines = Vec::new();
+    let mut lines = steps_before(answer);
     for question in answer.questions.iter().take(MAX_QUESTIONS) {
         lines.push(escape(&question.text));
         lines.extend(conflict_diff(question).map(|line| format!("  {line}")));

@@ -35,6 +35,9 @@ pub fn add_to_commands(answer: &mut RestoreResult, limit_s: u64) {
         .restart
         .iter_mut()
         .chain(&mut answer.earlier_operation);
+    let managers = answer.taken_back.iter_mut();
+    let others =
+        others.chain(managers.flat_map(|it| it.first.iter_mut().chain(&mut it.afterwards)));
     for offer in answers.chain(&mut answer.cures).chain(others) {
         offer.command += &flag;
     }

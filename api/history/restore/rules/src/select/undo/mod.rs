@@ -20,10 +20,12 @@ use crate::dependents::RECORDS;
 use crate::notes::Note;
 use crate::reason::{Reason, Warning};
 use crate::select::cleanup::{self, Cleanup};
+use crate::select::synced::Synced;
 use cascade::Cascade;
 use eventstore::LEASES;
 use eventstore::{Folded, Intent, Key, Object};
 pub(super) use invert::Inverse;
+use kinds::catalog::Catalog;
 use past::Moment;
 use past::Read;
 use past::namespace_of;
@@ -47,6 +49,8 @@ pub struct Undo {
     pub(crate) cleanup: Cleanup,
     /// The objects in `changes` that are there only because of a clean-up or another effect.
     followers: BTreeSet<Key>,
+    /// Whether a selected deletion stands for all deletions of its sync. A search means only what it has found.
+    takes_whole_syncs: bool,
     /// Empty for all.
     only_fields: Vec<String>,
     /// Whether it is an operation of Helm that has one before it.
@@ -101,6 +105,7 @@ impl Undo {
             since: first.event.first - 1,
             cleanup: Cleanup::default(),
             followers: BTreeSet::new(),
+            takes_whole_syncs: matches!(selector, Selector::Revisions(_)),
             only_fields: request
                 .undo
                 .iter()
@@ -160,7 +165,7 @@ impl Undo {
             versions.sort_by_key(|it| it.record.revision);
             let loaded = load(reader, &versions)?;
             let mut effects = match depth {
-                0 => effects::deletions(reader, &catalog, &versions, self.at)?,
+                0 => self.effects(reader, &catalog, &versions)?,
                 _ => Vec::new(),
             };
             effects.retain(|it| is_inside(&it.record.key));
@@ -213,6 +218,39 @@ impl Undo {
             deletions.retain(|it| !creates(&self.changes, &it.object));
         }
         Ok(())
+    }
+
+    /// What built-in controllers, Argo CD or Flux did because of the selected changes.
+    fn effects(
+        &self,
+        reader: &Reader,
+        catalog: &Catalog,
+        selected: &[Version],
+    ) -> Read<Vec<Version>> {
+        let mut effects = effects::deletions(reader, catalog, selected, self.at)?;
+        if !self.only_fields.is_empty() {
+            return Ok(effects);
+        }
+
+        let synced = Synced::new(reader, catalog);
+        let mut writes = BTreeMap::new();
+        for version in selected {
+            let found = if version.is_alive() {
+                synced.after_edit(version)?
+            } else if self.takes_whole_syncs && !writes.contains_key(&version.record.revision) {
+                synced.with_deletion(version)?
+            } else {
+                continue;
+            };
+            writes.extend(found.into_iter().map(|it| (it.record.revision, it)));
+        }
+
+        effects.extend(
+            writes
+                .into_values()
+                .filter(|it| it.record.revision <= self.at),
+        );
+        Ok(effects)
     }
 
     /// The objects whose changes it takes back.
