@@ -52,7 +52,19 @@ pub struct Blame {
     /// The object's leaves.
     pub fields: Vec<BlamedField>,
     /// The events that the fields refer to, oldest first.
-    pub events: Vec<LogEvent>,
+    pub events: Vec<BlamedEvent>,
+}
+
+/// An event that set a field.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct BlamedEvent {
+    /// The event.
+    #[serde(flatten)]
+    pub event: LogEvent,
+    /// Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub managed: Option<crate::ManagedBy>,
 }
 
 /// A field and its origin.

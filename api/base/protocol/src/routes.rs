@@ -191,6 +191,7 @@ pub const SEARCH: &[Parameter] = &[
     optional("verb", Text, "Only these verbs, separated by commas."),
     optional("labelSelector", Text, "Only objects with these labels before or after the change."),
     optional("field", Text, "Only changes to this field."),
+    optional("commit", Text, "Only what Argo CD or Flux changed in a sync of this commit, or of this version of a chart or an artifact."),
     optional("unfold", Flag, "Lists routine changes instead of counting them."),
     SHOW_SECRETS,
     optional("summarize", Flag, "Also folds programs' routine writes, and names Helm's operations."),

@@ -6,15 +6,16 @@ mod leaves;
 
 use super::compare::moment_or_now;
 use super::event_json::Restores;
+use super::managed::{PageLinks, managed_by};
 use super::query::named;
 use super::viewer::Viewer;
 use apiserver::request::RequestContext;
 use apiserver::response::{Reply, past_error};
-use eventstore::{Envelope, Object};
+use eventstore::{Envelope, Key, Object};
 use kinds::kind::Kind;
 use kinds::mask;
 use leaves::leaves;
-use protocol::{Blame, BlamedField};
+use protocol::{Blame, BlamedEvent, BlamedField};
 use seams::blocking;
 use serde_json::Value;
 use std::collections::BTreeMap;
@@ -57,10 +58,7 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
     }
     let restores = Restores::among(call.replica().store(), events.values());
     let restores = restores.map_err(|error| past_error(error.into()))?;
-    let events: Vec<_> = events
-        .values()
-        .map(|event| restores.item(viewer, event))
-        .collect();
+    let events = blocking(|| with_managers(call, viewer, &restores, &key, &events))?;
     let complete = fields.iter().all(|field| field.revision.is_some());
     let answer = Blame {
         key: (&key).into(),
@@ -70,6 +68,28 @@ pub async fn serve(call: &RequestContext, viewer: &Viewer) -> Result<Reply, Stat
         events,
     };
     Ok(Reply::json(200, &answer))
+}
+
+fn with_managers(
+    call: &RequestContext,
+    viewer: &Viewer,
+    restores: &Restores,
+    key: &Key,
+    events: &BTreeMap<u64, Envelope>,
+) -> Result<Vec<BlamedEvent>, StatusError> {
+    let mut links = PageLinks::new(call.replica().store(), viewer);
+    let mut shown = Vec::new();
+    for event in events.values() {
+        let link = match event.happened.changes().iter().find(|it| it.key == *key) {
+            Some(record) => links.find(event, record, None, &mut 0)?,
+            None => None,
+        };
+        shown.push(BlamedEvent {
+            event: restores.item(viewer, event),
+            managed: link.map(|link| managed_by(&link, viewer)),
+        });
+    }
+    Ok(shown)
 }
 
 /// The object's fields, and the events that they refer to, by revision.

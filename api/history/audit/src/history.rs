@@ -1,7 +1,9 @@
 //! `GET /reckon/v1/history`: an object's changes, newest first, or a request's outcome by its Audit-Id. `GET /reckon/v1/events`: all events.
 //! `GET /reckon/v1/revision`: the cluster's revision.
 
+use super::changes::deleter::Deleters;
 use super::event_json::{self, Restores};
+use super::managed::{PageLinks, managed_by};
 use super::mutations;
 use super::query::{before_horizon, named, number};
 use super::viewer::Viewer;
@@ -10,9 +12,12 @@ use apiserver::request::limits::REQUEST_TIMEOUT;
 use apiserver::response::{Reply, past_error, unavailable};
 use eventstore::Time;
 use eventstore::{Envelope, EventKind, Key, Outcome, ProposalId, Rejection};
+use eventstore_disk::Verb;
+use past::retained;
 use protocol::moment::{Parsed, UNIX_SECONDS, parse_in_utc};
 use protocol::{Change, EventPage, HistoryPage, RecordedEvent, RequestOutcome, Revision};
 use replica::proposal_id_ranges;
+use seams::blocking;
 use serde_json::Value;
 use std::collections::BTreeMap;
 use types::error::StatusError;
@@ -130,7 +135,37 @@ fn of_key(call: &RequestContext, viewer: &Viewer, key: &Key) -> Result<Reply, St
         )
         .map_err(past_error)?;
     }
+
+    let changes = versions.iter().map(|it| &it.event.envelope).zip(&mut items);
+    blocking(|| add_managers(call, viewer, changes))?;
     Ok(Reply::json(200, &HistoryPage { items }))
+}
+
+fn add_managers<'a>(
+    call: &RequestContext,
+    viewer: &Viewer,
+    changes: impl Iterator<Item = (&'a Envelope, &'a mut Change)>,
+) -> Result<(), StatusError> {
+    let store = call.replica().store();
+    let mut links = PageLinks::new(store, viewer);
+    let mut deleters = Deleters::new(store, &call.catalog);
+    // The page's limit bounds the work.
+    let mut cost = 0;
+
+    for (event, item) in changes {
+        let mut records = event.happened.changes().iter();
+        let Some(record) = records.find(|it| it.revision == item.change_revision) else {
+            continue;
+        };
+        let deleted_by = match Verb::of(event, Some(record)) {
+            Verb::Delete => retained(deleters.find(event, record, &mut cost).map_err(past_error))?,
+            Verb::Create | Verb::Update | Verb::Patch => None,
+        };
+
+        let link = links.find(event, record, deleted_by.flatten().as_ref(), &mut cost)?;
+        item.managed = link.map(|link| managed_by(&link, viewer));
+    }
+    Ok(())
 }
 
 /// `?from=&to=&limit=`: events in order, each with the keys it changed. Without `from` they begin where history does.

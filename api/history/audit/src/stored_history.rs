@@ -1,11 +1,13 @@
 //! Makes the readers through which restore, recovery and diagnosis see a server's store.
 
+use std::borrow::Cow;
 use std::ops::{Bound, RangeInclusive};
 use std::sync::Arc;
 
+use apiserver::registry::mirror;
 use apiserver::request::RequestContext;
 use apiserver::response::past_error;
-use eventstore::{ChangeRecord, Envelope, Folded, Key, Object, Outcome, View};
+use eventstore::{Actor, ChangeRecord, Envelope, Folded, Key, Object, Outcome, View};
 use eventstore_disk::Store;
 use past::{Bounds, History, Read, Reader};
 use seams::Order;
@@ -13,11 +15,47 @@ use uuid::Uuid;
 
 use crate::viewer::Viewer;
 
-struct Stored(Store);
+struct Stored {
+    store: Store,
+    /// Whether a mirror's event gets the author that a later audit record named. That takes one more read.
+    joins_authors: bool,
+}
+
+impl Stored {
+    fn shown(&self, event: Envelope) -> Envelope {
+        if self.joins_authors {
+            return join_author(&self.store, event);
+        }
+        event
+    }
+}
 
 /// For a command that has the store itself.
 pub fn unrestricted(store: &Store) -> Reader {
-    Reader::new(Arc::new(Stored(store.clone())))
+    Reader::new(Arc::new(Stored {
+        store: store.clone(),
+        joins_authors: false,
+    }))
+}
+
+/// For the links to Argo CD and Flux, whose check depends on the writer. It is unrestricted too.
+pub fn with_late_authors(store: &Store) -> Reader {
+    Reader::new(Arc::new(Stored {
+        store: store.clone(),
+        joins_authors: true,
+    }))
+}
+
+/// The event with the author that a mirror learned later, if there is one.
+pub(crate) fn join_author(store: &Store, mut event: Envelope) -> Envelope {
+    let Cow::Owned(mut author) = mirror::author(store, event.last, &event.actor) else {
+        return event;
+    };
+    if let (Actor::Mirrored(late), Actor::Mirrored(first)) = (&mut author, &event.actor) {
+        late.source_version = first.source_version.clone();
+    }
+    event.actor = author;
+    event
 }
 
 /// For a request. It hides what belonged to earlier namespaces of a name from a viewer whose rights are only in the present one.
@@ -36,11 +74,11 @@ pub fn reader(call: &RequestContext, viewer: &Viewer) -> Reader {
 
 impl History for Stored {
     fn view(&self) -> View {
-        self.0.view()
+        self.store.view()
     }
 
     fn object_at(&self, key: &Key, revision: u64) -> Read<Option<Arc<Object>>> {
-        self.0.object_at(key, revision).map_err(past_error)
+        self.store.object_at(key, revision).map_err(past_error)
     }
 
     fn list_at(&self, prefix: &Key, revision: u64, limit: usize) -> Read<Vec<Arc<Object>>> {
@@ -59,26 +97,30 @@ impl History for Stored {
         }
 
         let namespace = Some(&**namespace).filter(|it| !it.is_empty());
-        let page = self.0.list_at(resource, namespace, revision, range, limit);
+        let page = self
+            .store
+            .list_at(resource, namespace, revision, range, limit);
         Ok(page.map_err(past_error)?.objects)
     }
 
     fn last_change(&self, key: &Key, revision: u64) -> Read<Option<u64>> {
-        self.0.last_change(key, revision).map_err(past_error)
+        self.store.last_change(key, revision).map_err(past_error)
     }
 
     fn event_at(&self, revision: u64) -> Read<Option<Envelope>> {
         Ok(self
-            .0
+            .store
             .recorded_at(revision)
             .map_err(past_error)?
-            .map(|it| it.envelope))
+            .map(|it| self.shown(it.envelope)))
     }
 
     fn oldest_event(&self, key: &Key, range: RangeInclusive<u64>) -> Read<Option<Envelope>> {
-        let batch = self.0.scan_events(Some(key), range, Order::Ascending, 1);
+        let batch = self
+            .store
+            .scan_events(Some(key), range, Order::Ascending, 1);
         let mut events = batch.map_err(past_error)?.events.into_iter();
-        Ok(events.next().map(|it| it.envelope))
+        Ok(events.next().map(|it| self.shown(it.envelope)))
     }
 
     fn newest_events(
@@ -88,19 +130,23 @@ impl History for Stored {
         max_bytes: usize,
     ) -> Read<Vec<Envelope>> {
         let batch = self
-            .0
+            .store
             .scan_events(key, range, Order::Descending, max_bytes)
             .map_err(past_error)?;
-        Ok(batch.events.into_iter().map(|it| it.envelope).collect())
+        Ok(batch
+            .events
+            .into_iter()
+            .map(|it| self.shown(it.envelope))
+            .collect())
     }
 
     fn change(&self, record: &ChangeRecord) -> Read<Folded> {
-        self.0.change_objects(record).map_err(past_error)
+        self.store.change_objects(record).map_err(past_error)
     }
 
     fn accepted(&self, request: Uuid) -> Read<Option<Vec<u64>>> {
         let outcomes = self
-            .0
+            .store
             .outcomes_of(&[request].into(), 0)
             .map_err(|error| past_error(error.into()))?;
         let events = outcomes.values().filter_map(|outcome| match outcome {

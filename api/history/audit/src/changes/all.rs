@@ -39,6 +39,7 @@ pub(crate) fn find(
         follow: false,
         show_secrets: false,
         objects: true,
+        managers: false,
         period: Period::default(),
         accesses: None,
     };

@@ -1,6 +1,6 @@
 //! Decides which changes a search finds, and which of those are folded into a count.
 //!
-//! Only `labels` and `field` need the objects. Everything else is decided from the event's envelope.
+//! Only `labels`, `field` and `commit` need the objects. Everything else is decided from the event's envelope.
 
 use super::field::FieldPath;
 use eventstore::{Actor, Envelope, Key, Text};
@@ -20,6 +20,8 @@ pub struct Filter {
     pub verbs: Vec<Verb>,
     pub labels: Option<LabelSelector>,
     pub field: Option<FieldPath>,
+    /// A commit's hash or its start, or the version of a chart or an artifact.
+    pub commit: Option<String>,
     pub unfold: bool,
     /// Programs' routine writes are folded too, and Helm's operations are named.
     pub summarize: bool,
@@ -45,7 +47,7 @@ impl Filter {
     }
 
     pub fn needs_objects(&self) -> bool {
-        self.labels.is_some() || self.field.is_some()
+        self.labels.is_some() || self.field.is_some() || self.commit.is_some()
     }
 
     pub fn matches_actor(&self, actor: &Actor) -> bool {
@@ -69,7 +71,7 @@ impl Filter {
                 || (is(&self.namespace, &key.name) && is_the_namespace()))
     }
 
-    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels or a field,
+    /// Whether changes of this group of the search index may match. They do, unless the search has a name, labels, a field or a commit,
     /// or the group has no writer, because a mirror may have learned that later.
     pub fn matches_group(&self, group: &Group) -> bool {
         let is = |wanted: &Option<Text>, text: &str| wanted.as_ref().is_none_or(|it| it == text);
@@ -82,6 +84,12 @@ impl Filter {
             && is_namespace
             && is(&self.resource, &group.resource)
             && self.matches_verb(group.verb)
+            && self.may_match_commit(group.origin, group.verb)
+    }
+
+    /// A sync writes as a user. Of the controllers' changes, only the deletions that follow from it belong to it.
+    pub fn may_match_commit(&self, origin: Origin, verb: Verb) -> bool {
+        self.commit.is_none() || origin == Origin::User || verb == Verb::Delete
     }
 
     /// Whether the search finds a user's event that changed no API object, such as a hold or a new join token.

@@ -1,7 +1,7 @@
 //! Moves a search along the search index: past the largest node that has nothing to list, or through the matches of a leaf.
 
 use super::filter::Fold;
-use super::scan::{SEEK_COST, Scan};
+use super::scan::{SEEK_COST, Scan, ScanError};
 use eventstore_disk::{Group, IndexEntry, IndexNode, ReadError};
 use seams::Order;
 use std::ops::RangeInclusive;
@@ -24,7 +24,7 @@ type Matches<'a> = Vec<(&'a IndexEntry, Interest)>;
 
 impl Scan<'_> {
     /// Advances within `rest`. False if the index does not help at the next revision, so that events must be read.
-    pub fn follow_index(&mut self, rest: RangeInclusive<u64>) -> Result<bool, ReadError> {
+    pub fn follow_index(&mut self, rest: RangeInclusive<u64>) -> Result<bool, ScanError> {
         let next = match self.search.order {
             Order::Ascending => *rest.start(),
             Order::Descending => *rest.end(),
@@ -136,7 +136,7 @@ impl Scan<'_> {
         leaf: &IndexNode,
         matches: &Matches,
         rest: &RangeInclusive<u64>,
-    ) -> Result<bool, ReadError> {
+    ) -> Result<bool, ScanError> {
         let reads = matches
             .iter()
             .filter(|(_, interest)| matches!(interest, Interest::Read));

@@ -16,6 +16,9 @@ use types::selector::LabelSelector;
 
 const DEFAULT_LIMIT: u64 = 100;
 const MAX_LIMIT: u64 = 1_000;
+/// As in git.
+const MIN_HASH_DIGITS: usize = 4;
+const MAX_COMMIT_BYTES: usize = 256;
 
 pub(super) struct Search {
     pub filter: Filter,
@@ -26,6 +29,8 @@ pub(super) struct Search {
     pub show_secrets: bool,
     /// Whether each item includes the whole object.
     pub objects: bool,
+    /// Whether each item names the manager of Argo CD or Flux that made it.
+    pub managers: bool,
     pub period: Period,
     /// On the first page of a search of accesses.
     pub accesses: Option<AccessQuestion>,
@@ -55,6 +60,12 @@ impl Search {
                 return Err(StatusError::bad_request(message));
             }
         };
+        // A manager may list a new object only at the end of its sync, when a follower has passed the change.
+        if follow && !query.text("commit").is_empty() {
+            return Err(StatusError::bad_request(
+                "a commit cannot be followed; search for it when its sync has ended",
+            ));
+        }
         let limit = number(call, "limit")?.filter(|limit| *limit > 0);
         Ok(Self {
             filter: filter(call)?,
@@ -63,6 +74,7 @@ impl Search {
             follow,
             show_secrets: query.flag("showSecrets"),
             objects: query.flag("objects"),
+            managers: true,
             period: Period::default(),
             accesses: None,
         })
@@ -123,6 +135,11 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
             "accesses cannot be searched by labels or by a field",
         ));
     }
+    if !access.is_empty() && given("commit").is_some() {
+        return Err(StatusError::bad_request(
+            "accesses cannot be searched by a commit",
+        ));
+    }
     let labels = given("labelSelector").map(LabelSelector::parse).transpose();
     let labels = labels
         .map_err(|error| StatusError::bad_request(format!("invalid label selector: {error}")))?;
@@ -140,8 +157,30 @@ fn filter(call: &RequestContext) -> Result<Filter, StatusError> {
         summarize: query.flag("summarize"),
         labels,
         field,
+        commit: given("commit").map(parse_commit).transpose()?,
         unfold: query.flag("unfold") || asks_for_folded,
     })
+}
+
+fn parse_commit(text: &str) -> Result<String, StatusError> {
+    if text.len() > MAX_COMMIT_BYTES {
+        return Err(StatusError::bad_request(format!(
+            "the commit is longer than {MAX_COMMIT_BYTES} bytes; give a hash or a chart's version"
+        )));
+    }
+
+    let problem = if text.contains("..") {
+        "it is a range; give the revision that was synced, which is the range's end".to_owned()
+    } else if !text.bytes().all(|it| it.is_ascii_graphic()) {
+        "give a hash such as 4f2a9c1, or a chart's version such as 1.2.3".to_owned()
+    } else if text.len() < MIN_HASH_DIGITS && text.bytes().all(|it| it.is_ascii_hexdigit()) {
+        format!("give at least {MIN_HASH_DIGITS} digits of the hash")
+    } else {
+        return Ok(text.to_owned());
+    };
+    Err(StatusError::bad_request(format!(
+        "invalid commit {text:?}: {problem}"
+    )))
 }
 
 pub fn parse_verb(text: &str) -> Result<Verb, StatusError> {

@@ -1,12 +1,13 @@
 //! Reads one page of a search. A page ends at the search's limit or when its budget is spent, so it may be short and still have a continue
-//! token. Events in which the search index shows no match cost nothing, so only a search by name, labels or field can give an empty page.
+//! token. Events in which the search index shows no match cost nothing, so only a search by name, labels, field or commit can give an empty page.
 
-use super::deleter::Deleters;
+use super::deleter::{Deleters, Deletion};
 use super::filter::Fold;
 use super::indexed::Entered;
 use super::item::{self, Item};
 use super::range::{Revisions, before_horizon};
 use super::request::Search;
+use crate::managed::{self, PageLinks};
 use crate::viewer::Viewer;
 use crate::{certificates, mutations};
 use apiserver::catalogs::Catalogs;
@@ -14,6 +15,7 @@ use apiserver::request::RequestContext;
 use apiserver::response::past_error;
 use eventstore::{ChangeRecord, Envelope, Retention};
 use eventstore_disk::{Origin, ReadError, Store, Verb};
+use gitops::Link;
 use kinds::catalog::Catalog;
 use past::diff;
 use protocol::{Change, ChangePage, Folded};
@@ -31,6 +33,24 @@ const PARSE_COST: usize = 2;
 const BATCH_BYTES: usize = 64 << 10;
 /// How often a page is read if pruning keeps removing what it reads.
 const MAX_ATTEMPTS: usize = 3;
+
+pub(super) enum ScanError {
+    Read(ReadError),
+    /// From the check of a link to Argo CD or Flux.
+    Link(StatusError),
+}
+
+impl From<ReadError> for ScanError {
+    fn from(error: ReadError) -> Self {
+        Self::Read(error)
+    }
+}
+
+/// What led to a change, beyond its own event.
+struct Causes {
+    deleted_by: Option<Deletion>,
+    link: Option<Link>,
+}
 
 pub(super) struct Page {
     items: Vec<Change>,
@@ -90,6 +110,7 @@ pub(super) fn page(
             retention,
             search,
             deleters: Deleters::new(store, &catalog),
+            links: PageLinks::new(store, viewer),
             entered: Entered::default(),
             cost: 0,
             page: Page {
@@ -104,8 +125,9 @@ pub(super) fn page(
         };
         match blocking(|| scan.run()) {
             Ok(()) => return Ok(scan.page),
-            Err(ReadError::Compacted { .. }) if attempts < MAX_ATTEMPTS => {}
-            Err(error) => return Err(past_error(error)),
+            Err(ScanError::Read(ReadError::Compacted { .. })) if attempts < MAX_ATTEMPTS => {}
+            Err(ScanError::Read(error)) => return Err(past_error(error)),
+            Err(ScanError::Link(error)) => return Err(error),
         }
     }
 }
@@ -118,13 +140,14 @@ pub(super) struct Scan<'a> {
     pub retention: Arc<Retention>,
     pub search: &'a Search,
     deleters: Deleters<'a>,
+    links: PageLinks<'a>,
     pub entered: Entered,
     pub cost: usize,
     pub page: Page,
 }
 
 impl Scan<'_> {
-    fn run(&mut self) -> Result<(), ReadError> {
+    fn run(&mut self) -> Result<(), ScanError> {
         let (store, order, key) = (self.store, self.search.order, self.search.filter.key());
         // The records of access are not among an object's versions.
         let key = key.filter(|_| self.search.filter.access.is_empty());
@@ -164,7 +187,7 @@ impl Scan<'_> {
     }
 
     /// Adds the event's matching changes to the page. False if the page was full before the event's end.
-    pub fn visit(&mut self, event: &Envelope) -> Result<bool, ReadError> {
+    pub fn visit(&mut self, event: &Envelope) -> Result<bool, ScanError> {
         let filter = &self.search.filter;
         if let Some(record) = super::access::record_of(event) {
             if self.is_full() {
@@ -196,7 +219,14 @@ impl Scan<'_> {
                 if self.is_full() {
                     return Ok(false);
                 }
+                let listed = self.page.items.len();
                 self.visit_change(event, record)?;
+                // The right to read the change's manager is still open, so the next page decides.
+                let is_left_out = filter.commit.is_some() && self.page.items.len() == listed;
+                if is_left_out && self.viewer.take_overflow() {
+                    self.cost = PAGE_BUDGET;
+                    return Ok(false);
+                }
                 self.advance(record.revision, record.revision);
             }
             let verb = Verb::of(event, None);
@@ -218,16 +248,30 @@ impl Scan<'_> {
         Ok(true)
     }
 
-    fn visit_change(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ReadError> {
+    fn visit_change(&mut self, event: &Envelope, record: &ChangeRecord) -> Result<(), ScanError> {
         let (search, resource) = (self.search, &*record.key.resource);
         let filter = &search.filter;
         let verb = Verb::of(event, Some(record));
         if !filter.matches_verb(verb) || record.revision < self.retention.horizon_of(resource) {
             return Ok(());
         }
+        let origin = Origin::of(event, resource);
+        if !filter.may_match_commit(origin, verb) {
+            return Ok(());
+        }
+
+        let mut causes = None;
+        if let Some(commit) = &filter.commit {
+            let link = &causes.insert(self.causes(event, record, verb)?).link;
+            let is_synced = |link: &Link| managed::has_synced(link, commit, self.viewer);
+            if !link.as_ref().is_some_and(is_synced) {
+                return Ok(());
+            }
+        }
+
         let catalog = self.catalog_with(resource)?;
         let kind = catalog.by_resource(resource);
-        let fold = filter.fold(Origin::of(event, resource), verb, kind);
+        let fold = filter.fold(origin, verb, kind);
         let is_update = record.before > 0 && record.hash.is_some();
         let shows_objects = fold.is_none() && (is_update || search.objects);
         let (before, after) = match filter.needs_objects() || shows_objects {
@@ -245,9 +289,9 @@ impl Scan<'_> {
             None => {
                 let diff =
                     field_diff.or_else(|| is_update.then(|| diff::of_kind(kind, &before, &after)));
-                let deleted_by = match verb {
-                    Verb::Delete => self.deleters.find(event, record, &mut self.cost)?,
-                    _ => None,
+                let Causes { deleted_by, link } = match causes {
+                    Some(known) => known,
+                    None => self.causes(event, record, verb)?,
                 };
                 let last_version = if after.is_null() { before } else { after };
                 let item = Item {
@@ -261,6 +305,7 @@ impl Scan<'_> {
                 };
                 let mut item = item.into_change(self.viewer, search.show_secrets);
                 item.mutations = mutations::of(self.store, event, item.key.as_ref())?;
+                item.managed = link.map(|link| managed::managed_by(&link, self.viewer));
                 if filter.summarize {
                     item.operation =
                         super::helm::operation(self.store, event, record, &mut self.cost)?;
@@ -269,6 +314,27 @@ impl Scan<'_> {
             }
         }
         Ok(())
+    }
+
+    fn causes(
+        &mut self,
+        event: &Envelope,
+        record: &ChangeRecord,
+        verb: Verb,
+    ) -> Result<Causes, ScanError> {
+        let deleted_by = match verb {
+            Verb::Delete => self.deleters.find(event, record, &mut self.cost)?,
+            Verb::Create | Verb::Update | Verb::Patch => None,
+        };
+
+        let mut link = None;
+        if self.search.managers {
+            let found = self
+                .links
+                .find(event, record, deleted_by.as_ref(), &mut self.cost);
+            link = found.map_err(ScanError::Link)?;
+        }
+        Ok(Causes { deleted_by, link })
     }
 
     pub fn count(&mut self, fold: Fold, changes: u64) {

@@ -63,7 +63,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 fn text(answer: &Blame) -> String {
-    let events = BTreeMap::from_iter(answer.events.iter().map(|event| (event.revision, event)));
+    let events = answer
+        .events
+        .iter()
+        .map(|it| (it.event.revision, &it.event));
+    let events = BTreeMap::from_iter(events);
     let rows = answer.fields.iter().map(|field| {
         let mut row = match field.revision.and_then(|revision| events.get(&revision)) {
             Some(event) => vec![
@@ -77,5 +81,18 @@ fn text(answer: &Blame) -> String {
         row.push(format!("{}: {}", field.path, value(&field.value)));
         row
     });
-    output::table(&["REVISION", "TIME", "ACTOR", "FIELD"], rows.collect())
+    output::table(&["REVISION", "TIME", "ACTOR", "FIELD"], rows.collect()) + &links(answer)
+}
+
+/// One line for each revision that Argo CD or Flux wrote.
+fn links(answer: &Blame) -> String {
+    let lines = answer.events.iter().filter_map(|it| {
+        let text = output::escape(&it.managed.as_ref()?.text);
+        Some(format!("Revision {}: {text}\n", it.event.revision))
+    });
+    let lines = String::from_iter(lines);
+    if lines.is_empty() {
+        return lines;
+    }
+    format!("\n{lines}")
 }

@@ -123,6 +123,13 @@ pub fn key(key: &Key) -> String {
     escape(&parts.collect::<Vec<_>>().join("/"))
 }
 
+/// The whole revisions of a sync's sources, separated by spaces. None if none is known.
+pub fn synced_revisions(managed: &protocol::ManagedBy) -> Option<String> {
+    let revisions = managed.sources.iter().map(|it| it.revision.as_str());
+    let known = Vec::from_iter(revisions.filter(|it| !it.is_empty()));
+    (!known.is_empty()).then(|| known.join(" "))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -2,6 +2,7 @@
 
 mod csv;
 mod cursor;
+mod links;
 mod object;
 mod table;
 
@@ -24,6 +25,9 @@ use table::{Scope, Table};
 const DEFAULT_LIMIT: usize = 10_000;
 /// Past changes that `--follow` starts with, without `--since` and `--limit`.
 const FOLLOW_BACKLOG: usize = 10;
+const NO_SYNC: &str = "\
+No changes found for this commit. Argo CD and Flux record only the head that they synced, and not each commit before it, so try the \
+hash of a later commit. Only the syncs of managers that you may read are searched.";
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -33,6 +37,7 @@ Examples:
   reckon history -n shop --verb delete --since yesterday --until today
   reckon history -A --user alice --since 2026-11-21T08:00:00Z --until 2026-11-21T12:00:00Z
   reckon history -A --since 10m --follow
+  reckon history --commit 4f2a9c1
   reckon history secret/db --verb read
   reckon history deployment/web --backup s3://backups/reckon
 
@@ -50,7 +55,7 @@ pub struct Args {
     #[arg(long, value_name = "REVISION")]
     pub before: Option<u64>,
     /// Keep printing changes as they happen
-    #[arg(short, long, conflicts_with_all = ["until", "before"])]
+    #[arg(short, long, conflicts_with_all = ["until", "before", "commit"])]
     pub follow: bool,
     /// With --follow: keep the position in this file, and resume from it without a gap
     #[arg(long, value_name = "FILE", requires = "follow")]
@@ -67,7 +72,7 @@ pub struct Args {
     csv: bool,
     /// Show the outcome of one request, by the Audit-Id header of the request or its response
     #[arg(long, value_name = "AUDIT-ID", conflicts_with_all = [
-        "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "limit", "before", "follow", "unfold",
+        "object", "all_namespaces", "since", "until", "user", "verb", "selector", "field", "commit", "limit", "before", "follow", "unfold",
     ])]
     pub id: Option<String>,
     #[command(flatten)]
@@ -131,6 +136,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         return follow(&args, &search, table, limit).await;
     }
     let listing = newest(&search, limit).await?;
+    if args.search.commit.is_some() && listing.is_empty() {
+        output::eprint_line(NO_SYNC);
+    }
     if args.csv {
         output::write(&csv::text(&listing.items)?)?;
         let folded = table.folded(listing.folded);
@@ -143,7 +151,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     output::print(format, &value, || {
         table.rows(&listing.items) + &table.folded(listing.folded)
     })?;
-    if format.is_none() && listing.is_empty() {
+    if format.is_none() && listing.is_empty() && args.search.commit.is_none() {
         let saw_all =
             listing.unseen.is_empty() && (listing.horizon == 0 || args.search.since.is_some());
         output::eprint_line(if saw_all {

@@ -3,12 +3,13 @@
 mod follow;
 
 use anyhow::{Result, bail};
+use http::StatusCode;
 use protocol::ChangePage;
 use serde::de::DeserializeOwned;
 
 use super::resource::{Target, escape};
 use crate::input;
-use crate::rest::Client;
+use crate::rest::{Client, RequestError};
 
 /// The most items that a server returns in one page.
 pub const MAX_PAGE: usize = 1_000;
@@ -49,6 +50,9 @@ pub struct Args {
     /// Only changes to this field, such as spec.replicas
     #[arg(long, value_name = "PATH")]
     field: Option<String>,
+    /// Only what Argo CD or Flux changed in a sync of this commit or chart version. Without -n, all namespaces are searched
+    #[arg(long, value_name = "SHA", conflicts_with = "access", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    pub commit: Option<String>,
     /// Print the values of Secrets instead of masking them
     #[arg(long)]
     pub show_secrets: bool,
@@ -80,6 +84,7 @@ impl Args {
             &self.user,
             &self.selector,
             &self.field,
+            &self.commit,
         ];
         texts.iter().any(|text| text.is_some()) || !self.verb.is_empty() || self.access
     }
@@ -91,6 +96,8 @@ impl Args {
         default_namespace: Option<&str>,
     ) -> Result<Search<'a>> {
         let given = self.namespace.as_deref().filter(|name| !name.is_empty());
+        // A commit may change any namespace.
+        let default_namespace = default_namespace.filter(|_| self.commit.is_none());
         let namespace = given.or(default_namespace).filter(|_| !self.all_namespaces);
         let mut search = Search {
             namespace: namespace.map(str::to_owned),
@@ -129,6 +136,10 @@ impl Args {
         if self.access {
             search.set("access", "true");
         }
+        if let Some(commit) = &self.commit {
+            search.require_commits().await?;
+            search.set("commit", commit);
+        }
         for (name, moment) in [("since", &self.since), ("until", &self.until)] {
             if let Some(moment) = moment {
                 let moment = input::time::for_reading(moment, Some(client)).await?;
@@ -160,6 +171,19 @@ impl<'a> Search<'a> {
         if self.client.read::<ChangePage>(&probe).await.is_ok() {
             self.set(flag, "true");
         }
+    }
+
+    /// A server before 0.6 refuses the parameter. The probe's commit is valid and its range is empty, so no other server refuses it.
+    async fn require_commits(&self) -> Result<()> {
+        let namespace = escape(self.namespace.as_deref().unwrap_or_default());
+        let probe = format!("/reckon/v1/changes?commit=0000&continue=1-0&namespace={namespace}");
+        if let Err(RequestError::Rejected { code, .. }) =
+            self.client.read::<ChangePage>(&probe).await
+            && code == StatusCode::BAD_REQUEST
+        {
+            bail!("this server cannot search by commit; upgrade it to 0.6 or later");
+        }
+        Ok(())
     }
 
     /// The time of the first retained change at or after a revision. None if the caller cannot read one.

@@ -363,7 +363,69 @@ export interface Blame {
   /**
    * The events that the fields refer to, oldest first.
    */
-  events: LogEvent[];
+  events: BlamedEvent[];
+}
+
+/**
+ * An event that set a field.
+ */
+export interface BlamedEvent {
+  /**
+   * The event's last revision, which identifies it.
+   */
+  revision: number;
+  /**
+   * The revision of its first change that the caller may read.
+   */
+  first: number;
+  /**
+   * By the log's clock, in RFC 3339 with milliseconds.
+   */
+  time: string;
+  /**
+   * The Audit-Id of its request.
+   */
+  id: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The operation, such as `Create`, `Scale` or `Bind`.
+   */
+  intent: string;
+  /**
+   * The operation with its details, for people.
+   */
+  intentText: string;
+  /**
+   * The events that led to it.
+   */
+  cause: Cause;
+  /**
+   * Its effect, for people.
+   */
+  happened: string;
+  /**
+   * Present if it is part of a restore.
+   */
+  restore?: RestoreLink | null;
+  /**
+   * In a mirror: the `resourceVersion` of the change in the source.
+   */
+  sourceVersion?: string | null;
+  /**
+   * When it happened, for an access, and in a mirror for a change that was recorded late.
+   */
+  sourceTime?: SourceTime | null;
+  /**
+   * The kubectl command that made the request.
+   */
+  command?: ClientCommand | null;
+  /**
+   * Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+   */
+  managed?: ManagedBy | null;
 }
 
 /**
@@ -668,6 +730,10 @@ export interface Change {
    * With `summarize=true`: the Helm operation that made the change.
    */
   operation?: HelmOperation | null;
+  /**
+   * Present if Argo CD or Flux made the change. Servers before 0.6 omit it.
+   */
+  managed?: ManagedBy | null;
 }
 
 /**
@@ -1022,6 +1088,10 @@ export interface Diagnosis {
    * What to do about it, if anything is known. Absent before 0.5.
    */
   repair?: Repair | null;
+  /**
+   * What to do in git, if a manager made the first of `causes`. Absent before 0.7.
+   */
+  git?: GitRepair | null;
   /**
    * Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
    */
@@ -1499,6 +1569,24 @@ export interface FoundObjects {
    * What the answer could not see.
    */
   unseen: Unseen[];
+}
+
+/**
+ * The advice for a change that Argo CD or Flux took from its source.
+ */
+export interface GitRepair {
+  /**
+   * What to do in the source, for people.
+   */
+  step: string;
+  /**
+   * If the sync deleted something: the command that, after that step, returns data, addresses and generated Secrets.
+   */
+  afterwards?: string | null;
+  /**
+   * If an undo is not known to be taken back at once: what may take it back, for people.
+   */
+  warning?: string | null;
 }
 
 /**
@@ -1988,6 +2076,10 @@ export interface Link {
    * The changes that admission made to the request's object.
    */
   mutations?: Mutation[];
+  /**
+   * If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.7.
+   */
+  managed?: ManagedBy | null;
 }
 
 /**
@@ -2047,6 +2139,71 @@ export interface LogEvent {
    */
   command?: ClientCommand | null;
 }
+
+/**
+ * The manager that made a change, and why it did.
+ */
+export interface ManagedBy {
+  /**
+   * `Argo CD` or `Flux`.
+   */
+  tool: string;
+  /**
+   * `Application`, `ApplicationSet`, `Kustomization` or `HelmRelease`.
+   */
+  kind: string;
+  /**
+   * The manager. Its namespace may be empty if it is in another cluster.
+   */
+  manager: Key;
+  /**
+   * The managers above it that passed the change down, the nearest first. The other fields are those of the last.
+   */
+  through?: Key[];
+  /**
+   * Why the change was made.
+   */
+  reason: ManagedReason;
+  /**
+   * What was synced. Only a caller who may read the manager gets it.
+   */
+  sources?: SyncedSource[];
+  /**
+   * The edit, deletion or drift, if the caller may read it.
+   */
+  cause?: ManagedCause | null;
+  /**
+   * All this, for people.
+   */
+  text: string;
+}
+
+/**
+ * The change in this cluster that made a manager write.
+ */
+export interface ManagedCause {
+  /**
+   * The event's revision.
+   */
+  revision: number;
+  /**
+   * In RFC 3339.
+   */
+  time: string;
+  /**
+   * Its author.
+   */
+  actor: Actor;
+  /**
+   * The manager, or for a drift the object.
+   */
+  key: Key;
+}
+
+/**
+ * A new revision of a source; an edit or the deletion of the manager; a drift that it corrected; a sync without any of these; or unknown, because the manager cannot be read.
+ */
+export type ManagedReason = "commit" | "edit" | "deletion" | "drift" | "sync" | "unknown";
 
 /**
  * A file of objects.
@@ -2541,6 +2698,14 @@ export interface ObjectState {
    */
   deletion: Chain | null;
   /**
+   * With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.7.
+   */
+  repair?: Repair | null;
+  /**
+   * In the same case: what to do in git. Absent before 0.7.
+   */
+  git?: GitRepair | null;
+  /**
    * What it waits for.
    */
   waiting: WaitReason[];
@@ -3006,7 +3171,7 @@ export interface Repair {
    */
   kind: RepairKind;
   /**
-   * For `restart` and `supply`: the reason, for people.
+   * The reason, for people. An undo has one only if it is for no cause.
    */
   reason: string;
   /**
@@ -3367,6 +3532,10 @@ export interface RestoreQuestion {
    */
   object?: Key | null;
   /**
+   * For a manager that would delete objects again: those to be added to `revert` or `keep`. Servers before 0.6 omit it.
+   */
+  keys?: Key[];
+  /**
    * For a conflict: its fields, from their present values to the earlier ones. A Secret has none.
    */
   diff?: FieldChange[];
@@ -3588,6 +3757,10 @@ export interface RestoreResult {
    * The command that brings back more of the rest. It destroys no data, and reverts no lock. Servers before 0.5 may give several, to be run in order.
    */
   cures?: RestoreCommand[];
+  /**
+   * The managers of Argo CD or Flux that will take back a part of it. Their objects are also in `left`. Servers before 0.6 omit it.
+   */
+  takenBack?: TakenBack[];
   /**
    * Only the kinds that the caller may list were compared.
    */
@@ -4190,6 +4363,58 @@ export interface Status {
    * The commit that the program was built from, or `unknown` for a build without git. Absent if the version is.
    */
   commit?: string | null;
+}
+
+/**
+ * One source of a sync.
+ */
+export interface SyncedSource {
+  /**
+   * Its URL, without credentials. Empty if it is not known.
+   */
+  repository: string;
+  /**
+   * The folder in a repository or an artifact.
+   */
+  path?: string | null;
+  /**
+   * The name of a chart.
+   */
+  chart?: string | null;
+  /**
+   * The branch's head, or the version of a chart or an artifact.
+   */
+  revision: string;
+  /**
+   * The revision of the sync before.
+   */
+  previous?: string | null;
+  /**
+   * `git log OLD..NEW -- PATH`, which lists the commits that the sync brought.
+   */
+  command?: string | null;
+}
+
+/**
+ * A manager that will take objects back, and what to do instead.
+ */
+export interface TakenBack {
+  /**
+   * The manager.
+   */
+  manager: Key;
+  /**
+   * What to do in git first, for people.
+   */
+  inGit?: string | null;
+  /**
+   * In place of `inGit`: the undo of the manager's edit, which must come first.
+   */
+  first?: RestoreCommand | null;
+  /**
+   * The command that afterwards returns what git cannot: data, addresses and generated Secrets.
+   */
+  afterwards?: RestoreCommand | null;
 }
 
 /**

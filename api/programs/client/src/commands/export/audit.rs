@@ -11,6 +11,7 @@ use serde_json::{Value, json};
 use types::audit::{Event as AuditEvent, Level as AuditLevel};
 
 use super::writer::{JsonLines, Writer};
+use crate::commands::event_text::synced_revisions;
 
 pub struct AuditLog<W>(pub JsonLines<W>);
 
@@ -185,6 +186,8 @@ fn annotations(change: &Change) -> Value {
         "reckon.dev/access": change.access.as_ref().map(|access| &access.detail),
         "reckon.dev/deleted-by": deleter.map(|actor| &actor.name),
         "reckon.dev/deleted-by-impersonator": deleter.and_then(Actor::impersonator),
+        "reckon.dev/managed": change.managed.as_ref().map(|managed| &managed.text),
+        "reckon.dev/synced-revisions": change.managed.as_ref().and_then(synced_revisions),
     })
 }
 

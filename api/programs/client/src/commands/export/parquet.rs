@@ -30,7 +30,7 @@ enum Type {
 
 /// A missing value is null, and so is an empty text.
 #[rustfmt::skip]
-const COLUMNS: [(&str, Type); 31] = [
+const COLUMNS: [(&str, Type); 35] = [
     ("revision", Type::Integer(|it| Some(it.event.revision))),
     ("change_revision", Type::Integer(|it| Some(it.change_revision))),
     ("time", Type::Timestamp(|it| Time::parse(&it.event.time))),
@@ -62,6 +62,10 @@ const COLUMNS: [(&str, Type); 31] = [
     ("deleted_by_certainty", Type::Text(|it| Some(it.deleted_by.as_ref()?.actor.certainty.as_ref()?.as_str()))),
     ("source_time_earliest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.earliest))),
     ("source_time_latest", Type::Timestamp(|it| Time::parse(&it.event.source_time.as_ref()?.latest))),
+    ("manager_kind", Type::Text(|it| Some(&it.managed.as_ref()?.kind))),
+    ("manager_namespace", Type::Text(|it| Some(&it.managed.as_ref()?.manager.namespace))),
+    ("manager_name", Type::Text(|it| Some(&it.managed.as_ref()?.manager.name))),
+    ("managed", Type::Json(|it| it.managed.as_ref().map(to_json))),
 ];
 
 /// One column of the current row group. Only the list for its type has values.
@@ -95,6 +99,10 @@ impl Column {
     }
 }
 
+fn empty_columns() -> [Column; COLUMNS.len()] {
+    std::array::from_fn(|_| Column::default())
+}
+
 pub struct Parquet<W: Write> {
     file: SerializedFileWriter<W>,
     columns: [Column; COLUMNS.len()],
@@ -118,7 +126,7 @@ impl<W: Write + Send> Parquet<W> {
             .build();
         Ok(Self {
             file: SerializedFileWriter::new(output, Arc::new(schema), Arc::new(properties))?,
-            columns: Default::default(),
+            columns: empty_columns(),
             buffered_bytes: 0,
         })
     }
@@ -127,8 +135,9 @@ impl<W: Write + Send> Parquet<W> {
         if std::mem::take(&mut self.buffered_bytes) == 0 {
             return Ok(());
         }
+        let columns = std::mem::replace(&mut self.columns, empty_columns());
         let mut group = self.file.next_row_group()?;
-        for (column, (_, of_type)) in std::mem::take(&mut self.columns).into_iter().zip(COLUMNS) {
+        for (column, (_, of_type)) in columns.into_iter().zip(COLUMNS) {
             let mut writer = group.next_column()?.expect("the schema has every column");
             let levels = Some(&column.definition_levels[..]);
             match of_type {

@@ -4,10 +4,10 @@ use anyhow::Result;
 use protocol::{Change, Received};
 
 use super::table;
-use crate::commands::event_text::intent;
+use crate::commands::event_text::{intent, synced_revisions};
 use crate::output;
 
-const HEADER: [&str; 14] = [
+const HEADER: [&str; 16] = [
     "revision",
     "time",
     "last_time",
@@ -22,17 +22,20 @@ const HEADER: [&str; 14] = [
     "name",
     "intent",
     "detail",
+    "managed",
+    "synced_revisions",
 ];
 
 pub fn text(items: &[Received<Change>]) -> Result<String> {
     output::csv(HEADER, items.iter().map(|item| row(item)))
 }
 
-fn row(item: &Change) -> [String; 14] {
+fn row(item: &Change) -> [String; 16] {
     let event = &item.event;
     let period = event.source_time.as_ref();
     let key = item.key.clone().unwrap_or_default();
     let actor = &event.actor;
+    let managed = item.managed.as_ref();
     [
         event.revision.to_string(),
         period.map_or(&event.time, |it| &it.earliest).clone(),
@@ -52,5 +55,7 @@ fn row(item: &Change) -> [String; 14] {
         key.name,
         intent(event),
         table::what(item, true),
+        managed.map(|it| it.text.clone()).unwrap_or_default(),
+        managed.and_then(synced_revisions).unwrap_or_default(),
     ]
 }

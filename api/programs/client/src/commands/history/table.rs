@@ -4,6 +4,7 @@
 
 use protocol::{Actor, Change, ChangeType, Folded, Received};
 
+use super::links;
 use crate::commands::event_text::{actor, changes, field, intent, mutations};
 use crate::output::escape;
 
@@ -83,8 +84,9 @@ impl Table {
             "CHANGE",
         ];
         let header = self.in_scope(header.map(String::from));
-        let rows: Vec<_> = self
-            .entries(items)
+        let entries = self.entries(items);
+        let links = links::lines(&entries);
+        let rows: Vec<_> = entries
             .iter()
             .map(|entry| self.in_scope(self.cells(entry)))
             .collect();
@@ -99,12 +101,15 @@ impl Table {
         }
         let used: usize = self.columns.iter().map(|column| column + GAP.len()).sum();
         if let Some(width) = self.width.filter(|width| used + MIN_CHANGE > *width) {
-            return rows.iter().map(|row| stacked(row, width)).collect();
+            let rows = rows.iter().zip(&links);
+            return rows.map(|(row, link)| stacked(row, width) + link).collect();
         }
         let header = (!self.has_header && !rows.is_empty()).then_some(&header);
         self.has_header |= header.is_some();
-        let lines = header.into_iter().chain(&rows);
-        lines.map(|row| self.aligned(row)).collect()
+        let header = header.map(|header| self.aligned(header));
+        let rows = rows.iter().zip(&links);
+        let rows = rows.map(|(row, link)| self.aligned(row) + link);
+        header.into_iter().chain(rows).collect()
     }
 
     /// The line that counts folded changes; empty if there are none.

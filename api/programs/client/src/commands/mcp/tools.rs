@@ -72,7 +72,7 @@ pub const TOOLS: &[Tool] = &[
     },
     Tool {
         name: "history",
-        description: "Lists who changed what, and when.",
+        description: "Lists who changed what, and when. A change by Argo CD or Flux leads on to its commit.",
         command: &["history", "--wide"],
         parameters: &[
             KIND_OR_OBJECT,
@@ -82,6 +82,10 @@ pub const TOOLS: &[Tool] = &[
             UNTIL,
             USER,
             text("field", "Only changes of this field, such as spec.replicas"),
+            text(
+                "commit",
+                "Only what Argo CD or Flux changed in a sync of this commit or chart version",
+            ),
             Parameter(
                 "limit",
                 "integer",
