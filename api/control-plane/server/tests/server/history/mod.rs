@@ -2,6 +2,7 @@
 
 mod archive;
 mod audit;
+mod gitops;
 mod health;
 mod replay;
 pub(crate) mod restore;
