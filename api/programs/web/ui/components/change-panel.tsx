@@ -9,6 +9,7 @@ import { setParams, useParams } from "../state/location";
 import { FieldChanges } from "./diff";
 import { ActorName, ChangeBadge } from "./labels";
 import { Link, ObjectLink } from "./link";
+import { ManagerDetails } from "./managed";
 import { Loaded, Notice } from "./states";
 
 /** A search covers whole events, and an event has at most this many changes. */
@@ -68,6 +69,14 @@ function Details({ change }: { change: Change }) {
             <dt>For</dt>
             <dd>
               <ActorName actor={change.deletedBy.actor} />
+            </dd>
+          </>
+        )}
+        {change.managed && (
+          <>
+            <dt>Managed by</dt>
+            <dd>
+              <ManagerDetails managed={change.managed} revision={before} />
             </dd>
           </>
         )}

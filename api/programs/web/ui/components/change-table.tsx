@@ -7,6 +7,7 @@ import { count, fieldText, visible, when } from "../format";
 import { setParams, useParams } from "../state/location";
 import { ActorName, actorText } from "./labels";
 import { ObjectLink } from "./link";
+import { ManagerName } from "./managed";
 import { type Column, DataTable } from "./table";
 
 /** Of one row. Its panel has all. */
@@ -62,10 +63,11 @@ const COLUMNS: Column<Row>[] = [
   {
     title: "By",
     value: ({ actor, deletedBy }) => actorText(deletedBy?.actor ?? actor),
-    cell: ({ actor, deletedBy }) => (
+    cell: ({ actor, deletedBy, managed }) => (
       <>
         <ActorName actor={deletedBy?.actor ?? actor} />
         {deletedBy && <small title={`Carried out by ${actorText(actor)}`}> via {deletedBy.revision}</small>}
+        <ManagerName managed={managed} />
       </>
     ),
   },

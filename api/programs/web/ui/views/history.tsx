@@ -18,7 +18,7 @@ const VERBS = ["create", "update", "patch", "delete", "read", "exec", "attach", 
 );
 
 export function History() {
-  const { ns, resource, name, user, verb, labels, field, since } = useParams();
+  const { ns, resource, name, user, verb, labels, field, commit, since } = useParams();
   return (
     <>
       <div className="toolbar">
@@ -29,10 +29,11 @@ export function History() {
         <SelectField label="Verb" name="verb" options={[["", "all"], ...VERBS]} />
         <TextField label="Labels" name="labels" placeholder="app=web" />
         <TextField label="Field" name="field" placeholder="spec.replicas" />
+        <TextField label="Commit" name="commit" placeholder="hash or chart version" />
         <TextField label="Since" name="since" placeholder="revision, time or 10m" isMoment />
         <CheckField label="Routine changes" name="unfold" />
       </div>
-      <Search filter={{ namespace: ns, resource, name, user, verb, labelSelector: labels, field, since }} />
+      <Search filter={{ namespace: ns, resource, name, user, verb, labelSelector: labels, field, commit, since }} />
     </>
   );
 }
@@ -65,6 +66,12 @@ export function Search({ filter }: { filter: Query }) {
                     : "No changes match"
               }
             />
+            {filter.commit && changes.length === 0 && !query.hasNextPage && (
+              <p className="more">
+                Argo CD and Flux record only the head that they synced, so try a later commit. Only the syncs of managers that you
+                may read are searched.
+              </p>
+            )}
             <NotSeen of={unseen} />
             <p className="more">
               {count(changes.length, "change")} until {momentText(at)}

@@ -2,10 +2,11 @@
 
 import { useMemo } from "react";
 import { useGet } from "../../api/queries";
-import type { Blame as Answer, Key, LogEvent } from "../../api/types";
+import type { Blame as Answer, BlamedEvent, Key } from "../../api/types";
 import { ChangePanel } from "../../components/change-panel";
 import { valueText } from "../../components/diff";
 import { ActorName, actorText } from "../../components/labels";
+import { ManagerName } from "../../components/managed";
 import { Loaded } from "../../components/states";
 import { type Column, DataTable } from "../../components/table";
 import { visible, when } from "../../format";
@@ -14,7 +15,7 @@ import { setParams, useParams } from "../../state/location";
 interface Row {
   path: string;
   value: unknown;
-  event?: LogEvent;
+  event?: BlamedEvent;
 }
 
 const COLUMNS: Column<Row>[] = [
@@ -23,7 +24,15 @@ const COLUMNS: Column<Row>[] = [
   {
     title: "Set by",
     value: ({ event }) => (event ? actorText(event.actor) : ""),
-    cell: ({ event }) => (event ? <ActorName actor={event.actor} /> : <span className="muted">before the retained history</span>),
+    cell: ({ event }) =>
+      event ? (
+        <>
+          <ActorName actor={event.actor} />
+          <ManagerName managed={event.managed} />
+        </>
+      ) : (
+        <span className="muted">before the retained history</span>
+      ),
   },
   { title: "Time (UTC)", value: ({ event }) => (event ? when(event) : "") },
   {
