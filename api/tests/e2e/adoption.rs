@@ -32,6 +32,12 @@ fn full_a_mirror_equals_its_source_and_undoes_a_rollout() {
 
 #[test]
 #[ignore = "system"]
+fn history_on_a_mirror_leads_to_the_synced_commit() {
+    run("synced.py", &[], &["duckdb"]);
+}
+
+#[test]
+#[ignore = "system"]
 fn a_mirror_of_0_5_opens_and_goes_on_recording() {
     run("released_mirror.py", &["e0069305"], &[]);
 }
