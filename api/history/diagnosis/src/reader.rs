@@ -92,7 +92,7 @@ impl<'a> Reader<'a> {
 
     /// What the search for a link cuts only withholds that link, so it is no gap in the answer.
     pub(crate) fn links(&self) -> &Links {
-        self.links.get_or_init(|| Links::new(&self.past.renewed()))
+        self.links.get_or_init(|| self.records.links())
     }
 
     pub(crate) fn has_time(&self) -> bool {

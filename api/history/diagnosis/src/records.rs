@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use eventstore::{Envelope, Folded, Key, Object, Time, View};
+use gitops::Links;
 use kinds::catalog::Catalog;
 use past::{Read, Version};
 use protocol::LogEvent;
@@ -13,6 +14,8 @@ pub trait Records {
     fn catalog(&self) -> &Catalog;
     /// A reader of history with the caller's limit.
     fn past(&self) -> past::Reader;
+    /// Finds the managers of writes, without the caller's limit.
+    fn links(&self) -> Links;
     /// The last revision up to a time, or 0.
     fn revision_at(&self, time: Time) -> u64;
     /// The user's request that led to a controller's deletion.

@@ -142,7 +142,8 @@ fn failures(scene: Scene, start: &Hop) -> Vec<Failure> {
 /// Workloads come first, because the bound may cut the list.
 fn listed(scene: Scene, hop: &Hop) -> Vec<Key> {
     let manager = hop.object.as_ref().and_then(|it| Manager::new(&it.stored));
-    let Some(manager) = manager.filter(deploys_here) else {
+    // The objects of a manager with another destination may have namesakes in this cluster.
+    let Some(manager) = manager.filter(Manager::deploys_here) else {
         return Vec::new();
     };
 
@@ -152,18 +153,6 @@ fn listed(scene: Scene, hop: &Hop) -> Vec<Key> {
     let mut keys = Vec::from_iter(listed.iter().filter_map(|it| it.key(catalog)));
     keys.sort_by_key(|it| !has_pod_spec(&it.resource));
     keys
-}
-
-/// The objects of a manager with another destination may have namesakes in this cluster.
-fn deploys_here(manager: &Manager) -> bool {
-    let spec = &manager.value["spec"];
-    let destination = &spec["destination"];
-    if destination.is_null() {
-        return spec["kubeConfig"].is_null();
-    }
-
-    let server = types::json::text(&destination["server"]);
-    server.starts_with("https://kubernetes.default.svc") || destination["name"] == "in-cluster"
 }
 
 fn fails(scene: Scene, hop: &Hop) -> bool {

@@ -3,7 +3,7 @@
 use diagnosis::survey::{self, Question};
 use diagnosis::{Case, Reader, Sandbox, Scene};
 use eventstore::{Key, Time};
-use protocol::{Diagnosis, Link, PathStep};
+use protocol::{Diagnosis, GitRepair, Link, PathStep, Repair};
 
 use crate::memory::{Copy, Memory};
 
@@ -19,6 +19,11 @@ pub fn why(memory: &Memory, now: Time, key: Option<Key>) -> Vec<String> {
     let sandboxes = || Some(Box::new(Copy(view.clone())) as Box<dyn Sandbox>);
     let close = |case: Case| lines(&case.close(memory, [Ok(Vec::new()), Ok(Vec::new())]));
     if let Some(key) = key {
+        if view.get(&key).is_none() {
+            let found = diagnosis::of_deleted(scene, &key).unwrap();
+            let advice = advice(found.repair.as_ref(), found.git.as_ref());
+            return ["deleted".to_owned()].into_iter().chain(advice).collect();
+        }
         return close(Case::open(scene, &key, &sandboxes).unwrap().unwrap());
     }
     let question = Question {
@@ -56,13 +61,26 @@ fn step(step: &PathStep) -> String {
 
 fn change(link: &Link) -> String {
     let fields = link.diff.iter().flatten().map(|it| format!(" {}", it.path));
+    let manager = link.managed.iter().map(|it| format!(" [{}]", it.text));
     format!(
         "{} {} {}{}",
         link.event.actor.name,
         link.change.as_ref().unwrap(),
         name(link.key.as_ref().unwrap()),
-        String::from_iter(fields)
+        String::from_iter(fields.chain(manager))
     )
+}
+
+fn advice(repair: Option<&Repair>, git: Option<&GitRepair>) -> Vec<String> {
+    let mut lines = Vec::from_iter(repair.map(|it| {
+        format!("{}: {} [{}]", it.kind, it.reason, it.commands.join("; ")).replace(":  [", ": [")
+    }));
+    if let Some(git) = git {
+        lines.extend(git.warning.iter().map(|it| format!("warning: {it}")));
+        lines.push(format!("in git: {}", git.step));
+        lines.extend(git.afterwards.iter().map(|it| format!("afterwards: {it}")));
+    }
+    lines
 }
 
 fn lines(diagnosis: &Diagnosis) -> Vec<String> {
@@ -93,10 +111,7 @@ fn lines(diagnosis: &Diagnosis) -> Vec<String> {
         ));
         lines.extend(cause.caveats.iter().map(|it| format!("  but {it}")));
     }
-    let repairs = diagnosis.repair.iter();
-    lines.extend(repairs.map(|it| {
-        format!("{}: {} [{}]", it.kind, it.reason, it.commands.join("; ")).replace(":  [", ": [")
-    }));
+    lines.extend(advice(diagnosis.repair.as_ref(), diagnosis.git.as_ref()));
     lines.extend(
         diagnosis
             .branches

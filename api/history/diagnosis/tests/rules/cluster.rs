@@ -9,6 +9,7 @@ use types::json::ensure_map;
 use uuid::Uuid;
 
 use crate::answers;
+use crate::managers::{self, Sync};
 use crate::memory::{Memory, apply};
 
 const CONTROLLER: &str = "controller";
@@ -16,7 +17,8 @@ const CONTROLLER: &str = "controller";
 const START_S: i64 = 1_798_761_600;
 
 pub struct Cluster {
-    memory: Memory,
+    pub memory: Memory,
+    pub sync: Option<Sync>,
     now: Time,
     uids: u128,
 }
@@ -55,6 +57,7 @@ impl Cluster {
         };
         let mut cluster = Self {
             memory,
+            sync: None,
             now: Time::from_s(START_S),
             uids: 0,
         };
@@ -71,7 +74,7 @@ impl Cluster {
     }
 
     pub fn line(&mut self, line: &str) -> Vec<String> {
-        let line = self.with_owner(line);
+        let line = self.with_uid(&self.with_owner(line));
         let (first, rest) = word(&line);
         let (second, tail) = word(rest);
         match first {
@@ -85,6 +88,9 @@ impl Cluster {
             "wait" => self.now = self.now.plus_ms(1_000 * rest.parse::<i64>().unwrap()),
             "certificate" => self.memory.certificate_end = Time::parse(rest),
             "hide" => self.memory.hidden.push(rest.to_owned()),
+            "tools" => self.install_tools(),
+            "sync" => self.begin_sync(rest),
+            "synced" => self.end_sync(),
             "app" => self.app(second, yaml(tail)),
             "pod" => self.pod(second, tail),
             who => {
@@ -106,6 +112,14 @@ impl Cluster {
         format!("{before}ownerReferences: {}{after}", self.owned_by(object))
     }
 
+    fn with_uid(&self, line: &str) -> String {
+        let Some((before, rest)) = line.split_once("$uid(") else {
+            return line.to_owned();
+        };
+        let (object, after) = rest.split_once(')').unwrap();
+        format!("{before}{}{after}", self.get(object)["metadata"]["uid"])
+    }
+
     fn owned_by(&self, object: &str) -> Value {
         let owner = self.get(object);
         let metadata = &owner["metadata"];
@@ -122,7 +136,7 @@ impl Cluster {
         )
     }
 
-    fn get(&self, object: &str) -> Value {
+    pub fn get(&self, object: &str) -> Value {
         let stored = self.memory.state.view().get(&self.key(object));
         stored.map(|it| it.to_value()).unwrap_or_default()
     }
@@ -135,7 +149,7 @@ impl Cluster {
                 user: user.replace("sa:", "system:serviceaccount:default:").into(),
                 groups: Vec::new(),
                 impersonator: None,
-                client: "client".into(),
+                client: managers::client(user).into(),
                 address: "".into(),
             },
         };
@@ -156,12 +170,12 @@ impl Cluster {
         };
         let changes = objects
             .into_iter()
-            .map(|(name, patch)| self.change(verb, &name, patch));
+            .map(|(name, patch)| self.change(who, verb, &name, patch));
         let command = Command::Objects(changes.collect());
         self.record(who, intent, command);
     }
 
-    fn change(&mut self, verb: &str, name: &str, patch: Value) -> Change {
+    fn change(&mut self, who: &str, verb: &str, name: &str, patch: Value) -> Change {
         let key = self.key(name);
         let mut object = self.get(name);
         let kind = self.memory.catalog.by_resource(&key.resource).unwrap();
@@ -172,11 +186,29 @@ impl Cluster {
         if kind.namespaced {
             object["metadata"]["namespace"] = "default".into();
         }
+        if verb == "create" {
+            merge(&mut object, managers::defaults(&kind.kind, &key.name));
+        }
+        if let Some(Sync { manager, .. }) = &self.sync
+            && who == managers::controller(manager)
+            && name != manager
+        {
+            let marks = managers::marks(&self.get(manager), &object);
+            merge(&mut object, marks);
+        }
+        if gitops::is_manager(&key.resource) && (verb == "create" || patch["spec"].is_object()) {
+            let generation = object["metadata"]["generation"].as_u64().unwrap_or(0);
+            object["metadata"]["generation"] = json!(generation + 1);
+        }
         merge(&mut object, patch);
         let body = Body::cut(&object).unwrap();
         self.uids += 1;
         let what = match verb {
             "delete" => Mutation::Remove,
+            "terminate" => Mutation::Put {
+                body,
+                delete_grace_s: Some(0),
+            },
             "find" => Mutation::Copy {
                 body,
                 uid: Uuid::from_u128(self.uids),
@@ -203,7 +235,12 @@ impl Cluster {
             (format!("statefulsets/{name}"), workload),
             (format!("services/{name}"), service),
         ];
-        self.write("deployer", "create", objects);
+        let manager = self.sync.as_ref().map(|it| it.manager.as_str());
+        self.write(
+            manager.map_or("deployer", managers::controller),
+            "create",
+            objects,
+        );
         self.pod(name, "new");
         if !self.get(&format!("pods/{name}-0")).is_null() && self.can_start(name) {
             self.pod(name, "ready");

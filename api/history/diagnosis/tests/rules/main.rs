@@ -3,18 +3,21 @@
 //! | Line | Meaning |
 //! |---|---|
 //! | `== TITLE` | a new cluster |
-//! | `WHO VERB PLURAL/NAME [YAML]` | `create`, `patch`, `status`, `delete`, or `find` and `relist` as a mirror does at its start and after a gap. `&` joins several into one event |
+//! | `WHO VERB PLURAL/NAME [YAML]` | `create`, `patch`, `status`, `delete`, `terminate` (a deletion that waits for a finalizer), or `find` and `relist` as a mirror does at its start and after a gap. `&` joins several into one event |
 //! | `app NAME [YAML]` | a StatefulSet with this patch of its container, a Service, and a ready pod |
 //! | `pod NAME STATE` | the app's pod becomes `ready`, `unready`, `crashing`, `oom` or `unstartable`; `new` replaces it, and `gone` removes it |
+//! | `tools` | defines the kinds of Argo CD and Flux. A new manager syncs and heals by itself |
+//! | `sync PLURAL/NAME REVISION [PLURAL/NAME…]`, `synced` | a manager begins to sync a revision that has these objects, and ends. Its controller, `sa:argo`, `sa:flux` or `sa:helm`, marks what it writes meanwhile |
 //! | `wait SECONDS` | time passes |
 //! | `certificate TIME`, `hide PLURAL` | when TLS Secrets expire, and a resource that the caller may not read |
 //! | `why [PLURAL/NAME]` | the diagnosis, or the namespace's. `> TEXT` is the result |
 //!
-//! WHO is a user, or `sa:NAME`. `$owner(PLURAL/NAME)` is a controller reference.
+//! WHO is a user, or `sa:NAME`. `$owner(PLURAL/NAME)` is a controller reference, and `$uid(PLURAL/NAME)` an object's uid.
 #![allow(clippy::unwrap_used, clippy::disallowed_methods)]
 
 mod answers;
 mod cluster;
+mod managers;
 mod memory;
 
 fn check(name: &str) {
@@ -44,6 +47,16 @@ fn check(name: &str) {
 #[test]
 fn advice() {
     check("advice");
+}
+
+#[test]
+fn argo_cd() {
+    check("argo_cd");
+}
+
+#[test]
+fn flux() {
+    check("flux");
 }
 
 #[test]

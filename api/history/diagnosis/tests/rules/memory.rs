@@ -8,6 +8,7 @@ use eventstore::{
     Actor, Cause, Change, ChangeRecord, Command, Entry, Envelope, Event, Folded, Intent, Key,
     Mutation, Object, Outcomes, Position, Proposal, ProposalId, Salt, State, Time, View,
 };
+use gitops::Links;
 use kinds::catalog::Catalog;
 use past::{History, Read, Version};
 use protocol::LogEvent;
@@ -144,6 +145,10 @@ impl Records for Memory {
 
     fn past(&self) -> past::Reader {
         past::Reader::new(Arc::new(Log(self.events.clone())))
+    }
+
+    fn links(&self) -> Links {
+        Links::new(&self.past())
     }
 
     fn revision_at(&self, time: Time) -> u64 {

@@ -2,9 +2,8 @@
 
 use apiserver::registry::read_at::Moment;
 use apiserver::request::RequestContext;
-use audit::stored_history;
 use audit::viewer::Viewer;
-use diagnosis::{Reader, Scene};
+use diagnosis::{Reader, Records, Scene};
 use eventstore::Key;
 use gitops::Links;
 use past::Read;
@@ -20,7 +19,8 @@ pub(super) fn add(
     key: &Key,
     answer: &mut Chain,
 ) -> Read<()> {
-    let links = Links::new(&stored_history::reader(call, viewer));
+    let records = Stored::new(call, viewer, None, call.deadline);
+    let links = records.links();
     name_managers(&links, viewer, &mut answer.chain)?;
 
     let Some(state) = &mut answer.state else {
@@ -39,7 +39,6 @@ pub(super) fn add(
         return Ok(());
     }
 
-    let records = Stored::new(call, viewer, None, call.deadline);
     let scene = Scene {
         reader: &Reader::new(&records),
         at: moment.revision(),

@@ -11,6 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use diagnosis::Records;
 use eventstore::{Envelope, Folded, Key, Object, Time};
 use eventstore_disk::Store;
+use gitops::Links;
 use kinds::catalog::Catalog;
 use past::{Read, Version};
 use protocol::{AccessVerb, LogEvent};
@@ -82,6 +83,10 @@ impl Records for Stored<'_> {
 
     fn past(&self) -> past::Reader {
         stored_history::reader(self.call, self.viewer)
+    }
+
+    fn links(&self) -> Links {
+        Links::new(&stored_history::with_late_authors(self.store))
     }
 
     fn revision_at(&self, time: Time) -> u64 {

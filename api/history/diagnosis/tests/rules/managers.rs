@@ -1,0 +1,215 @@
+//! Plays the controllers of Argo CD and Flux: what they write to a manager before and after they apply its objects.
+
+use kinds::catalog::{Catalog, Definitions};
+use serde_json::{Value, json};
+use types::definition::DEFINITIONS;
+use types::json::{items, text};
+
+use crate::cluster::Cluster;
+
+const REPOSITORY: &str = "https://git.example.com/shop";
+const KINDS: [(&str, &str, &str); 6] = [
+    ("argoproj.io", "Application", "applications"),
+    ("argoproj.io", "ApplicationSet", "applicationsets"),
+    ("argoproj.io", "AppProject", "appprojects"),
+    (
+        "kustomize.toolkit.fluxcd.io",
+        "Kustomization",
+        "kustomizations",
+    ),
+    ("helm.toolkit.fluxcd.io", "HelmRelease", "helmreleases"),
+    (
+        "source.toolkit.fluxcd.io",
+        "GitRepository",
+        "gitrepositories",
+    ),
+];
+
+/// The client of a script's user.
+pub fn client(who: &str) -> &'static str {
+    match who {
+        "sa:argo" => "argocd-application-controller",
+        "sa:set" => "argocd-applicationset-controller",
+        "sa:flux" => "kustomize-controller",
+        "sa:helm" => "helm-controller",
+        _ => "client",
+    }
+}
+
+/// The user that writes for a manager.
+pub fn controller(manager: &str) -> &'static str {
+    match manager.split_once('/').unwrap().0 {
+        "applications" => "sa:argo",
+        "applicationsets" => "sa:set",
+        "kustomizations" => "sa:flux",
+        _ => "sa:helm",
+    }
+}
+
+/// The fields with which a new manager syncs and heals by itself, from the folder or the chart of its name.
+pub fn defaults(kind: &str, name: &str) -> Value {
+    let spec = match kind {
+        "Application" => json!({
+            "project": "default",
+            "source": {"repoURL": REPOSITORY, "path": name},
+            "destination": {"server": "https://kubernetes.default.svc"},
+            "syncPolicy": {"automated": {"prune": true, "selfHeal": true}},
+        }),
+        "Kustomization" => {
+            json!({"path": name, "prune": true, "sourceRef": {"kind": "GitRepository", "name": "shop"}})
+        }
+        "HelmRelease" => {
+            json!({"chart": {"spec": {"chart": name}}, "driftDetection": {"mode": "enabled"}})
+        }
+        "GitRepository" => json!({"url": REPOSITORY}),
+        _ => return json!({}),
+    };
+    json!({"spec": spec})
+}
+
+/// The labels or the annotation by which an object names its manager.
+pub fn marks(manager: &Value, object: &Value) -> Value {
+    let name = text(&manager["metadata"]["name"]);
+    let tool = group(manager);
+    if manager["kind"] == "Application" {
+        let place = format!("default/{}", text(&object["metadata"]["name"]));
+        let id = format!(
+            "default_{name}:{}/{}:{place}",
+            group(object),
+            text(&object["kind"])
+        );
+        return json!({"metadata": {"annotations": {"argocd.argoproj.io/tracking-id": id}}});
+    }
+    json!({"metadata": {"labels": {format!("{tool}/name"): name, format!("{tool}/namespace"): "default"}}})
+}
+
+fn group(object: &Value) -> &str {
+    let version = text(&object["apiVersion"]).split_once('/');
+    version.map_or("", |(group, _)| group)
+}
+
+/// What a manager is applying.
+pub struct Sync {
+    pub manager: String,
+    revision: String,
+    /// As in an Application's status.
+    resources: Vec<Value>,
+}
+
+impl Cluster {
+    pub fn install_tools(&mut self) {
+        for (group, kind, plural) in KINDS {
+            let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+            let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
+            let names = json!({"kind": kind, "plural": plural});
+            let spec = json!({"group": group, "scope": "Namespaced", "names": names, "versions": [version]});
+            let definition = json!({"spec": spec, "status": {"acceptedNames": names}});
+            self.line(&format!(
+                "controller create customresourcedefinitions/{plural}.{group} {definition}"
+            ));
+        }
+
+        let stored = Vec::from_iter(self.memory.state.view().list(DEFINITIONS, None).cloned());
+        let catalog = Catalog::builtin().with_kinds(Definitions::fold(&stored, &[]).all());
+        self.memory.catalog = catalog.into();
+        self.line("controller create gitrepositories/shop");
+    }
+
+    /// `line` is `MANAGER REVISION [OBJECT…]`. A revision of one digit is a commit's hash that repeats it.
+    pub fn begin_sync(&mut self, line: &str) {
+        let mut words = line.split(' ');
+        let manager = words.next().unwrap().to_owned();
+        let revision = words.next().unwrap();
+        let revision = revision.repeat(if revision.len() == 1 { 40 } else { 1 });
+        let resources = Vec::from_iter(words.map(|it| self.resource(it)));
+
+        let stored = self.get(&manager);
+        let patch = match text(&stored["kind"]) {
+            "Application" => {
+                let mut all = resources.clone();
+                for listed in items(&stored["status"]["resources"]) {
+                    if !resources.contains(listed) {
+                        all.push(listed.clone());
+                        all.last_mut().unwrap()["requiresPruning"] = json!(true);
+                    }
+                }
+                let operation = json!({"sync": {"revision": revision}});
+                let state = json!({"phase": "Running", "operation": operation, "syncResult": null});
+                let sync = json!({"status": "OutOfSync", "revision": revision});
+                json!({"operation": operation, "status": {"sync": sync, "resources": all, "operationState": state}})
+            }
+            _ => {
+                let conditions = json!([
+                    {"type": "Reconciling", "status": "True", "reason": "Progressing"},
+                    {"type": "Ready", "status": "Unknown", "reason": "Progressing"},
+                ]);
+                json!({"status": {"conditions": conditions, "lastAttemptedRevision": flux_revision(&stored, &revision)}})
+            }
+        };
+        self.report(&manager, &patch);
+        self.sync = Some(Sync {
+            manager,
+            revision,
+            resources,
+        });
+    }
+
+    /// Flux lists a new object only now.
+    pub fn end_sync(&mut self) {
+        let Sync {
+            manager,
+            revision,
+            resources,
+        } = self.sync.take().unwrap();
+        let stored = self.get(&manager);
+        let spec = &stored["spec"];
+
+        if stored["kind"] == "Application" {
+            let result = json!({"source": spec["source"], "revision": revision});
+            let compared = json!({"source": spec["source"], "destination": spec["destination"]});
+            let status = json!({
+                "history": [result],
+                "operationState": {"phase": "Succeeded", "syncResult": result},
+                "sync": {"status": "Synced", "comparedTo": compared},
+                "resources": resources,
+            });
+            return self.report(&manager, &json!({"operation": null, "status": status}));
+        }
+
+        let entry = |it: &Value| json!({"id": (["namespace", "name", "group", "kind"].map(|field| text(&it[field])).join("_"))});
+        let mut status = json!({
+            "observedGeneration": stored["metadata"]["generation"],
+            "conditions": [{"type": "Ready", "status": "True"}],
+            "inventory": {"entries": Vec::from_iter(resources.iter().map(entry))},
+        });
+        if stored["kind"] == "HelmRelease" {
+            status["history"] = json!([{"chartVersion": revision, "status": "deployed"}]);
+        } else {
+            status["lastAppliedRevision"] = json!(flux_revision(&stored, &revision));
+        }
+        self.report(&manager, &json!({"status": status}));
+    }
+
+    fn resource(&self, object: &str) -> Value {
+        let (plural, name) = object.split_once('/').unwrap();
+        let kind = self.memory.catalog.by_word(plural).unwrap();
+        json!({"group": kind.group, "kind": kind.kind, "namespace": "default", "name": name})
+    }
+
+    /// An Application has no status subresource.
+    fn report(&mut self, manager: &str, patch: &Value) {
+        let verb = if manager.starts_with("applications/") {
+            "patch"
+        } else {
+            "status"
+        };
+        self.line(&format!("{} {verb} {manager} {patch}", controller(manager)));
+    }
+}
+
+fn flux_revision(manager: &Value, revision: &str) -> String {
+    if manager["kind"] == "HelmRelease" {
+        return revision.to_owned();
+    }
+    format!("main@sha1:{revision}")
+}
