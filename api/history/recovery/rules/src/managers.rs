@@ -60,6 +60,10 @@ pub(crate) fn list(plan: &mut Plan) {
 }
 
 fn note(plan: &Plan, manager: &Manager) -> Option<ManagerNote> {
+    if !manager.deploys_here() || !manager.has_source() {
+        return None;
+    }
+
     let recovered = |key: &Key| Some(plan.objects.get(key)?.to_value());
     let syncs = syncs(manager, &recovered, plan.end.time())?;
     let synced = manager.attempted(&recovered);

@@ -89,6 +89,7 @@ scripts!(
     snapshots,
     irreversible,
     keep_running,
+    recovery_managers,
     answers,
     merging,
     pods,

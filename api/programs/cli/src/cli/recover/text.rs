@@ -9,7 +9,7 @@ const MAY_RUN_TWICE: &str = "\nWarning: below format level 9, a pod may start wh
     of databases before you start the server.";
 const GRACE_PERIODS: &str = "\nA removed pod keeps its whole grace period if it has a claim or a StatefulSet's identity, and any other is \
     killed after 30 s at most. 'reckon status' names those that still run.";
-const HOLD_MANAGERS: &str = "\nCorrect git before their controllers run, or else hold them first: Argo CD with a 'deny' sync window, and Flux \
+const HOLD_MANAGERS: &str = "\nCorrect git before you start the server, or hold them before their controllers run: Argo CD with a 'deny' sync window, and Flux \
     with 'spec.suspend'.";
 
 pub(super) fn summary(restored: &Restored) -> String {
