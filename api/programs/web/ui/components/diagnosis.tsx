@@ -1,16 +1,19 @@
 // The first lines of `reckon why`, as a path from the symptom to the change behind it.
 
 import { stateBadge } from "../api/health";
-import type { Link as Change, Culprit, Diagnosis, PathStep, Repair } from "../api/types";
+import type { Link as Change, Culprit, Diagnosis, GitRepair, PathStep, Repair } from "../api/types";
 import { duration, fieldText, visible, when } from "../format";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
+import { ManagerDetails } from "./managed";
 import { NotSeen } from "./unseen";
 
 const FIELDS_MAX = 3;
 
 export function DiagnosisFacts({ of }: { of: Diagnosis }) {
-  const { symptom, noLog, causes, lastOutage, path = [], repair } = of;
+  const { symptom, noLog, causes, lastOutage, path = [], repair, git } = of;
+  // A cause's buttons undo its own change, and the undo of a manager's change may be that of another revision.
+  const hasButtons = causes[0] !== undefined && !causes[0].change.managed;
   return (
     <div className="diagnosis">
       <ol className="path" aria-label="From the symptom to the change">
@@ -39,14 +42,19 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
         ))}
         {causes.map((cause, index) => (
           <li key={cause.change.revision} className={cause.certainty === "recorded" ? "act" : "act inferred"}>
-            <Cause {...cause} isUntested={index === 0 && repair?.kind === "dryRun"} />
+            <Cause
+              {...cause}
+              undo={hasButtons ? cause.undo : null}
+              isUntested={hasButtons && index === 0 && repair?.kind === "dryRun"}
+            />
           </li>
         ))}
       </ol>
       {symptom && causes.length === 0 && (
         <p>No change was found that explains it{of.partial && ", in the part that was seen"}.</p>
       )}
-      {repair && <Advice {...repair} />}
+      {repair && <Advice {...repair} hasButtons={hasButtons} />}
+      {git && <GitAdvice {...git} />}
       <Faults title="Other failing dependencies" of={of.branches?.flatMap((branch) => branch.slice(-1))} />
       <Changes title="Restarts that brought it to light" of={of.triggers} />
       <Changes title="Changed after it began" of={of.later} />
@@ -59,9 +67,9 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
 }
 
 /** The buttons of the first cause stand for an undo's own command. */
-function Advice({ kind, reason, commands }: Repair) {
-  const shown = commands.filter((command) => !command.startsWith("reckon undo "));
-  const title = { undo: "After the undo", dryRun: "Untested", restart: "Stale", supply: "Missing" }[kind];
+export function Advice({ kind, reason, commands, hasButtons }: Repair & { hasButtons: boolean }) {
+  const shown = commands.filter((command) => !hasButtons || !command.startsWith("reckon undo "));
+  const title = { undo: hasButtons ? "After the undo" : "Undo", dryRun: "Untested", restart: "Stale", supply: "Missing" }[kind];
   return (
     (reason || shown.length > 0) && (
       <section aria-label="Repair">
@@ -70,6 +78,34 @@ function Advice({ kind, reason, commands }: Repair) {
         </p>
         {shown.length > 0 && <pre>{visible(shown.join("\n"))}</pre>}
       </section>
+    )
+  );
+}
+
+export function GitAdvice({ step, afterwards, warning }: GitRepair) {
+  return (
+    <section aria-label="In git">
+      {warning && <p className="banner">{visible(warning)}.</p>}
+      <p>
+        <Badge text="In git" tone="warn" /> {visible(step)}
+      </p>
+      {afterwards && (
+        <>
+          <p>Afterwards, this returns what git cannot: data, addresses and generated Secrets.</p>
+          <pre>{visible(afterwards)}</pre>
+        </>
+      )}
+    </section>
+  );
+}
+
+/** The manager that made a change, if one did. */
+export function Manager({ of }: { of: Change }) {
+  return (
+    of.managed && (
+      <div>
+        For <ManagerDetails managed={of.managed} revision={of.revision} />
+      </div>
     )
   );
 }
@@ -123,6 +159,7 @@ function Fields({ of }: { of: Change }) {
       {of.diff?.slice(0, FIELDS_MAX).map((line) => (
         <pre key={line.keyedPath ?? line.path}>{fieldText(line)}</pre>
       ))}
+      <Manager of={of} />
     </>
   );
 }

@@ -3,7 +3,7 @@
 import { keyText } from "../../api/kinds";
 import { useGet } from "../../api/queries";
 import type { Chain, Key, Scheduling } from "../../api/types";
-import { DiagnosisFacts } from "../../components/diagnosis";
+import { Advice, DiagnosisFacts, GitAdvice, Manager } from "../../components/diagnosis";
 import { ActorName, Badge } from "../../components/labels";
 import { Link } from "../../components/link";
 import { Loaded } from "../../components/states";
@@ -45,6 +45,13 @@ export function Why({ of }: { of: Key }) {
           )}
           {state?.scheduling && <Placement scheduling={state.scheduling} />}
           {state?.deletion && <Causes title="Why it was deleted" of={state.deletion} />}
+          {(state?.repair || state?.git) && (
+            <section className="card" aria-label="How it comes back">
+              <h2>How it comes back</h2>
+              {state.repair && <Advice {...state.repair} hasButtons={false} />}
+              {state.git && <GitAdvice {...state.git} />}
+            </section>
+          )}
           {state?.autoscaling && <Causes title="Why it was last scaled" of={state.autoscaling} />}
           <Causes title="Why it exists" of={created} />
           <button type="button" disabled={query.isFetching} onClick={() => query.refetch()}>
@@ -146,6 +153,9 @@ function Causes({ title, of }: { title: string; of: Chain }) {
           </li>
         ))}
       </ol>
+      {of.chain.map((change) => (
+        <Manager key={change.revision} of={change} />
+      ))}
       {!of.complete && (
         <p className="muted">{of.forbidden ? "You may not read the earlier causes." : "Earlier causes are not retained."}</p>
       )}
