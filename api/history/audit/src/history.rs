@@ -162,7 +162,8 @@ fn add_managers<'a>(
             Verb::Create | Verb::Update | Verb::Patch => None,
         };
 
-        let link = links.find(event, record, deleted_by.flatten().as_ref(), &mut cost)?;
+        let deletion = deleted_by.flatten().map(|it| it.record);
+        let link = links.find(event, record, deletion.as_ref(), &mut cost)?;
         item.managed = link.map(|link| managed_by(&link, viewer));
     }
     Ok(())

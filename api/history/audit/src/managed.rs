@@ -10,7 +10,6 @@ use gitops::{Link, Links};
 use past::{Read, Version, retained};
 use protocol::{Actor, ManagedBy};
 
-use crate::changes::deleter::Deletion;
 use crate::viewer::Viewer;
 use crate::{event_json, stored_history};
 
@@ -44,7 +43,7 @@ impl<'a> PageLinks<'a> {
         &mut self,
         event: &Envelope,
         record: &ChangeRecord,
-        deleted_by: Option<&Deletion>,
+        deleted_by: Option<&ChangeRecord>,
         cost: &mut usize,
     ) -> Read<Option<Link>> {
         let write = self.version(event, record);
@@ -55,10 +54,10 @@ impl<'a> PageLinks<'a> {
             }
         }
 
-        let Some(deletion) = deleted_by.filter(|it| self.viewer.sees_change(&it.record)) else {
+        let Some(deletion) = deleted_by.filter(|it| self.viewer.sees_change(it)) else {
             return Ok(None);
         };
-        let ChangeRecord { key, revision, .. } = &deletion.record;
+        let ChangeRecord { key, revision, .. } = deletion;
         if let Some(known) = self.of_deletions.get(revision) {
             return Ok(known.clone());
         }

@@ -329,9 +329,8 @@ impl Scan<'_> {
 
         let mut link = None;
         if self.search.managers {
-            let found = self
-                .links
-                .find(event, record, deleted_by.as_ref(), &mut self.cost);
+            let deletion = deleted_by.as_ref().map(|it| &it.record);
+            let found = self.links.find(event, record, deletion, &mut self.cost);
             link = found.map_err(ScanError::Link)?;
         }
         Ok(Causes { deleted_by, link })
