@@ -20,7 +20,7 @@ const READS: usize = 51;
 /// Two namespaces get the same Deployments and updates: one from Argo CD, and one from a person.
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "long"]
-async fn full_bench_history_of_managed_objects() {
+async fn full_a_page_of_managed_objects_is_linked_and_timed() {
     let server = server().await;
     tools::install(&server).await;
     let alice = Writer::person(&server, "alice");
