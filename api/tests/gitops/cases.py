@@ -107,13 +107,13 @@ def which_commit(scene: Scene) -> None:
 
 
 def recovery(scene: Scene) -> None:
-    """A recovery to the moment before a commit names the Application that will sync it again, and none whose repository stood still."""
+    """A recovery to the moment before a commit names the Application that will sync it again, with that commit, and none that syncs only on request."""
     cluster = scene.cluster
     scene.deploy()
-    bystander = Scene(scene.argo, "bystander", Plan())
+    bystander = Scene(scene.argo, "bystander", Plan(policy="manual"))
     bystander.deploy()
     moment = cluster.revision()
-    play_commit(scene)
+    commit = play_commit(scene)
     cluster.stop_after_backup()
 
     command = f"reckon recover --backup file://{cluster.folder}/backups --recovery-key-file {cluster.data}/pki/recovery.key --at {moment}"
@@ -121,8 +121,10 @@ def recovery(scene: Scene) -> None:
     for flags in ("--dry-run", f"--data-dir {cluster.data}"):
         output = scene.type(f"{command} {flags}")
         require(output.code == 0, "the recovery failed")
-        require(scene.victim in output.text, f"recover {flags} does not name the Application that will move the cluster forward")
-        require(bystander.victim not in output.text, f"recover {flags} names an Application that has nothing new to sync")
+        line = "".join(it for it in output.text.splitlines() if f"applications/argocd/{scene.victim}" in it)
+        fault = misleads(scene, commit, line, re.findall(advice.GIT_LOG, line))
+        require(not fault, f"for the Application that will move the cluster forward, recover {flags} {fault}")
+        require(bystander.victim not in output.text, f"recover {flags} names an Application that does not sync by itself")
 
     scene.argo.stop()
     cluster.start()

@@ -164,7 +164,10 @@ class Case:
         scene.settle(self.plan.changes_desired_state())
 
         verdict.unrepaired += self.differences()
-        if last and last.code == 0 and verdict.unrepaired:
+        if last and last.code != 0:
+            verdict.unrepaired.append(f"the last undo exited with {last.code}")
+        # A warning is enough from a manager that needs a commit or a request to take the undo back.
+        elif last and verdict.unrepaired and (self.plan.policy == "self_heal" or not advice.warns_of_manager(last.text)):
             verdict.false_successes.append("the last undo exited with 0")
         has_followed_advice = last is not None or scene.repository.git("rev-parse HEAD") != head
         verdict.lost_volumes += self.lost_volumes(must_be_safe=has_followed_advice)
@@ -178,5 +181,5 @@ class Case:
             self.ask_why()
         if isinstance(self.culprit, Commit):
             synced = scene.repository.git("rev-parse --short HEAD" if self.plan.commit_on_top == "same_push" else f"rev-parse --short {self.culprit.hash}")
-            if f"deployments/{scene.victim}/db" not in scene.type(f"reckon history -A --commit {synced}").text:
+            if not re.search(f" {scene.victim} +deployment/db ", scene.type(f"reckon history -A --commit {synced}").text):
                 self.verdict.wrong_leads.append(f"history --commit {synced} lacks the database")
