@@ -17,6 +17,7 @@ use crate::managed::remedy::{self, Undo};
 use crate::object::Decoded;
 use crate::rank::{Finding, Lead};
 use crate::reader::Reader;
+use crate::repairs::{in_namespace, repair};
 use crate::resources::{CLAIMS, DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, VOLUMES};
 use crate::scene::Scene;
 use crate::stage::Stage;
@@ -167,31 +168,11 @@ fn all_defects(scene: Scene, object: &Decoded) -> Vec<Defect> {
     defects::of(scene.read_by(&reader), object, Stage::ALL)
 }
 
-pub fn repair(
-    kind: RepairKind,
-    reason: String,
-    commands: impl IntoIterator<Item = String>,
-) -> Repair {
-    Repair {
-        kind,
-        reason: types::error::shortened(reason),
-        commands: commands.into_iter().collect(),
-    }
-}
-
 fn undo_command(scene: Scene, candidate: &Candidate) -> String {
     let fields = candidate.only_fields().into_iter();
     let fields = String::from_iter(fields.map(|path| format!(" --field {}", shell_quote(&path))));
     let command = format!("reckon undo {}{fields}", candidate.event.last);
     in_namespace(scene, command, &candidate.key().namespace)
-}
-
-/// Limits an undo to the namespace, for a caller who may not undo in the whole cluster.
-pub fn in_namespace(scene: Scene, command: String, namespace: &str) -> String {
-    if scene.reader.records.is_administrator() || namespace.is_empty() {
-        return command;
-    }
-    format!("{command} -n {namespace}")
 }
 
 /// Whether the undo would delete an object of the path, or the dependency that the change created. What only restricts it may go.

@@ -13,7 +13,7 @@ use types::error::shortened;
 use crate::candidates::{self, Candidate, Timing};
 use crate::graph::Relation;
 use crate::health::{Run, pods};
-use crate::managed::{Managed, contents, deletions};
+use crate::managed::{Managed, deletions};
 use crate::onset::{self, Onset};
 use crate::rank::{self, Finding, Lead};
 use crate::records::Records;
@@ -22,7 +22,7 @@ use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::verdict::{self, Sandboxes};
 use crate::walk::{Hop, Walk, Walker};
-use crate::{advice, before_recording, graph, surroundings};
+use crate::{advice, before_recording, graph, managed_objects, surroundings};
 
 const MAX_CAUSES: usize = 3;
 const MAX_LISTED: usize = 5;
@@ -70,7 +70,7 @@ impl Case {
             };
             (start.onset, start.fault) = (Onset::of(then, &object, &fault), Some(fault));
         }
-        if let Some(contents) = contents::of(scene, &start) {
+        if let Some(contents) = managed_objects::of(scene, &start) {
             let is_namespaced = !contents.walk.path[0].key.namespace.is_empty();
             let context = Context {
                 is_as_asked: false,
@@ -337,7 +337,7 @@ impl Case {
             path: if steps.len() > 1 { steps } else { Vec::new() },
             ..diagnosis
         };
-        contents::put_in_front(&self.managers, &self.path[0], &mut diagnosis);
+        managed_objects::put_in_front(&self.managers, &self.path[0], &mut diagnosis);
         diagnosis
     }
 

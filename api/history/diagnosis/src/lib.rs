@@ -2,7 +2,8 @@
 //!
 //! `graph` gives an object's dependencies at any revision, and `health` its fault. `walk` follows faults to the one that began first,
 //! `candidates` lists what changed before each `onset`, `verdict` tests those changes in a [`Sandbox`], `advice` chooses a repair, and
-//! `case` words the answer. `managed` goes on from what Argo CD or Flux did to the commit or the person.
+//! `case` words the answer. `managed` goes on from what Argo CD or Flux did to the commit or the person,
+//! and `managed_objects` from a manager to what fails among its objects.
 //! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan, and `harm` for an undo.
 //! See docs/reference/diagnosis.md.
 
@@ -19,12 +20,14 @@ mod health;
 mod impact;
 mod inverse;
 mod managed;
+mod managed_objects;
 mod object;
 mod onset;
 mod policies;
 mod rank;
 mod reader;
 mod records;
+mod repairs;
 pub mod resources;
 mod scene;
 mod stage;

@@ -9,8 +9,8 @@ use types::json::text;
 
 use super::Managed;
 use super::remedy::{self, Undo};
-use crate::advice;
 use crate::object::Decoded;
+use crate::repairs::{in_namespace, repair};
 use crate::resources::{CLAIMS, VOLUMES};
 use crate::scene::Scene;
 
@@ -36,7 +36,7 @@ fn find(scene: Scene, key: &Key) -> Option<Return> {
     let write = &managed.write;
     let command = match remedy.undo {
         Undo::Futile => None,
-        Undo::Usual => Some(advice::in_namespace(
+        Undo::Usual => Some(in_namespace(
             scene,
             remedy::undo_command(write.event.last),
             past::namespace_of(&write.record.key),
@@ -44,7 +44,7 @@ fn find(scene: Scene, key: &Key) -> Option<Return> {
         Undo::Of(revision) => Some(remedy::undo_command(revision)),
     };
     Some(Return {
-        repair: command.map(|it| advice::repair(RepairKind::Undo, String::new(), [it])),
+        repair: command.map(|it| repair(RepairKind::Undo, String::new(), [it])),
         git: remedy.git,
     })
 }
@@ -76,7 +76,7 @@ pub(crate) fn of_replaced_claim(scene: Scene, claim: &Decoded) -> Option<Repair>
         volume.key().name
     );
     let command = remedy::undo_command(revision) + " --dry-run";
-    Some(advice::repair(RepairKind::DryRun, reason, [command]))
+    Some(repair(RepairKind::DryRun, reason, [command]))
 }
 
 /// The deletion's own event, or the user's request that led to it.

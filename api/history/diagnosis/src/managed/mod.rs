@@ -1,9 +1,8 @@
-//! Changes that Argo CD or Flux made, and the objects that they manage.
+//! Changes that Argo CD or Flux made.
 //!
-//! This file finds a change's link, and `remedy` what takes such a change back. `contents` leads from a manager to what fails among its
-//! objects, and `deletions` advises on an object that a manager has deleted.
+//! This file finds a change's link, and `remedy` what takes such a change back.
+//! `deletions` advises on an object that a manager has deleted.
 
-pub mod contents;
 pub mod deletions;
 pub mod remedy;
 
