@@ -55,7 +55,7 @@ pub struct Link {
     /// The changes that admission made to the request's object.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub mutations: Vec<Mutation>,
-    /// If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.7.
+    /// If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub managed: Option<Box<crate::ManagedBy>>,
 }
@@ -82,10 +82,10 @@ pub struct ObjectState {
     pub exists: bool,
     /// The causes of its deletion.
     pub deletion: Option<Chain>,
-    /// With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.7.
+    /// With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<crate::Repair>,
-    /// In the same case: what to do in git. Absent before 0.7.
+    /// In the same case: what to do in git. Absent before 0.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<crate::GitRepair>,
     /// What it waits for.

@@ -5,12 +5,8 @@ use kinds::catalog::Catalog;
 use serde_json::Value;
 use types::json::text;
 
-use crate::argo::ArgoCd;
-use crate::flux::Flux;
 use crate::manager::Manager;
 use crate::source::Source;
-
-pub(crate) const ADAPTERS: [&dyn Adapter; 2] = [&ArgoCd, &Flux];
 
 /// Reads another object of the same moment, such as an AppProject or a GitRepository.
 pub type Lookup<'a> = &'a dyn Fn(&Key) -> Option<Value>;
@@ -31,9 +27,10 @@ pub(crate) trait Adapter: Sync {
     fn listed(&self, manager: &Manager) -> Vec<Listed>;
 
     /// Whether the manager's own records have the object.
-    fn lists(&self, manager: &Manager, object: &Value) -> bool {
-        self.listed(manager).iter().any(|it| it.is(object))
-    }
+    fn lists(&self, manager: &Manager, object: &Value) -> bool;
+
+    /// Whether its source had the object when it last looked.
+    fn wants(&self, manager: &Manager, object: &Value) -> bool;
 
     /// False if its objects are in another cluster.
     fn deploys_here(&self, manager: &Manager) -> bool;

@@ -12,10 +12,12 @@ mod manager;
 mod origin;
 pub mod report;
 mod source;
+mod tools;
 mod versions;
 
 pub use adapter::{Deviation, Listed, Lookup, Name, Pause};
 pub use link::{Link, Links, Unknown, Work};
-pub use manager::{Manager, is_manager};
+pub use manager::Manager;
 pub use origin::Origin;
 pub use source::{Source, SourceKind};
+pub use tools::is_manager;

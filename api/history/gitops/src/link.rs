@@ -11,11 +11,12 @@ use eventstore::{Actor, Certainty, Intent, Key, Object, Text};
 use past::{Read, Reader, SERVICE_ACCOUNT, Version, owners, retained};
 use serde_json::Value;
 
-use crate::adapter::{ADAPTERS, Adapter, Listed, Name};
+use crate::adapter::{Adapter, Listed, Name};
 use crate::argo::{self, APPLICATIONS, PROJECTS, SETS};
-use crate::manager::{Manager, adapter_of, is_manager};
+use crate::manager::Manager;
 use crate::origin::{self, Origin, Sync};
 use crate::source::Source;
+use crate::tools::{ADAPTERS, adapter_of, is_manager};
 use crate::versions::Versions;
 
 /// Managers that manage each other, as an Application of Applications does.

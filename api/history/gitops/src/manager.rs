@@ -1,9 +1,9 @@
 //! One version of a manager, with the questions that its adapter answers.
 
-use eventstore::{Key, Object, Time};
+use eventstore::{Key, Time};
 use serde_json::Value;
 
-use crate::adapter::{ADAPTERS, Adapter, Deviation, Listed, Lookup, Pause};
+use crate::adapter::{Adapter, Deviation, Listed, Lookup, Pause};
 use crate::applied;
 use crate::source::Source;
 
@@ -17,31 +17,7 @@ pub struct Manager {
     pub(crate) adapter: &'static dyn Adapter,
 }
 
-/// Whether the objects of this resource are managers.
-pub fn is_manager(resource: &str) -> bool {
-    adapter_of(resource).is_some()
-}
-
-/// With the resource's kind.
-pub(crate) fn adapter_of(resource: &str) -> Option<(&'static dyn Adapter, &'static str)> {
-    let mut adapters = ADAPTERS.into_iter();
-    adapters.find_map(|adapter| Some((adapter, adapter.kind(resource)?)))
-}
-
 impl Manager {
-    /// None if the object is no manager.
-    pub fn new(object: &Object) -> Option<Self> {
-        let (adapter, kind) = adapter_of(&object.key.resource)?;
-        Some(Self {
-            key: object.key.clone(),
-            revision: object.revision(),
-            is_terminating: object.is_terminating(),
-            kind,
-            value: object.to_value(),
-            adapter,
-        })
-    }
-
     /// `Argo CD` or `Flux`.
     pub fn tool(&self) -> &'static str {
         self.adapter.tool()
@@ -63,9 +39,7 @@ impl Manager {
 
     /// Whether its source had the object when it last looked.
     pub fn wants(&self, object: &Value) -> bool {
-        let listed = self.listed();
-        let is_extra = listed.iter().any(|it| it.is(object) && !it.is_wanted);
-        !is_extra && self.lists(object)
+        self.adapter.wants(self, object)
     }
 
     /// False if its objects are in another cluster.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use eventstore::{Intent, Key};
+use eventstore::{Actor, Intent, Key};
 use past::desired::{LAST_APPLIED, desired_state};
 use past::diff::full_diff;
 use past::{Read, Reader, Version, retained};
@@ -259,7 +259,7 @@ fn drift(reader: &Reader, manager: &Manager, sync: &Sync, write: &Write) -> Read
         .take(MAX_VERSIONS)
     {
         let version = version?;
-        if version.event.intent == Intent::Status {
+        if version.event.intent == Intent::Status || is_by_deployment_controller(&version) {
             continue;
         }
         if is_by(manager.adapter, &version) || version.record.before == 0 {
@@ -285,6 +285,11 @@ fn drift(reader: &Reader, manager: &Manager, sync: &Sync, write: &Write) -> Read
         }
     }
     Ok(None)
+}
+
+/// That controller numbers each rollout in an annotation, which no source has.
+fn is_by_deployment_controller(version: &Version) -> bool {
+    matches!(&version.event.actor, Actor::Reconciler { name, .. } if *name == *"deployment-controller")
 }
 
 /// For a creation: the start of the deletion of the object that had its name, if the manager wanted that and somebody else deleted it.

@@ -40,9 +40,9 @@ pub(super) fn is_settled(application: &Manager) -> bool {
 }
 
 pub(super) fn attempted(application: &Manager) -> Vec<Source> {
-    // Until the controller takes up a new operation, the state is that of the one before.
+    // Until a sync that was requested with kubectl has ended, the result is that of the sync before.
     let requested = &application.value["operation"]["sync"];
-    if requested.is_object() && !is_running(application) {
+    if requested.is_object() {
         return sources(application, requested);
     }
 

@@ -80,6 +80,12 @@ impl Adapter for ArgoCd {
         !is_set(manager) && application::last_sync_has(manager, object)
     }
 
+    fn wants(&self, manager: &Manager, object: &Value) -> bool {
+        // The result of the last sync does not count, because it also has what that sync pruned.
+        let listed = self.listed(manager);
+        listed.iter().any(|it| it.is(object) && it.is_wanted)
+    }
+
     fn deploys_here(&self, manager: &Manager) -> bool {
         let destination = &manager.spec()["destination"];
         is_set(manager)

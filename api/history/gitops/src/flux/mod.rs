@@ -84,6 +84,10 @@ impl Adapter for Flux {
         self.listed(manager).iter().any(|it| it.is(object))
     }
 
+    fn wants(&self, manager: &Manager, object: &Value) -> bool {
+        self.lists(manager, object)
+    }
+
     fn deploys_here(&self, manager: &Manager) -> bool {
         manager.spec()["kubeConfig"].is_null()
     }

@@ -4,6 +4,7 @@ mod argo;
 mod cost;
 mod flux;
 pub(crate) mod tools;
+mod why;
 
 use serde_json::Value;
 use types::json::{items, text};
