@@ -589,6 +589,8 @@ pub enum Notice {
     ManagerAbsent(Key),
     /// It is a manager that gets its earlier source, and does not sync by itself.
     ManagerIdle,
+    /// Its manager has created it again from its source, which wins over the deleted version.
+    SyncedAgain,
     SnapshotCouldFill {
         claim: Key,
         snapshot: Snapshot,

@@ -1,7 +1,13 @@
 //! What a manager of Argo CD or Flux will do to a restored object, and what to mend first.
 
+use admission::write::SECRETS;
 use eventstore::Key;
 use gitops::{Deviation, Link, Manager, Origin, Source};
+
+use crate::volumes::CLAIMS;
+
+/// What git cannot return, because a sync gives new volumes to claims, new addresses to Services, and new values to generated Secrets.
+pub(crate) const BEYOND_GIT: [&str; 3] = [CLAIMS, "services", SECRETS];
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ManagerName {

@@ -36,11 +36,15 @@ impl<'a> Synced<'a> {
         Ok(self.links.of(write)?.is_some_and(|it| it.is_checked()))
     }
 
-    /// The deletions of the sync that made this deletion, if one did.
+    /// The deletions of the sync that made this deletion, or of the manager's own deletion.
     pub fn with_deletion(&self, deletion: &Version) -> Read<Vec<Version>> {
-        let link = self.links.of(deletion)?;
-        let Some((link, Work::Sync { start })) = link.as_ref().map(|it| (it, it.work)) else {
+        let Some(link) = &self.links.of(deletion)? else {
             return Ok(Vec::new());
+        };
+        let cause = link.origin.cause().map(|it| it.record.revision);
+        let start = match (link.work, cause) {
+            (Work::Sync { start }, _) | (Work::Deletion, Some(start)) => start,
+            (Work::Deletion, None) | (Work::Unknown(_), _) => return Ok(Vec::new()),
         };
 
         let mut found = Vec::new();
@@ -49,6 +53,8 @@ impl<'a> Synced<'a> {
                 && let Some((deletion, other)) = self.deletion(&object)?
                 && other.key == link.key
                 && other.work == link.work
+                && other.manager.as_ref().map(|it| it.uid())
+                    == link.manager.as_ref().map(|it| it.uid())
             {
                 found.push(deletion);
             }

@@ -2,7 +2,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use admission::write::SECRETS;
 use eventstore::Key;
 use gitops::report::{self, revert_step};
 use gitops::{Deviation, Pause};
@@ -14,8 +13,7 @@ use super::Commands;
 use crate::caller::Caller;
 use crate::notes::{Note, Notes};
 use crate::reason::Reason;
-use crate::take_back::{ManagerName, Remedy, TakeBack};
-use crate::volumes::CLAIMS;
+use crate::take_back::{BEYOND_GIT, ManagerName, Remedy, TakeBack};
 
 /// Of one result.
 const MAX_ADVICE: usize = 100;
@@ -122,11 +120,11 @@ pub(super) fn advice(notes: &Notes, commands: &Commands, caller: &dyn Caller) ->
     remedies.into_values().take(MAX_ADVICE).map(entry).collect()
 }
 
-/// None if git can return everything. It gives new volumes to claims, new addresses to Services, and new values to generated Secrets.
+/// None if git can return everything.
 fn afterwards(notes: &Notes, commands: &Commands, caller: &dyn Caller) -> Option<RestoreCommand> {
     let deleted = all(notes, caller).filter(|(_, it)| it.deviation == Deviation::Extra);
     let deleted = BTreeSet::from_iter(deleted.map(|(note, _)| &note.key));
-    let is_unique = |key: &&&Key| matches!(&*key.resource, CLAIMS | SECRETS | "services");
+    let is_unique = |key: &&&Key| BEYOND_GIT.contains(&&*key.resource);
     deleted.iter().find(is_unique)?;
 
     Some(commands.again(|request| {

@@ -785,6 +785,7 @@ fn notice(notice: &Notice, caller: &dyn Caller) -> String {
         Notice::NotInSource { take_back, pause } => managers::not_in_source(take_back, *pause, caller),
         Notice::ManagerAbsent(manager) => managers::absent(manager),
         Notice::ManagerIdle => "it does not sync by itself now, so its objects stay as they are until it does".to_owned(),
+        Notice::SyncedAgain => "its manager has created it again with other values, so it stays as its source has it".to_owned(),
         Notice::SnapshotCouldFill { claim, snapshot: it, moment } => format!(
             "its volume is gone, and {} reports that it is ready; to fill the claim from it, use 'reckon restore pvc/{} -n {} {} \
              --from-snapshots'",

@@ -98,7 +98,12 @@ impl Cluster {
         );
         for entry in &result.taken_back {
             lines.extend(entry.in_git.iter().map(|it| format!("in git: {it}")));
-            lines.extend(entry.first.iter().map(|it| format!("first: {}", it.command)));
+            lines.extend(
+                entry
+                    .first
+                    .iter()
+                    .map(|it| format!("first: {}", it.command)),
+            );
             let afterwards = entry.afterwards.iter();
             lines.extend(afterwards.map(|it| format!("afterwards: {}", it.command)));
         }

@@ -9,8 +9,10 @@ use crate::dependents::{Dependents, Link, owner_uids};
 use crate::inputs::Context;
 use crate::live_state::LiveState;
 use crate::notes::Notes;
-use crate::reason::Conflict;
+use crate::reason::{Conflict, Notice, Reason};
 use crate::scope::Scope;
+use crate::select::synced::Synced;
+use crate::take_back::BEYOND_GIT;
 use crate::volumes::{CLAIMS, volume_of};
 use past::Moment;
 use past::desired::{desired_state, with_body};
@@ -87,6 +89,7 @@ impl Undo {
             undo: self,
             catalog,
             reader,
+            synced: Synced::new(reader, catalog),
             caller,
             table,
             answers,
@@ -229,6 +232,7 @@ pub(super) struct Inverter<'a> {
     undo: &'a Undo,
     catalog: &'a Catalog,
     pub reader: &'a Reader,
+    synced: Synced<'a>,
     pub caller: &'a dyn Caller,
     table: &'a LiveState,
     pub answers: &'a Answers,
@@ -319,6 +323,11 @@ impl Inverter<'_> {
                 return Ok(Some(before.clone()));
             }
             (Some(_), None) if !is_edited(&old) => return Ok(Some(current)),
+            (Some(_), None) if self.is_synced_again(&change.key, &later)? => {
+                self.notes
+                    .add(&change.key, Reason::Notice(Notice::SyncedAgain));
+                return Ok(Some(current));
+            }
             (_, None) => Conflict::CreatedAgain,
             _ if !is_same => Conflict::DeletedAndCreatedAgain,
             (None, _) if is_edited(&new) => Conflict::ChangedSinceCreation,
@@ -340,6 +349,20 @@ impl Inverter<'_> {
                 false => Some(current),
             },
         )
+    }
+
+    /// Whether Argo CD or Flux alone has made the present object, and git has all that the deleted one had.
+    fn is_synced_again(&self, key: &Key, later: &Later) -> Read<bool> {
+        if later.is_cut || BEYOND_GIT.contains(&&*key.resource) || self.answers.reverts(key) {
+            return Ok(false);
+        }
+
+        for edit in later.versions.iter().filter(|it| it.is_edit()) {
+            if !self.synced.is_linked(edit)? {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     /// A later deletion is a conflict, unless the object's creation is undone too. `after` is the version that the change left.
