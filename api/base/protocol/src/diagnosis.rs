@@ -75,7 +75,7 @@ pub struct Diagnosis {
     /// What to do about it, if anything is known. Absent before 0.5.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub repair: Option<Repair>,
-    /// What to do in git, if a manager made the first of `causes`. Absent before 0.7.
+    /// What to do in git, if a manager made the first of `causes`. Absent before 0.6.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub git: Option<GitRepair>,
     /// Without a recorded cause: the other faults in the namespace, the worst first. Absent before 0.5.
@@ -202,6 +202,22 @@ pub struct Watched {
     pub changed: bool,
     /// Null if it has none.
     pub symptom: Option<String>,
+    /// Its fault is a wait for a node, a volume, an image or a missing object. Absent before 0.6.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub waits: bool,
+    /// When one of its containers last ended, if that was after the event and is its fault. In RFC 3339. Absent before 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub last_crash: Option<String>,
+}
+
+/// A connection or a reference that an event has broken, and that a plan would have reported.
+#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase", default)]
+pub struct Broken {
+    /// The caller, or the object that has the reference.
+    pub key: Key,
+    /// For people.
+    pub text: String,
 }
 
 /// All that is unhealthy in a namespace or the cluster.
@@ -233,6 +249,15 @@ pub struct Faults {
     /// autoscaler has scaled to zero, are left out. Absent before 0.6.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub without_pods: Vec<Key>,
+    /// With `affectedBy` alone: what that event has broken, and is still broken. Absent before 0.6.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub broken: Vec<Broken>,
+    /// With `affectedBy`: the changed objects that have no health of their own. Absent before 0.6.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub unjudged: Vec<Key>,
+    /// With `affectedBy`: `watched` tells waits and crashes, and `broken` was searched for. Absent before 0.6.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub detailed: bool,
     /// What the answer could not see. Absent before 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,

@@ -22,9 +22,12 @@ pub struct PlanRequest {
     /// Starts from this revision or time instead of the present.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
+    /// Missing objects that something else will create. What needs one gets a warning. Servers before 0.6 refuse it.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub assume: Vec<PlanTarget>,
 }
 
-/// An object to delete.
+/// An object to delete, or to assume.
 #[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase", default, deny_unknown_fields)]
 pub struct PlanTarget {

@@ -1,24 +1,25 @@
 //! Narrows a survey to some events: their objects, and what depends on them.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::BTreeSet;
 
 use eventstore::{Envelope, Key};
-use protocol::{HealthState, UnseenReason};
+use protocol::{Broken, HealthState, Watched};
 use serde_json::Value;
 
-use crate::graph;
 use crate::health::pods;
 use crate::object::{Decoded, containers};
 use crate::resources::WORKLOADS;
 use crate::scene::Scene;
-use crate::stage::Stage;
 use crate::status::{self, is_at_rest, number};
-use crate::walk::{Hop, MAX_OBJECTS};
+use crate::walk::Hop;
+use crate::{case, graph, reach, release};
 
 pub struct Impact<'a> {
     scene: Scene<'a>,
     before: Scene<'a>,
     changed: BTreeSet<Key>,
+    /// The event, if there is only one, as for a release.
+    release: Option<&'a Envelope>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub enum Effect {
 
 impl<'a> Impact<'a> {
     /// It compares with the revision `baseline`, or else with the one before the first event. None without events.
-    pub fn of(scene: Scene<'a>, events: &[Envelope], baseline: Option<u64>) -> Option<Self> {
+    pub fn of(scene: Scene<'a>, events: &'a [Envelope], baseline: Option<u64>) -> Option<Self> {
         let event = events.first()?;
         let changes = events.iter().flat_map(|it| it.happened.changes());
         let seen = changes.filter(|it| scene.reader.may_see(&it.key, it.revision));
@@ -44,11 +45,52 @@ impl<'a> Impact<'a> {
                 ..scene.earlier(baseline.unwrap_or(event.first - 1))
             },
             changed: seen.map(|it| it.key.clone()).collect(),
+            release: Some(event).filter(|_| events.len() == 1 && baseline.is_none()),
         })
     }
 
     pub fn has_changed(&self, key: &Key) -> bool {
         self.changed.contains(key)
+    }
+
+    /// Those of the subjects that the events can reach. The other questions are only for these.
+    pub fn narrow(&self, subjects: Vec<Decoded>) -> Vec<Decoded> {
+        reach::within(self.before, self.scene, &self.changed, subjects)
+    }
+
+    /// What the gate needs to know of an object that the events concern.
+    pub fn watched(&self, hop: &Hop) -> Watched {
+        Watched {
+            key: (&hop.key).into(),
+            state: hop.state.clone(),
+            changed: self.has_changed(&hop.key),
+            symptom: case::step(hop).symptom,
+            waits: release::is_wait(self.scene, hop),
+            last_crash: release::last_crash(self.scene, hop, self.before.time),
+        }
+    }
+
+    /// What a single event has broken of an object, by the rule of `plan`.
+    pub fn broken(&self, object: &Decoded) -> Vec<Broken> {
+        let Some(event) = self.release else {
+            return Vec::new();
+        };
+        release::broken(self.scene, event, &self.changed, object)
+    }
+
+    /// The changed objects that are not among the watched ones, because they have no health of their own.
+    pub fn unjudged(&self, watched: &[Watched]) -> Vec<protocol::Key> {
+        let watched = BTreeSet::from_iter(watched.iter().map(|it| Key::from(&it.key)));
+        // An address is written in its Service's event, and the usage of a quota in that of a new object.
+        let is_incidental = |key: &Key| {
+            key.hidden()
+                || ["networking.k8s.io/ipaddresses", types::quota::QUOTAS].contains(&&*key.resource)
+        };
+        let others = self.changed.difference(&watched);
+        others
+            .filter(|it| !is_incidental(it))
+            .map(Into::into)
+            .collect()
     }
 
     pub fn on(&self, hop: &Hop) -> Effect {
@@ -62,8 +104,7 @@ impl<'a> Impact<'a> {
         // Another user's Job may run for hours.
         let is_rolling_out = hop.state == HealthState::InProgress
             && !hop.object.as_ref().is_some_and(pods::is_batch);
-        let is_concerned =
-            (hop.fault.is_some() || is_rolling_out) && self.reaches(&hop.key) && is_worse();
+        let is_concerned = (hop.fault.is_some() || is_rolling_out) && is_worse();
         match () {
             () if is_concerned && hop.fault.is_some() => Effect::NewFault,
             () if self.has_changed(&hop.key) => Effect::Changed,
@@ -88,7 +129,6 @@ impl<'a> Impact<'a> {
 
         let was = self.before.get(object.key());
         was.is_some_and(|it| status::ready_pods(resource, &it) > 0)
-            && self.reaches(object.key())
             && !self.is_autoscaled_to_zero(object)
     }
 
@@ -122,40 +162,12 @@ impl<'a> Impact<'a> {
         probed.retain(|(seconds, _)| *seconds > 0);
         probed.sort_by_key(|(seconds, _)| -seconds);
         let own = probed.iter().find(|(_, it)| self.has_changed(it.key()));
-        let is_dependant = |key| !self.has_changed(key) && self.reaches(key);
-        let dependant = probed.iter().find(|(_, it)| is_dependant(it.key()));
+        let dependant = probed.iter().find(|(_, it)| !self.has_changed(it.key()));
         let seconds = own
             .into_iter()
             .chain(dependant)
             .map(|(seconds, _)| seconds.unsigned_abs());
         seconds.sum()
-    }
-
-    fn reaches(&self, key: &Key) -> bool {
-        let mut open = VecDeque::from([key.clone()]);
-        let mut seen = BTreeSet::new();
-        while let Some(key) = open.pop_front() {
-            if self.changed.contains(&key) {
-                return true;
-            }
-            if seen.len() > MAX_OBJECTS {
-                self.scene
-                    .reader
-                    .miss(&UnseenReason::Limit, "more distant dependencies");
-                break;
-            }
-            let edges = [self.scene, self.before]
-                .into_iter()
-                .filter_map(|scene| Some(graph::edges(scene, &scene.get(&key)?, Stage::ALL)));
-            open.extend(
-                edges
-                    .flatten()
-                    .filter(|it| it.relation != graph::Relation::SelectedBy)
-                    .map(|it| it.to)
-                    .filter(|it| seen.insert(it.clone())),
-            );
-        }
-        false
     }
 }
 

@@ -5,6 +5,7 @@
 //! `case` words the answer. `managed` goes on from what Argo CD or Flux did to the commit or the person,
 //! and `managed_objects` from a manager to what fails among its objects.
 //! `survey` does that for all that is unhealthy, and `forecast` compares two states for a plan, and `harm` for an undo.
+//! `reach` narrows both to what a change can affect, and `release` has what the gate needs besides.
 //! See docs/reference/diagnosis.md.
 
 mod advice;
@@ -25,11 +26,14 @@ mod object;
 mod onset;
 mod policies;
 mod rank;
+mod reach;
 mod reader;
 mod records;
+mod release;
 mod repairs;
 pub mod resources;
 mod scene;
+mod selections;
 mod stage;
 mod state;
 pub mod status;

@@ -12,6 +12,7 @@ use types::error::StatusError;
 
 use crate::object::Decoded;
 use crate::records::Records;
+use crate::selections::Selections;
 
 /// Of one object in one search.
 const MAX_CHANGES: usize = 2_000;
@@ -27,6 +28,7 @@ pub struct Reader<'a> {
     cache: RefCell<Cache>,
     links: OnceCell<Links>,
     pub(crate) policies: RefCell<crate::policies::Indexes>,
+    pub(crate) selections: Selections,
 }
 
 #[derive(Default)]
@@ -57,6 +59,7 @@ impl<'a> Reader<'a> {
             cache: RefCell::default(),
             links: OnceCell::new(),
             policies: RefCell::default(),
+            selections: Selections::default(),
         }
     }
 
@@ -78,6 +81,13 @@ impl<'a> Reader<'a> {
         self.failure
             .take()
             .map_or_else(|| Ok(unseen.collect()), Err)
+    }
+
+    /// Takes over the failed read of a reader whose gaps do not count.
+    pub(crate) fn take_failure_of(&self, other: &Self) {
+        if let Some(error) = other.failure.take() {
+            *self.failure.borrow_mut() = Some(error);
+        }
     }
 
     pub(crate) fn miss(&self, reason: &UnseenReason, what: impl Into<String>) {

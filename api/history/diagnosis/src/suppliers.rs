@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use admission::rbac::{Policy, role_key};
 use eventstore::Key;
 use types::access::{Access, Decision, User};
+use types::json::{text, values_at};
 
-use crate::graph::{self, Relation, selectors};
-use crate::object::Decoded;
+use crate::graph::{self, Edge, Need, Relation, selectors};
+use crate::object::{Decoded, containers};
 use crate::resources::{CLAIMS, CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS, WORKLOADS};
 use crate::scene::Scene;
 use crate::stage::Stage;
@@ -33,8 +34,34 @@ pub fn of(scene: Scene, missing: &Key, written: &BTreeSet<Key>) -> Option<String
     let mut running = workloads
         .filter_map(|key| scene.get(key))
         .filter(|it| it["spec"]["replicas"] != 0);
-    let creator = running.find(|it| may_create(scene, &graph::account_of(it), missing))?;
+    let creator = running.find(|it| supplies(scene, it, missing))?;
     Some(creator.key().to_string())
+}
+
+/// A right to create the kind is not enough, because it would excuse every misspelt name. The workload must also name the object.
+fn supplies(scene: Scene, workload: &Decoded, missing: &Key) -> bool {
+    let needs = graph::needs(scene, workload, Stage::ALL);
+    let needs_it = |it: &Edge| {
+        it.to == *missing && it.need != Need::Continuity && it.relation != Relation::Calls
+    };
+    if needs.iter().any(needs_it) {
+        return false;
+    }
+
+    let rights = Rights::of(scene, &graph::account_of(workload), &missing.namespace);
+    rights.allow_creation(missing) && (has_literal(workload, &missing.name) || rights.name(missing))
+}
+
+/// Whether a command, an argument or a literal variable has the name as a whole word, as in `--secret-name=webhook-cert`.
+fn has_literal(workload: &Decoded, name: &str) -> bool {
+    let is_separator = |it: char| !it.is_ascii_alphanumeric() && !"-.".contains(it);
+    let paths = ["command", "args", "env.value"];
+    let literals =
+        containers(workload.template()).flat_map(|it| paths.map(|path| values_at(it, path)));
+    let mut words = literals
+        .flatten()
+        .flat_map(|it| text(it).split(is_separator));
+    words.any(|it| it == name)
 }
 
 /// The external provisioner for which one of a workload's claims waits.
@@ -67,32 +94,57 @@ pub fn autoscaler(scene: Scene, budget: &Decoded) -> Option<String> {
     Some(enough.key().to_string())
 }
 
-fn may_create(scene: Scene, account: &Key, target: &Key) -> bool {
-    let mut policy = Policy::default();
-    let cluster_wide = scene.starting_with(&Key::new(CLUSTER_ROLE_BINDINGS, "", ""), &account.name);
-    let local = scene.starting_with(
-        &Key::new(ROLE_BINDINGS, target.namespace.clone(), ""),
-        &account.name,
-    );
-    for binding in cluster_wide.chain(local) {
-        policy.update(binding.key(), Some(&binding));
-        if let Some(role) =
-            role_key(&binding, &binding.key().namespace).and_then(|key| scene.get(&key))
+/// What a service account may do in one namespace.
+struct Rights {
+    user: User,
+    policy: Policy,
+}
+
+impl Rights {
+    fn of(scene: Scene, account: &Key, namespace: &str) -> Self {
+        let mut policy = Policy::default();
+        let places = [
+            Key::new(CLUSTER_ROLE_BINDINGS, "", ""),
+            Key::new(ROLE_BINDINGS, namespace, ""),
+        ];
+        for binding in places
+            .iter()
+            .flat_map(|it| scene.starting_with(it, &account.name))
         {
-            policy.update(role.key(), Some(&role));
+            policy.update(binding.key(), Some(&binding));
+            if let Some(role) =
+                role_key(&binding, &binding.key().namespace).and_then(|key| scene.get(&key))
+            {
+                policy.update(role.key(), Some(&role));
+            }
         }
+
+        let user = User {
+            name: format!(
+                "system:serviceaccount:{}:{}",
+                account.namespace, account.name
+            ),
+            ..User::default()
+        };
+        Self { user, policy }
     }
-    let user = User {
-        name: format!(
-            "system:serviceaccount:{}:{}",
-            account.namespace, account.name
-        ),
-        ..User::default()
-    };
-    let (group, resource) = target
-        .resource
-        .split_once('/')
-        .unwrap_or(("", &target.resource));
-    let access = Access::to("create", group, resource, &target.namespace, "");
-    matches!(policy.decide(&user, &access), Decision::Allow(_))
+
+    fn allow_creation(&self, target: &Key) -> bool {
+        self.allow("create", target, "")
+    }
+
+    /// Whether a rule has the object in its `resourceNames`. That shows as a right for this name which another name lacks.
+    fn name(&self, target: &Key) -> bool {
+        let mut verbs = ["get", "list", "watch", "update", "patch", "delete"].into_iter();
+        verbs.any(|verb| self.allow(verb, target, &target.name) && !self.allow(verb, target, ""))
+    }
+
+    fn allow(&self, verb: &str, target: &Key, name: &str) -> bool {
+        let (group, resource) = target
+            .resource
+            .split_once('/')
+            .unwrap_or(("", &target.resource));
+        let access = Access::to(verb, group, resource, &target.namespace, name);
+        matches!(self.policy.decide(&self.user, &access), Decision::Allow(_))
+    }
 }

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use eventstore::{Envelope, Key};
 use past::Read;
-use protocol::{Faults, HealthState, PathStep, UnseenReason, Watched};
+use protocol::{Faults, HealthState, PathStep, UnseenReason};
 
 use crate::case::{self, Case, Context};
 use crate::health::{self, defects};
@@ -82,22 +82,32 @@ pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Fault
     let mut faults = Faults {
         revision: scene.at,
         watched: impact.as_ref().map(|_| Vec::new()),
+        detailed: impact.is_some(),
         ..Faults::default()
     };
     let mut roots = BTreeMap::<Key, Vec<Walk>>::new();
     let mut healthy = Vec::new();
-    for object in subjects(scene, namespace).chain(scene.get(&Key::namespace_object(namespace))) {
+    let own = scene.get(&Key::namespace_object(namespace));
+    let mut examined = Vec::from_iter(subjects(scene, namespace).chain(own));
+    if let Some(impact) = &impact {
+        examined = impact.narrow(examined);
+    }
+
+    for object in examined.iter().take_while(|_| scene.reader.has_time()) {
         if faults.unhealthy == MAX_UNHEALTHY {
             scene.reader.miss(&UnseenReason::Limit, "more objects");
             break;
         }
         faults.checked += 1;
-        if impact.as_ref().is_some_and(|it| it.has_lost_pods(&object)) {
-            faults.without_pods.push(object.key().into());
+        if let Some(impact) = &impact {
+            faults.broken.extend(impact.broken(object));
+            if impact.has_lost_pods(object) {
+                faults.without_pods.push(object.key().into());
+            }
         }
 
         let hop = walker.hop(object.key());
-        if health::is_idle(scene, &object)
+        if health::is_idle(scene, object)
             || impact
                 .as_ref()
                 .is_some_and(|it| !watch(it, &hop, &mut faults))
@@ -115,8 +125,13 @@ pub fn of(scene: Scene, question: Question, sandboxes: Sandboxes) -> Read<(Fault
             healthy.push(hop);
         }
     }
+    if let Some(impact) = &impact {
+        faults.unjudged = impact.unjudged(faults.watched.as_deref().unwrap_or_default());
+    }
     if let Some(impact) = impact.as_ref().filter(|_| question.wants_probes) {
-        let workloads = subjects(scene, namespace).filter(|it| has_pod_spec(it.resource()));
+        let workloads = examined
+            .into_iter()
+            .filter(|it| has_pod_spec(it.resource()));
         faults.probe_seconds = Some(impact.probe_seconds(workloads));
     }
     if roots.is_empty() {
@@ -154,12 +169,10 @@ fn watch(impact: &Impact, hop: &Hop, faults: &mut Faults) -> bool {
         faults.unfinished.push((&hop.key).into());
     }
     if effect != Effect::None {
-        faults.watched.get_or_insert_default().push(Watched {
-            key: (&hop.key).into(),
-            state: hop.state.clone(),
-            changed: impact.has_changed(&hop.key),
-            symptom: case::step(hop).symptom,
-        });
+        faults
+            .watched
+            .get_or_insert_default()
+            .push(impact.watched(hop));
     }
     effect == Effect::NewFault
 }

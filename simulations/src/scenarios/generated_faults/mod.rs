@@ -4,6 +4,7 @@
 mod application;
 mod faults;
 mod harmless;
+mod neighbours;
 mod node;
 mod outages;
 mod releases;
@@ -34,6 +35,9 @@ struct Stage {
     false_alarms: Vec<String>,
     /// The tier whose program has stopped answering for no reason in the cluster.
     failing_alone: Option<&'static str>,
+    /// Whether a container that crashes is started again, after a growing pause.
+    backs_off: bool,
+    has_late_image: bool,
 }
 
 impl Stage {
@@ -47,6 +51,8 @@ impl Stage {
             harmless: 0,
             false_alarms: Vec::new(),
             failing_alone: None,
+            backs_off: false,
+            has_late_image: false,
         };
         node::register(&stage).await;
         stage

@@ -1,5 +1,6 @@
 //! Two nodes, and the programs on them. A program reads its settings when it starts, and is ready while it can list pods and reach the
-//! next tier. The variable `HABIT` makes it start slowly, exit once, or crash late. A Job's program ends after a time.
+//! next tier. The variable `HABIT` makes it start slowly, exit once, crash late, or crash while the next tier is down. A Job's program
+//! ends after a time.
 
 use eventstore::{Key, Time, View};
 use http::Method;
@@ -12,19 +13,28 @@ use super::application::object;
 const SLOW_START_S: i64 = 25;
 const LATE_CRASH_S: i64 = 35;
 const JOB_S: i64 = 30;
+/// The pause after a container's first crash. It doubles with each further one.
+pub const BACK_OFF_S: i64 = 10;
+/// The registry has this image only once it has been pushed.
+pub const LATE_IMAGE: &str = "app:1-late";
 
 pub async fn register(stage: &Stage) {
     for name in ["own", "shared"] {
-        let status = json!({"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "99"}, "conditions": [{"type": "Ready", "status": "True"}]});
-        let node = object(
-            "Node",
-            name,
-            &json!({"metadata": {"labels": {"pool": name}}, "status": status}),
-        );
-        stage
-            .send("machine", Method::POST, "/api/v1/nodes", &node)
-            .await;
+        add(stage, name).await;
     }
+}
+
+/// Its label `pool` is its name.
+pub async fn add(stage: &Stage, name: &str) {
+    let status = json!({"allocatable": {"cpu": "4", "memory": "16Gi", "pods": "99"}, "conditions": [{"type": "Ready", "status": "True"}]});
+    let node = object(
+        "Node",
+        name,
+        &json!({"metadata": {"labels": {"pool": name}}, "status": status}),
+    );
+    stage
+        .send("machine", Method::POST, "/api/v1/nodes", &node)
+        .await;
 }
 
 /// False if there was nothing to report.
@@ -33,7 +43,10 @@ pub async fn report(stage: &Stage) -> bool {
     for stored in view.list("pods", None) {
         let (pod, path) = (
             stored.to_value(),
-            format!("/api/v1/namespaces/shop/pods/{}", stored.key.name),
+            format!(
+                "/api/v1/namespaces/{}/pods/{}",
+                stored.key.namespace, stored.key.name
+            ),
         );
         let known = &pod["status"]["containerStatuses"][0];
         let has_ended = matches!(text(&pod["status"]["phase"]), "Succeeded" | "Failed");
@@ -51,13 +64,22 @@ pub async fn report(stage: &Stage) -> bool {
                 .await;
         } else {
             let now = stage.harness.replica(0).now();
-            let mut container = match known["state"]["running"].is_object() {
-                true => go_on(&pod, known, now),
-                false => start(stage, &view, &pod, now).await,
+            let mut container = if known["state"]["running"].is_object() {
+                go_on(&pod, known, now)
+            } else if stage.backs_off {
+                after_back_off(known, start(stage, &view, &pod, now).await, now)
+            } else {
+                start(stage, &view, &pod, now).await
             };
             let is_ready =
                 run_s(&container, now).is_some_and(|run_s| is_ready(stage, &view, &pod, run_s));
-            if known["ready"] == is_ready && known["state"] == container["state"] {
+            let last_crash = &container["lastState"];
+            let has_crashed_again =
+                stage.backs_off && last_crash.is_object() && *last_crash != known["lastState"];
+            if known["ready"] == is_ready
+                && known["state"] == container["state"]
+                && !has_crashed_again
+            {
                 continue;
             }
             (container["name"], container["image"], container["ready"]) =
@@ -105,6 +127,30 @@ fn go_on(pod: &Value, known: &Value, now: Time) -> Value {
     }
 }
 
+/// A container that has crashed waits, and only then makes its next `attempt`.
+fn after_back_off(known: &Value, mut attempt: Value, now: Time) -> Value {
+    let has_crashed = attempt["lastState"].is_object();
+    let Some(crash) = Time::parse(text(&known["lastState"]["terminated"]["finishedAt"])) else {
+        if has_crashed {
+            attempt["lastState"]["terminated"]["finishedAt"] = now.to_string().into();
+        }
+        return attempt;
+    };
+
+    let restarts = known["restartCount"].as_i64().unwrap_or(1);
+    if now.since_ms(crash) / 1_000 < BACK_OFF_S << (restarts - 1) {
+        return known.clone();
+    }
+
+    attempt["restartCount"] = (restarts + 1).into();
+    if has_crashed {
+        attempt["lastState"]["terminated"]["finishedAt"] = now.to_string().into();
+    } else {
+        attempt["lastState"] = known["lastState"].clone();
+    }
+    attempt
+}
+
 fn get(view: &View, resource: &str, name: &str) -> Value {
     view.get(&Key::new(resource, "shop", name))
         .map(|it| it.to_value())
@@ -144,6 +190,7 @@ async fn start(stage: &Stage, view: &View, pod: &Value, now: Time) -> Value {
     let config = get(view, "configmaps", tier);
     match text(&container["image"]) {
         "batch" => running,
+        LATE_IMAGE if !stage.has_late_image => waiting("ErrImagePull", "not found"),
         _ if config.is_null() => waiting("ContainerCreating", "a volume is not mounted"),
         image if !image.starts_with("app:1") => waiting(
             "ErrImagePull",
@@ -156,7 +203,9 @@ async fn start(stage: &Stage, view: &View, pod: &Value, now: Time) -> Value {
         _ if container["command"].is_array()
             || variable(container, "STORE") != "primary"
             || config["data"]["mode"] != "safe"
-            || secrets[0] != "cmlnaHQ=" =>
+            || secrets[0] != "cmlnaHQ="
+            || (variable(container, "HABIT") == "needs-next"
+                && !answers(view, &next_tier(container, &config))) =>
         {
             crashed(1, "Error")
         }
@@ -172,17 +221,7 @@ fn is_ready(stage: &Stage, view: &View, pod: &Value, run_s: i64) -> bool {
     let config = get(view, "configmaps", tier);
     let may_list = !get(view, "rbac.authorization.k8s.io/rolebindings", tier).is_null()
         && get(view, "rbac.authorization.k8s.io/roles", tier)["rules"][0]["verbs"][0] == "list";
-    let address = [
-        variable(container, "NEXT"),
-        text(&container["args"][0]).trim_start_matches("--next="),
-        text(&config["data"]["next"]),
-    ]
-    .concat();
-    let next = address
-        .trim_start_matches("http://")
-        .split(['.', ':'])
-        .next()
-        .unwrap();
+    let next = &next_tier(container, &config);
     tier == "batch"
         || (may_list
             && stage.failing_alone != Some(tier)
@@ -190,6 +229,18 @@ fn is_ready(stage: &Stage, view: &View, pod: &Value, run_s: i64) -> bool {
             && container["readinessProbe"]["httpGet"]["port"] == 8080
             && config["data"]["beta"] != "on"
             && (next.is_empty() || answers(view, next)))
+}
+
+/// Empty for the last tier.
+fn next_tier(container: &Value, config: &Value) -> String {
+    let address = [
+        variable(container, "NEXT"),
+        text(&container["args"][0]).trim_start_matches("--next="),
+        text(&config["data"]["next"]),
+    ]
+    .concat();
+    let mut parts = address.trim_start_matches("http://").split(['.', ':']);
+    parts.next().unwrap().to_owned()
 }
 
 fn answers(view: &View, service: &str) -> bool {

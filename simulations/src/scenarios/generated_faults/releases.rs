@@ -1,28 +1,45 @@
-//! Makes good and bad releases beside another user's fault, and watches each as `apply --wait --undo-on-failure` does.
+//! Makes good and bad releases beside neighbours and another user's fault, and watches each as `apply --wait --undo-on-failure` does.
 
-use std::ops::Range;
 use std::time::Duration;
 
-use protocol::Faults;
-use release_gate::{Limits, Verdict, Watch};
+use protocol::{Certainty, Faults};
+use release_gate::{Allowances, Gate, Limits, Verdict};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep};
 
-use super::application::{self, Application, in_container, named, object};
+use super::application::{self, Application, in_container, in_pod, named, object};
 use super::faults::{self, Edit, Fault};
-use super::{Stage, node};
+use super::{Stage, neighbours, node};
 use crate::fakes::SimRng;
 use crate::scenarios::run_scenario;
 
 const LIMITS: Limits = Limits {
-    wait: Duration::from_secs(120),
+    wait: Duration::from_secs(150),
     quiet: None,
     undoes: true,
 };
 /// Longer than the gate's own interval, because each answer costs a diagnosis.
-const ASK_EVERY_S: u64 = 8;
-/// A tier that nothing calls, and that calls nothing.
+const ASK_EVERY_S: u64 = 6;
+/// A tier that calls nothing. Its only caller is in another namespace, and has no probe.
 const APART: &str = "reports";
+/// When a late node or image comes. That is after the quiet period.
+const ARRIVAL_S: u64 = 90;
+/// The time after the quiet period in which a failure that shows at once must be undone.
+const PROMPT_S: u64 = 15;
+
+/// These cut the connection of a caller that goes on working.
+const CUTS: [&str; 2] = ["a policy that cuts a caller", "a port that a caller uses"];
+/// The bad releases that are a wait, that stay in progress, or that fail only later.
+const SLOW_TO_SHOW: [&str; 8] = [
+    "a missing image",
+    "a large request",
+    "a node selector",
+    "a Secret that never was",
+    "an unknown account",
+    "a probe's port",
+    "a late crash",
+    "a failing migration",
+];
 
 fn release(sort: &'static str, object: Value) -> Fault {
     Fault {
@@ -51,7 +68,28 @@ fn job(sort: &'static str, habit: &str) -> Fault {
     )
 }
 
-fn good(tier: &'static str) -> Vec<Fault> {
+/// Two new tiers. The first crashes until the second, which starts slowly, answers.
+fn first_installation(rng: &SimRng) -> Fault {
+    let mut objects = Vec::new();
+    for (name, next, habit) in [
+        ("billing", Some("vault"), "needs-next"),
+        ("vault", None, "starts-slowly"),
+    ] {
+        let mut tier = application::tier(rng, name, next, false);
+        let container = &mut tier[0]["spec"]["template"]["spec"]["containers"][0];
+        let variables = container["env"].as_array_mut().unwrap();
+        variables.push(json!({"name": "HABIT", "value": habit}));
+        objects.extend(tier);
+    }
+
+    Fault {
+        sort: "a slow first start",
+        object: named("Deployment", "billing"),
+        edit: Edit::Apply(objects),
+    }
+}
+
+fn good(rng: &SimRng, tier: &'static str) -> Vec<Fault> {
     let deploy = |sort, tier, fields| release(sort, object("Deployment", tier, &fields));
     vec![
         deploy(
@@ -68,6 +106,17 @@ fn good(tier: &'static str) -> Vec<Fault> {
             object("ConfigMap", tier, &json!({"data": {"banner": "sale"}})),
         ),
         job("a migration", "completes"),
+        first_installation(rng),
+        deploy(
+            "a new node",
+            tier,
+            in_pod(&json!({"nodeSelector": {"pool": "late"}})),
+        ),
+        deploy(
+            "a late image",
+            tier,
+            in_container(json!({"image": node::LATE_IMAGE})),
+        ),
     ]
 }
 
@@ -87,6 +136,18 @@ fn bad(tier: &'static str) -> Vec<Fault> {
         release(
             "a target port",
             object("Service", tier, &json!({"spec": {"ports": ports}})),
+        ),
+        release(
+            CUTS[0],
+            object(
+                "NetworkPolicy",
+                APART,
+                &json!({"spec": {"ingress": [{"ports": [{"port": 80}]}]}}),
+            ),
+        ),
+        release(
+            CUTS[1],
+            object("Service", APART, &json!({"spec": {"ports": ports}})),
         ),
     ]);
     releases
@@ -110,83 +171,161 @@ fn other_fault(stage: &Stage, own: &Fault, is_good: bool) -> Option<Fault> {
     (stage.rng.below(3) > 0).then_some(fault)
 }
 
-/// Returns whether the gate would undo the release.
-async fn run(seed: u64, is_good: bool) -> bool {
+/// What the gate did with one release.
+struct Outcome {
+    sort: &'static str,
+    case: String,
+    verdict: Verdict,
+    /// A sandbox or a node has confirmed the release as the cause of a fault.
+    is_tested_cause: bool,
+    /// From the end of a quiet period that began when the failure could first be told from a rollout.
+    delay_s: u64,
+    /// Another user has broken a tier that the released one needs, so that it cannot become ready.
+    is_held_up: bool,
+}
+
+async fn run(seed: u64, is_good: bool) -> Outcome {
     let rng = SimRng::new(seed, 2);
     let mut application = Application::draw(&rng);
     application
         .objects
         .extend(application::tier(&rng, APART, None, false));
+    application.objects.extend(neighbours::draw(&rng, APART));
     let tier = application.victim();
-    let mut releases = if is_good { good(tier) } else { bad(tier) };
+    let mut releases = if is_good { good(&rng, tier) } else { bad(tier) };
     let own = releases.swap_remove((seed / 2) as usize % releases.len());
+
     let mut stage = Stage::new(rng, application).await;
+    stage.backs_off = true;
     sleep(Duration::from_secs(15)).await;
+
     let mut other = other_fault(&stage, &own, is_good);
     let other_at_s = stage.rng.one_of(&[0, 0, 5, 12, 40]);
+    let beside = other
+        .as_ref()
+        .map(|it| (it.sort, it.object["metadata"]["name"].clone()));
     let case = format!(
-        "seed {seed}, {}, beside {:?} at {other_at_s} s",
-        own.sort,
-        other
-            .as_ref()
-            .map(|it| (it.sort, &it.object["metadata"]["name"]))
+        "seed {seed}, {}, beside {beside:?} at {other_at_s} s",
+        own.sort
     );
     if let Some(other) = other.take_if(|_| other_at_s == 0) {
         stage.inject("other", &other).await;
         stage.settle().await;
     }
+
     let revision = stage.inject("releaser", &own).await;
     let began = Instant::now();
-    let mut watch = Watch::new(LIMITS);
+    let mut gate = Gate::new(revision, LIMITS, Allowances::default());
     let faults = loop {
-        let path = format!(
-            "/reckon/v1/faults?affectedBy={revision}&probes={}",
-            watch.needs_probes()
-        );
+        let probes = gate.watch.needs_probes();
+        let path = format!("/reckon/v1/faults?affectedBy={revision}&probes={probes}");
         let faults: Faults = serde_json::from_value(stage.get(&path).await).unwrap();
-        if watch.observe(began.elapsed(), Some(&faults)).is_none() {
+        if gate.observe(began.elapsed(), Some(&faults)).is_none() {
             break faults;
         }
+
         for _ in 0..ASK_EVERY_S {
-            if let Some(other) = other.take_if(|_| began.elapsed().as_secs() >= other_at_s) {
+            let elapsed_s = began.elapsed().as_secs();
+            if let Some(other) = other.take_if(|_| elapsed_s >= other_at_s) {
                 stage.inject("other", &other).await;
+            }
+            if elapsed_s >= ARRIVAL_S && !stage.has_late_image {
+                stage.has_late_image = true;
+                node::add(&stage, "late").await;
             }
             node::report(&stage).await;
             sleep(Duration::from_secs(1)).await;
         }
     };
-    let verdict = release_gate::verdict(&faults, revision);
-    let is_undone = verdict == Verdict::Guilty;
-    match is_undone != is_good {
-        true => println!("right {case}: {verdict:?}"),
-        false => println!(
-            "wrong {case}: {verdict:?} for {revision}: {}",
-            json!(faults)
-        ),
+
+    let verdict = gate.verdict(&faults);
+    println!("{case}: {verdict:?} after {} s", began.elapsed().as_secs());
+    if verdict.is_success() != is_good {
+        println!("revision {revision}: {}", json!(faults));
     }
-    assert!(is_good || !verdict.is_success(), "{case} passes");
-    is_undone
+
+    let mut causes = faults
+        .groups
+        .iter()
+        .filter_map(|it| it.diagnosis.causes.first());
+    let is_ours = |it: &protocol::Culprit| {
+        it.certainty == Certainty::Recorded && it.change.event.revision == revision
+    };
+    // A container's first restart may be its last.
+    let shows_s = if own.is_in_the_template() {
+        node::BACK_OFF_S as u64
+    } else {
+        0
+    };
+    let quiet_end_s = shows_s + gate.watch.quiet_period().as_secs();
+    let mut needed = stage.application.tiers.iter().skip_while(|it| **it != tier);
+    Outcome {
+        sort: own.sort,
+        case,
+        verdict,
+        is_tested_cause: causes.any(is_ours),
+        delay_s: began.elapsed().as_secs().saturating_sub(quiet_end_s),
+        is_held_up: beside.is_some_and(|(_, name)| needed.any(|it| name == *it))
+            && !stage.is_healthy(tier).await,
+    }
+}
+
+/// What is wrong with an outcome.
+fn complaint(outcome: &Outcome, is_good: bool) -> Option<String> {
+    let Outcome { sort, verdict, .. } = outcome;
+    let complaint = match verdict {
+        Verdict::Guilty if is_good => "a good release is undone".to_owned(),
+        _ if is_good && !verdict.is_success() && !outcome.is_held_up => {
+            "a good release fails".to_owned()
+        }
+        _ if verdict.is_success() && outcome.is_tested_cause => {
+            "the tested cause passes".to_owned()
+        }
+        _ if verdict.is_success() && !is_good => "a bad release passes".to_owned(),
+        _ if CUTS.contains(sort) && *verdict != Verdict::Broken => {
+            "a cut is not told as one".to_owned()
+        }
+        Verdict::Guilty if !SLOW_TO_SHOW.contains(sort) && outcome.delay_s > PROMPT_S => {
+            format!(
+                "the undo comes {} s after the quiet period",
+                outcome.delay_s
+            )
+        }
+        _ => return None,
+    };
+    Some(format!("{}: {verdict:?}: {complaint}", outcome.case))
 }
 
 /// The even seeds make good releases.
-fn check(seeds: Range<u64>) {
+fn check(seeds: impl IntoIterator<Item = u64>) {
     let mut good = Vec::new();
     let mut bad = Vec::new();
     for seed in seeds {
         let is_good = seed.is_multiple_of(2);
-        let results = if is_good { &mut good } else { &mut bad };
-        run_scenario(async { results.push(run(seed, is_good).await) });
+        let outcomes = if is_good { &mut good } else { &mut bad };
+        run_scenario(async { outcomes.push(run(seed, is_good).await) });
     }
-    let undone = |results: &[bool]| results.iter().filter(|it| **it).count();
+
+    let of_good = good.iter().filter_map(|it| complaint(it, true));
+    let of_bad = bad.iter().filter_map(|it| complaint(it, false));
+    let complaints = Vec::from_iter(of_good.chain(of_bad));
+
+    let count =
+        |all: &[Outcome], verdict: Verdict| all.iter().filter(|it| it.verdict == verdict).count();
+    let passed = good.iter().filter(|it| it.verdict.is_success()).count();
+    let (undone, cuts) = (count(&bad, Verdict::Guilty), count(&bad, Verdict::Broken));
+    let prompt = bad
+        .iter()
+        .filter(|it| it.verdict == Verdict::Guilty && it.delay_s <= PROMPT_S);
     println!(
-        "undone: {} of {} good releases, and {} of {} bad ones",
-        undone(&good),
+        "of {} good releases {passed} pass and {} are undone; of {} bad ones {undone} are undone, {} of them promptly, and {cuts} are told as cuts",
         good.len(),
-        undone(&bad),
-        bad.len()
+        count(&good, Verdict::Guilty),
+        bad.len(),
+        prompt.count(),
     );
-    assert_eq!(undone(&good), 0);
-    assert!(undone(&bad) * 100 >= bad.len() * 95);
+    assert!(complaints.is_empty(), "{}", complaints.join("\n"));
+    assert!((undone + cuts) * 100 >= bad.len() * 95);
 }
 
 #[test]

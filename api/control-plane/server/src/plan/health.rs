@@ -14,13 +14,14 @@ use why::Records;
 use super::report::{self, item};
 use super::sandbox::Sandbox;
 
-/// The whole plan. `revision` is where the sandboxes began.
+/// The whole plan. `revision` is where the sandboxes began, and `assumed` has the missing objects that the user accepts.
 pub(super) fn of(
     call: &RequestContext,
     viewer: &Viewer,
     revision: u64,
     before: &Sandbox,
     after: &Sandbox,
+    assumed: &BTreeSet<Key>,
 ) -> Result<Plan, StatusError> {
     let (records, record) = (
         Records::new(call, viewer, None, after.deadline),
@@ -52,27 +53,78 @@ pub(super) fn of(
         view: None,
     };
     let found = forecast::new_faults(scene, [before, after], &namespaces, &record.written);
+
+    // An object that exists, or that the change deletes, is judged as it is.
+    let is_missing = |key: &&Key| {
+        [before, after]
+            .iter()
+            .all(|it| it.view().get(key).is_none())
+    };
+    let assumed = BTreeSet::from_iter(assumed.iter().filter(is_missing));
+    let is_assumed =
+        |it: &forecast::NewFault| it.target.as_ref().is_some_and(|it| assumed.contains(it));
+    let waiting = found.iter().flatten().filter(|it| is_assumed(it));
+    let waiting =
+        Vec::from_iter(waiting.filter_map(|it| Some((it.key.clone(), it.target.clone()?))));
+
     let health = Plan {
         revision,
         incomplete: found
             .is_none()
             .then(|| "the check of health reached a bound".to_owned()),
-        items: found.into_iter().flatten().map(of_fault).collect(),
+        items: found
+            .iter()
+            .flatten()
+            .map(|it| of_fault(it, is_assumed(it)))
+            .collect(),
         unseen: reader.take_unseen()?,
         ..Plan::default()
     };
-    let excuse = |items: &mut [PlanItem]| excuse_pending(scene.with(after.view()), before, items);
+    let excuse = |items: &mut [PlanItem]| {
+        excuse_pending(scene.with(after.view()), before, items);
+        excuse_assumed(&waiting, items);
+    };
     Ok(report::of(viewer, &before.world, after, health, &excuse))
 }
 
-fn of_fault(fault: forecast::NewFault) -> PlanItem {
-    match fault.supplier {
+fn of_fault(fault: &forecast::NewFault, is_assumed: bool) -> PlanItem {
+    let forecast::NewFault { key, text, .. } = fault;
+    match &fault.supplier {
+        _ if is_assumed => item(
+            Consequence::Warning,
+            key,
+            format!("{text}; that is assumed to come"),
+        ),
         Some(supplier) => item(
             Consequence::Unknown,
-            &fault.key,
-            format!("{}; {supplier} may supply what it lacks", fault.text),
+            key,
+            format!("{text}; {supplier} may supply what it lacks"),
         ),
-        None => item(Consequence::Broken, &fault.key, fault.text),
+        None => item(Consequence::Broken, key, text.clone()),
+    }
+}
+
+/// A pod that is refused or pending only for want of an assumed account, class or claim. `waiting` has each workload with such an object.
+fn excuse_assumed(waiting: &[(Key, Key)], items: &mut [PlanItem]) {
+    for item in items {
+        let Some(workload) = item.owner.as_ref().or(item.key.as_ref()).map(Key::from) else {
+            continue;
+        };
+        let is_about = |assumed: &Key| {
+            let mut words = item.message.split([' ', '"', '/', ':']);
+            words.any(|it| *it == *assumed.name)
+        };
+        let is_excused = waiting
+            .iter()
+            .any(|(own, assumed)| *own == workload && is_about(assumed));
+        if is_excused
+            && matches!(
+                item.consequence,
+                Consequence::Pending | Consequence::Refused
+            )
+        {
+            item.consequence = Consequence::Warning;
+        }
     }
 }
 

@@ -123,7 +123,7 @@ impl PlanRoutes {
         }
         if request.at.is_some() {
             // Before a 404 can tell which names existed.
-            let deleted = request.delete.iter().map(|it| deleted_key(call, it));
+            let deleted = request.delete.iter().map(|it| key_of(call, it));
             check_past(&viewer, &Vec::from_iter(deleted), revision)?;
         }
         // What is under way already is no effect of the change.
@@ -132,8 +132,10 @@ impl PlanRoutes {
         if request.at.is_some() {
             check_past(&viewer, &sandbox.record.named, revision)?;
         }
+        let assumed = BTreeSet::from_iter(request.assume.iter().map(|it| key_of(call, it)));
         loop {
-            let plan = blocking(|| health::of(call, &viewer, revision, &before, &sandbox))?;
+            let plan =
+                blocking(|| health::of(call, &viewer, revision, &before, &sandbox, &assumed))?;
             if !viewer.confirm().await {
                 return Ok(plan);
             }
@@ -156,7 +158,7 @@ fn namespaces(
     Ok(names)
 }
 
-fn deleted_key(call: &RequestContext, target: &protocol::PlanTarget) -> Key {
+fn key_of(call: &RequestContext, target: &protocol::PlanTarget) -> Key {
     let kind = call.catalog.by_resource(&target.resource);
     match kind.is_none_or(|kind| kind.namespaced) {
         true => Key::new(&target.resource, &target.namespace, &target.name),

@@ -13,6 +13,8 @@ pub enum Verdict {
     OtherCause,
     /// Something has failed or is overdue, and nothing points to one change.
     Unexplained,
+    /// Nothing has failed, but the release has broken a connection or a reference. That may be meant.
+    Broken,
     /// The check reached one of its bounds.
     Incomplete,
 }
@@ -29,7 +31,7 @@ pub fn watched(faults: &Faults) -> Vec<Watched> {
         key: key.clone(),
         state,
         changed,
-        symptom: None,
+        ..Watched::default()
     };
     let failed = faults.groups.iter();
     let failed = failed.map(|it| of(&it.key, HealthState::Failed, true));
@@ -48,15 +50,11 @@ pub(crate) fn is_well(faults: &Faults) -> bool {
     is_complete(faults) && watched(faults).iter().all(|it| !it.state.is_unwell())
 }
 
-/// `revision` is that of the release's event.
+/// `revision` is that of the release's event. Only a [`Gate`](crate::Gate) finds it `Broken`.
 pub fn verdict(faults: &Faults, revision: u64) -> Verdict {
     let mut unwell = watched(faults);
     unwell.retain(|it| it.state.is_unwell());
-    let blame = |object: &Watched| {
-        let group = faults.groups.iter().find(|it| has(it, &object.key))?;
-        first_candidate(group, revision)
-    };
-    let blamed = Vec::from_iter(unwell.iter().map(blame));
+    let blamed = Vec::from_iter(unwell.iter().map(|it| blame(faults, it, revision)));
     if blamed.contains(&Some(revision)) {
         Verdict::Guilty
     } else if blamed.contains(&None) {
@@ -70,6 +68,12 @@ pub fn verdict(faults: &Faults, revision: u64) -> Verdict {
     } else {
         Verdict::PassedBesideOtherFault
     }
+}
+
+/// The revision of the first candidate for an object's fault.
+pub(crate) fn blame(faults: &Faults, object: &Watched, revision: u64) -> Option<u64> {
+    let group = faults.groups.iter().find(|it| has(it, &object.key))?;
+    first_candidate(group, revision)
 }
 
 fn has(group: &FaultGroup, key: &Key) -> bool {

@@ -22,20 +22,50 @@ struct Address<'a> {
     port: Option<u16>,
 }
 
+/// The texts of a workload that may have addresses.
+struct Configuration<'a> {
+    workload: &'a Decoded,
+    /// Each with the keys that are read, or none for all.
+    maps: Vec<(Decoded, Vec<String>)>,
+}
+
+impl<'a> Configuration<'a> {
+    fn of(scene: Scene, workload: &'a Decoded) -> Self {
+        let read = super::references::configuration(scene, workload).into_iter();
+        let read = read.filter(|it| it.to.resource == CONFIG_MAPS);
+        Self {
+            workload,
+            maps: Vec::from_iter(read.filter_map(|it| Some((scene.get(&it.to)?, it.keys)))),
+        }
+    }
+
+    fn addresses(&self) -> BTreeSet<Address<'_>> {
+        let own = containers(self.workload.template())
+            .flat_map(|it| ["env.value", "command", "args"].map(|path| values_at(it, path)))
+            .flatten();
+        let mounted = self.maps.iter().flat_map(|(map, keys)| {
+            entries(&map["data"])
+                .filter(|(key, _)| keys.is_empty() || keys.contains(key))
+                .map(|(_, value)| value)
+        });
+        own.chain(mounted)
+            .flat_map(|it| addresses(text(it)))
+            .collect()
+    }
+}
+
+/// Each Service that one of a workload's addresses could mean. It looks none of them up.
+pub fn possible_services(scene: Scene, workload: &Decoded) -> Vec<Key> {
+    let configuration = Configuration::of(scene, workload);
+    let addresses = configuration.addresses().into_iter();
+    let named = addresses.flat_map(|it| meanings(it.host, &workload.key().namespace));
+    let governing = workload.sibling(SERVICES, text(&workload["spec"]["serviceName"]));
+    named.chain([governing]).collect()
+}
+
 pub fn services(scene: Scene, workload: &Decoded) -> Vec<Edge> {
-    let read = super::references::configuration(scene, workload)
-        .into_iter()
-        .filter(|it| it.to.resource == CONFIG_MAPS);
-    let read = Vec::from_iter(read.filter_map(|it| Some((scene.get(&it.to)?, it.keys))));
-    let own = containers(workload.template())
-        .flat_map(|it| ["env.value", "command", "args"].map(|path| values_at(it, path)))
-        .flatten();
-    let mounted = read.iter().flat_map(|(map, keys)| {
-        entries(&map["data"])
-            .filter(|(key, _)| keys.is_empty() || keys.contains(key))
-            .map(|(_, value)| value)
-    });
-    let found = BTreeSet::from_iter(own.chain(mounted).flat_map(|it| addresses(text(it))));
+    let configuration = Configuration::of(scene, workload);
+    let found = configuration.addresses();
     if found.len() > MAX_ADDRESSES {
         scene.reader.miss(
             &protocol::UnseenReason::Limit,

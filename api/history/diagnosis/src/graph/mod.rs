@@ -11,6 +11,9 @@ pub mod selectors;
 pub use edge::{Edge, Need, Relation, Spread};
 pub use references::account_of;
 
+use std::collections::BTreeSet;
+
+use eventstore::Key;
 use protocol::UnseenReason;
 use types::references::DEVICE_CLASSES;
 
@@ -27,7 +30,7 @@ use crate::stage::{Stages, overlap};
 use Holder::{Any, Custom, Of, Pods};
 
 /// Of one row for one object.
-const MAX_EDGES: usize = 100;
+const MAX_EDGES: usize = 500;
 
 enum Holder {
     Any,
@@ -54,12 +57,14 @@ const NEEDS: &[Row] = &[
     (Pods, &[Scheduling, Start], references::claims),
     (Pods, &[Scheduling], references::device_claims),
     (Pods, &[Admission], governors::webhooks),
-    (Pods, &[Runtime, Connection], addresses::services),
     (Of(&[SERVICES, BUDGETS]), Stage::ALL, selectors::selected),
     (Of(&[AUTOSCALERS]), Stage::ALL, references::scale_target),
     (Of(&WEBHOOKS), Stage::ALL, governors::backends),
     (Custom, Stage::ALL, references::of_custom),
 ];
+
+/// Those of them that come from addresses in a pod's configuration.
+const CALLS: &[Row] = &[(Pods, &[Runtime, Connection], addresses::services)];
 
 const INFLUENCES: &[Row] = &[
     (Any, Stage::ALL, references::owners),
@@ -98,7 +103,7 @@ const INFLUENCES: &[Row] = &[
 ];
 
 pub fn edges(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
-    [NEEDS, INFLUENCES]
+    [NEEDS, CALLS, INFLUENCES]
         .iter()
         .flat_map(|rows| of_rows(rows, scene, object, stages))
         .collect()
@@ -106,8 +111,24 @@ pub fn edges(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
 
 pub fn needs(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
     let mut edges = of_rows(NEEDS, scene, object, stages);
+    edges.extend(of_rows(CALLS, scene, object, stages));
     edges.retain(|edge| edge.need != Need::Nothing);
     edges
+}
+
+/// All that an object may depend on, without a bound. It has each Service that an address could mean, whether that exists or not.
+pub fn targets(scene: Scene, object: &Decoded) -> BTreeSet<Key> {
+    let rows = NEEDS.iter().chain(INFLUENCES);
+    let rows = rows.filter(|(holder, _, _)| holder.includes(scene, object.resource()));
+    let edges = rows.flat_map(|(_, _, find)| find(scene, object));
+    let edges = edges.filter(|it| it.relation != Relation::SelectedBy);
+
+    let mut targets = BTreeSet::from_iter(edges.map(|it| it.to));
+    if has_pod_spec(object.resource()) {
+        targets.extend(addresses::possible_services(scene, object));
+    }
+    targets.retain(Key::well_formed);
+    targets
 }
 
 pub fn is_custom(scene: Scene, resource: &str) -> bool {
@@ -119,16 +140,22 @@ pub fn is_custom(scene: Scene, resource: &str) -> bool {
         .is_some_and(|kind| kind.definition.is_some())
 }
 
-fn of_rows(rows: &[Row], scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
-    let (resource, mut all) = (object.resource(), Vec::new());
-    for (holder, when, find) in rows {
-        let applies = match holder {
+impl Holder {
+    fn includes(&self, scene: Scene, resource: &str) -> bool {
+        match self {
             Any => true,
             Pods => has_pod_spec(resource),
             Custom => is_custom(scene, resource),
             Of(resources) => resources.contains(&resource),
-        };
-        if !applies || !overlap(when, stages) {
+        }
+    }
+}
+
+fn of_rows(rows: &[Row], scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
+    let mut all = Vec::new();
+    let mut targets = BTreeSet::new();
+    for (holder, when, find) in rows {
+        if !holder.includes(scene, object.resource()) || !overlap(when, stages) {
             continue;
         }
         let limit = all.len() + MAX_EDGES;
@@ -140,7 +167,8 @@ fn of_rows(rows: &[Row], scene: Scene, object: &Decoded, stages: Stages) -> Vec<
                 );
                 break;
             }
-            if edge.to.well_formed() && !all.contains(&edge) {
+            let is_new_target = targets.insert(edge.to.clone());
+            if edge.to.well_formed() && (is_new_target || !all.contains(&edge)) {
                 all.push(edge);
             }
         }

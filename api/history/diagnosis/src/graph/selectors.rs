@@ -11,6 +11,7 @@ use super::edge::{Edge, Need, Relation};
 use crate::object::Decoded;
 use crate::resources::{AUTOSCALERS, BUDGETS, NODES, SERVICES};
 use crate::scene::Scene;
+use crate::selections::Selection;
 use crate::stage::Stage;
 
 /// The nodes whose changes are searched for a pod that has none.
@@ -27,8 +28,20 @@ pub fn has_labels(wanted: &Value, object: &Value) -> bool {
     entries(wanted).all(|(label, value)| object["metadata"]["labels"][label] == *value)
 }
 
-/// The workloads of a Service or a disruption budget.
+/// The workloads of a Service or a disruption budget. Each of a Service's callers asks, so a scene searches for them once.
 pub fn workloads(scene: Scene, object: &Decoded) -> Vec<Decoded> {
+    let spec = &object["spec"];
+    let question = Selection {
+        at: scene.at,
+        digest: scene.view.map(|it| it.digest),
+        place: object.sibling(object.resource(), ""),
+        selector: format!("{} {}", spec["type"], spec["selector"]),
+    };
+    let selections = &scene.reader.selections;
+    selections.get_or_search(question, || search_workloads(scene, object))
+}
+
+fn search_workloads(scene: Scene, object: &Decoded) -> Vec<Decoded> {
     let (selector, is_service) = (&object["spec"]["selector"], object.resource() == SERVICES);
     if selector.is_null() || object["spec"]["type"] == "ExternalName" {
         return Vec::new();

@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use protocol::{ApplyRequest, ApplyResult, Manifest, Received};
-use release_gate::Limits;
+use release_gate::{Allowances, Limits};
 
 use super::resource::escape;
 use crate::connection::Connection;
@@ -52,15 +52,21 @@ pub struct Args {
     /// Check everything and show the result, but write nothing
     #[arg(long)]
     dry_run: bool,
-    /// Watch the changed objects and all that depends on them for at most this long. If one has then failed or is overdue, say why, and exit with 1
+    /// Watch the changed objects and all that depends on them for at most this long. If one has failed or is overdue, or the release breaks a connection, say why, and exit with 1
     #[arg(long, value_name = "DURATION", value_parser = crate::input::duration::seconds, conflicts_with_all = ["dry_run", "output"])]
     wait: Option<u64>,
-    /// How long all must stay well after the rollout [default: what the probes need, and at least 15s, or 60s with --undo-on-failure]
+    /// How long all must stay well after the rollout, or this release must stay the cause of a failure [default: what the probes need, and at least 15s, or 60s with --undo-on-failure]
     #[arg(long, value_name = "DURATION", value_parser = crate::input::duration::seconds, requires = "wait")]
     quiet_period: Option<u64>,
     /// Undo this apply if it is the first candidate for such a failure, and say whether the service is back. It stops at a conflict, and deletes no data
     #[arg(long, requires = "wait")]
     undo_on_failure: bool,
+    /// Exit with 0 although the release breaks a connection or a reference, if nothing has failed
+    #[arg(long, requires = "wait")]
+    accept_broken: bool,
+    /// Do not wait for Jobs that are still running. A Job that has failed still counts
+    #[arg(long, requires = "wait")]
+    ignore_running_jobs: bool,
     /// Take over fields that other managers own
     #[arg(long)]
     force_conflicts: bool,
@@ -118,7 +124,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
                 scope,
                 revision,
             };
-            release.watch(&report, limits).await
+            let allowances = Allowances {
+                broken: args.accept_broken,
+                running_jobs: args.ignore_running_jobs,
+            };
+            release.watch(&report, limits, allowances).await
         }
         None => Ok(ExitCode::SUCCESS),
     }

@@ -1,7 +1,5 @@
 //! Follows the health of some events' objects, and of what depends on them, for the `--wait` of `apply`, `undo` and `restore`.
 
-use std::time::Duration;
-
 use anyhow::{Context, Result};
 use protocol::{Faults, HealthState};
 use release_gate::{Limits, Verdict, Watch};
@@ -21,13 +19,6 @@ pub struct Subject<'a> {
     pub scope: Option<String>,
     /// The parameters of `/reckon/v1/faults` that name the events.
     pub query: String,
-}
-
-/// The last answer of a watch.
-pub struct Outcome {
-    pub faults: Faults,
-    pub quiet_for: Duration,
-    pub quiet_period: Duration,
 }
 
 /// Finds out whether the caller can watch the cluster, or only its namespace.
@@ -62,18 +53,14 @@ impl Subject<'_> {
         self.client.read(&path).await
     }
 
-    pub async fn poll(&self, limits: Limits) -> Result<Outcome, RequestError> {
+    /// The last answer of a watch.
+    async fn poll(&self, limits: Limits) -> Result<Faults, RequestError> {
         let began = Instant::now();
         let mut watch = Watch::new(limits);
         loop {
             let answer = self.faults(&watch).await;
-            let elapsed = began.elapsed();
-            let Some(pause) = watch.observe(elapsed, answer.as_ref().ok()) else {
-                return answer.map(|faults| Outcome {
-                    faults,
-                    quiet_for: watch.quiet_for(elapsed),
-                    quiet_period: watch.quiet_period(),
-                });
+            let Some(pause) = watch.observe(began.elapsed(), answer.as_ref().ok()) else {
+                return answer;
             };
             sleep(pause).await;
         }
@@ -81,11 +68,11 @@ impl Subject<'_> {
 
     /// Watches, and prints whether the service is back.
     pub async fn is_back(&self, limits: Limits) -> Result<bool> {
-        let outcome = self.poll(limits).await;
-        let outcome = outcome.context("failed to check whether the service is back")?;
-        report(&outcome.faults)?;
+        let faults = self.poll(limits).await;
+        let faults = faults.context("failed to check whether the service is back")?;
+        report(&faults)?;
         // No release is on trial, so every verdict of guilt means the same.
-        let verdict = release_gate::verdict(&outcome.faults, 0);
+        let verdict = release_gate::verdict(&faults, 0);
         output::line(match verdict {
             Verdict::Passed => BACK,
             Verdict::Incomplete => {

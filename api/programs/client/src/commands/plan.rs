@@ -73,6 +73,10 @@ pub struct Args {
     #[arg(long, conflicts_with = "since")]
     fail_on_unknown: bool,
 
+    /// Accept that this object is missing, because something else will create it; may be repeated
+    #[arg(long, value_name = "KIND/NAME", conflicts_with = "since")]
+    assume: Vec<String>,
+
     /// The namespace [default: the context's, or 'default']
     #[arg(short, long)]
     namespace: Option<String>,
@@ -141,18 +145,29 @@ async fn request(args: &Args, client: &Client) -> Result<PlanRequest> {
     if let Some(at) = &args.at {
         request.at = Some(input::time::for_reading(at, Some(client)).await?);
     }
-    for word in &args.delete {
-        let target = Target::resolve(client, word, args.namespace.as_deref()).await?;
-        request.delete.push(PlanTarget {
+    request.delete = targets(client, &args.delete, args.namespace.as_deref()).await?;
+    request.assume = targets(client, &args.assume, args.namespace.as_deref()).await?;
+    if let Some(since) = &args.since {
+        request.since = Some(input::time::for_reading(since, Some(client)).await?);
+    }
+    Ok(request)
+}
+
+async fn targets(
+    client: &Client,
+    words: &[String],
+    namespace: Option<&str>,
+) -> Result<Vec<PlanTarget>> {
+    let mut targets = Vec::new();
+    for word in words {
+        let target = Target::resolve(client, word, namespace).await?;
+        targets.push(PlanTarget {
             resource: target.resource(),
             namespace: target.namespace,
             name: target.name,
         });
     }
-    if let Some(since) = &args.since {
-        request.since = Some(input::time::for_reading(since, Some(client)).await?);
-    }
-    Ok(request)
+    Ok(targets)
 }
 
 fn add_page(plan: &mut Plan, page: Plan) {

@@ -461,6 +461,20 @@ export interface Breakpoint {
 }
 
 /**
+ * A connection or a reference that an event has broken, and that a plan would have reported.
+ */
+export interface Broken {
+  /**
+   * The caller, or the object that has the reference.
+   */
+  key: Key;
+  /**
+   * For people.
+   */
+  text: string;
+}
+
+/**
  * One server's calls do not reach another.
  */
 export interface BrokenLink {
@@ -1089,7 +1103,7 @@ export interface Diagnosis {
    */
   repair?: Repair | null;
   /**
-   * What to do in git, if a manager made the first of `causes`. Absent before 0.7.
+   * What to do in git, if a manager made the first of `causes`. Absent before 0.6.
    */
   git?: GitRepair | null;
   /**
@@ -1466,6 +1480,18 @@ export interface Faults {
    * autoscaler has scaled to zero, are left out. Absent before 0.6.
    */
   withoutPods?: Key[];
+  /**
+   * With `affectedBy` alone: what that event has broken, and is still broken. Absent before 0.6.
+   */
+  broken?: Broken[];
+  /**
+   * With `affectedBy`: the changed objects that have no health of their own. Absent before 0.6.
+   */
+  unjudged?: Key[];
+  /**
+   * With `affectedBy`: `watched` tells waits and crashes, and `broken` was searched for. Absent before 0.6.
+   */
+  detailed?: boolean;
   /**
    * What the answer could not see. Absent before 0.4.
    */
@@ -2077,7 +2103,7 @@ export interface Link {
    */
   mutations?: Mutation[];
   /**
-   * If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.7.
+   * If Argo CD or Flux made the change, or the deletion that led to it. Absent before 0.6.
    */
   managed?: ManagedBy | null;
 }
@@ -2698,11 +2724,11 @@ export interface ObjectState {
    */
   deletion: Chain | null;
   /**
-   * With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.7.
+   * With `diagnose=true`, if a manager deleted it: the undo that brings it back. Absent before 0.6.
    */
   repair?: Repair | null;
   /**
-   * In the same case: what to do in git. Absent before 0.7.
+   * In the same case: what to do in git. Absent before 0.6.
    */
   git?: GitRepair | null;
   /**
@@ -2946,10 +2972,14 @@ export interface PlanRequest {
    * Starts from this revision or time instead of the present.
    */
   at?: string | null;
+  /**
+   * Missing objects that something else will create. What needs one gets a warning. Servers before 0.6 refuse it.
+   */
+  assume?: PlanTarget[];
 }
 
 /**
- * An object to delete.
+ * An object to delete, or to assume.
  */
 export interface PlanTarget {
   /**
@@ -4928,6 +4958,14 @@ export interface Watched {
    * Null if it has none.
    */
   symptom: string | null;
+  /**
+   * Its fault is a wait for a node, a volume, an image or a missing object. Absent before 0.6.
+   */
+  waits?: boolean;
+  /**
+   * When one of its containers last ended, if that was after the event and is its fault. In RFC 3339. Absent before 0.6.
+   */
+  lastCrash?: string | null;
 }
 
 /**

@@ -1,15 +1,22 @@
 //! `apply --wait` and `--undo-on-failure`: asks for the release's effects, and carries out the verdict of `release_gate`.
 
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result};
-use protocol::{ApplyResult, HealthState, RestoreRequest, UndoSelection};
-use release_gate::{Limits, Verdict};
+use protocol::{
+    ApplyResult, Broken, Faults, HealthState, Key, RestoreRequest, UndoSelection, Watched,
+};
+use release_gate::{Allowances, Gate, Limits, Verdict, is_running_job};
+use tokio::time::{Instant, sleep};
 
-use crate::commands::health_watch::{Outcome, Subject, report};
-use crate::commands::live_restore;
+use crate::commands::health_watch::{Subject, report};
+use crate::commands::{event_text, live_restore};
 use crate::output;
-use crate::rest::Client;
+use crate::rest::{Client, RequestError};
+
+/// The objects that one list names.
+const MAX_NAMED: usize = 8;
 
 pub struct Release<'a> {
     pub client: &'a Client,
@@ -18,12 +25,27 @@ pub struct Release<'a> {
     pub revision: u64,
 }
 
+/// The last answer of the gate.
+struct Outcome {
+    faults: Faults,
+    /// The running Jobs that were left out of it.
+    left_out: Vec<Key>,
+    elapsed: Duration,
+}
+
 impl Release<'_> {
-    pub async fn watch(self, applied: &ApplyResult, limits: Limits) -> Result<ExitCode> {
+    pub async fn watch(
+        self,
+        applied: &ApplyResult,
+        limits: Limits,
+        allowances: Allowances,
+    ) -> Result<ExitCode> {
         let revision = self.revision;
-        let outcome = self.subject().poll(limits).await;
+        let mut gate = Gate::new(revision, limits, allowances);
+        let outcome = self.poll(&mut gate).await;
         let outcome = outcome
             .with_context(|| format!("failed to watch revision {revision}, which stays applied"))?;
+
         let is_outside = |own: &String| applied.objects.iter().any(|it| it.namespace != *own);
         let is_partial = self.scope.as_ref().is_some_and(is_outside);
         if let Some(namespace) = &self.scope {
@@ -31,13 +53,27 @@ impl Release<'_> {
                 "Only the namespace {namespace} was watched, for lack of rights."
             ));
         }
-        let verdict = release_gate::verdict(&outcome.faults, revision);
+
+        let verdict = gate.verdict(&outcome.faults);
         report(&outcome.faults)?;
+        report_broken(&outcome.faults);
         if verdict.is_success() && !is_partial {
-            report_success(&outcome, verdict);
+            report_success(&outcome, &gate, verdict);
             return Ok(ExitCode::SUCCESS);
         }
+        if release_gate::watched(&outcome.faults)
+            .iter()
+            .any(is_running_job)
+        {
+            output::eprint_line(
+                "To leave out Jobs that are still running, add --ignore-running-jobs.",
+            );
+        }
+
         let why_not = match verdict {
+            Verdict::Broken => {
+                ", because nothing has failed. If what it breaks is meant, add --accept-broken"
+            }
             _ if !limits.undoes => "",
             _ if is_partial => ", because it changed objects outside that namespace",
             Verdict::Guilty => return self.undo(limits).await.map(|()| ExitCode::FAILURE),
@@ -47,6 +83,25 @@ impl Release<'_> {
         };
         output::eprint_line(&format!("Revision {revision} stays applied{why_not}."));
         Ok(ExitCode::FAILURE)
+    }
+
+    async fn poll(&self, gate: &mut Gate) -> Result<Outcome, RequestError> {
+        let began = Instant::now();
+        loop {
+            let mut answer = self.subject().faults(&gate.watch).await;
+            let left_out = answer.as_mut().map(|it| gate.leave_out(it));
+            let left_out = left_out.unwrap_or_default();
+
+            let elapsed = began.elapsed();
+            let Some(pause) = gate.observe(elapsed, answer.as_ref().ok()) else {
+                return answer.map(|faults| Outcome {
+                    faults,
+                    left_out,
+                    elapsed,
+                });
+            };
+            sleep(pause).await;
+        }
     }
 
     fn subject(&self) -> Subject<'_> {
@@ -84,8 +139,63 @@ impl Release<'_> {
     }
 }
 
-fn report_success(outcome: &Outcome, verdict: Verdict) {
+fn report_broken(faults: &Faults) {
+    for Broken { key, text } in faults.broken.iter().take(MAX_NAMED) {
+        let key = event_text::key(key);
+        output::line(&output::escape(&format!(
+            "This release breaks {key}: {text}."
+        )));
+    }
+    if let more @ 1.. = faults.broken.len().saturating_sub(MAX_NAMED) {
+        output::line(&format!("It breaks {more} more."));
+    }
+}
+
+/// What the gate saw to be ready, and what it could not judge.
+fn report_evidence(outcome: &Outcome, watched: &[Watched]) {
+    let mut ready = Vec::new();
+    let mut silent = Vec::from_iter(&outcome.faults.unjudged);
+    for object in watched.iter().filter(|it| it.changed) {
+        // A CronJob may not have run yet.
+        let has_nothing_to_show = object.key.resource == "batch/cronjobs";
+        match object.state {
+            HealthState::AsAsked if !has_nothing_to_show => ready.push(&object.key),
+            HealthState::AsAsked | HealthState::Unknown => silent.push(&object.key),
+            _ => {}
+        }
+    }
+
+    list("Ready", &ready);
+    list("Not judged, for lack of a status", &silent);
+    list(
+        "Not judged, because they still run",
+        &Vec::from_iter(&outcome.left_out),
+    );
+    if !outcome.faults.detailed {
+        output::line("Not judged: connections, because the server is older than 0.6.");
+    }
+}
+
+fn list(label: &str, keys: &[&Key]) {
+    if keys.is_empty() {
+        return;
+    }
+
+    let names = Vec::from_iter(keys.iter().take(MAX_NAMED).map(|it| event_text::key(it)));
+    let more = match keys.len().saturating_sub(MAX_NAMED) {
+        0 => String::new(),
+        count => format!(" and {count} more"),
+    };
+    output::line(&output::escape(&format!(
+        "{label}: {}{more}.",
+        names.join(", ")
+    )));
+}
+
+fn report_success(outcome: &Outcome, gate: &Gate, verdict: Verdict) {
     let watched = release_gate::watched(&outcome.faults);
+    report_evidence(outcome, &watched);
+
     let reserve = if outcome.faults.unseen.is_empty() {
         ""
     } else {
@@ -104,11 +214,14 @@ fn report_success(outcome: &Outcome, verdict: Verdict) {
             "No changed object has failed{reserve}. Another change is the first candidate for the fault above."
         ),
     });
-    if verdict == Verdict::Passed && outcome.quiet_for < outcome.quiet_period {
+
+    let quiet_for = gate.watch.quiet_for(outcome.elapsed);
+    let quiet_period = gate.watch.quiet_period();
+    if verdict == Verdict::Passed && quiet_for < quiet_period {
         output::eprint_line(&format!(
             "--wait ended after {} s of the quiet period of {} s, so a later failure was not seen.",
-            outcome.quiet_for.as_secs(),
-            outcome.quiet_period.as_secs()
+            quiet_for.as_secs(),
+            quiet_period.as_secs()
         ));
     }
 }
