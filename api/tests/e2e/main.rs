@@ -39,6 +39,7 @@ mod firewall;
 mod five_hosts;
 mod fork;
 mod from_backup;
+mod gitops;
 mod harness;
 mod https_proxy;
 mod ingress;
