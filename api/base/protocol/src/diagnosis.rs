@@ -93,6 +93,9 @@ pub struct Diagnosis {
     /// Without a symptom: the last hour's changes of all that the object depends on; newest first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub recent: Vec<Link>,
+    /// The revision from which history has the candidates, and the changes around them. Absent before 0.6.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub changes_since: Option<u64>,
     /// What the answer could not see. Absent before 0.4.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unseen: Vec<crate::Unseen>,

@@ -3,14 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use eventstore::Key;
 use protocol::{ChangeType, HealthState, Repair, RepairKind, shell_quote};
-use types::json::text;
-use types::pod::references::{self, Place};
 
 use crate::candidates::Candidate;
 use crate::graph::Relation;
-use crate::health::{Defect, defects, pods};
+use crate::health::{Source, defects, pods};
 use crate::inverse::{self, Inverse};
 use crate::managed::Managed;
 use crate::managed::remedy::{self, Undo};
@@ -18,12 +15,13 @@ use crate::object::Decoded;
 use crate::rank::{Finding, Lead};
 use crate::reader::Reader;
 use crate::repairs::{in_namespace, repair};
-use crate::resources::{CLAIMS, DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, VOLUMES};
+use crate::resources::{
+    CLAIMS, DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, VOLUMES, has_pod_spec,
+};
 use crate::scene::Scene;
-use crate::stage::Stage;
 use crate::verdict::Sandboxes;
 use crate::walk::Hop;
-use crate::{caveats, forecast, status};
+use crate::{caveats, forecast, restarts, status};
 
 const MAX_NAMED_PODS: usize = 20;
 
@@ -35,11 +33,15 @@ pub fn add_to_lead(
     may_try: bool,
     sandboxes: Sandboxes,
 ) {
-    let Some(managed) = Managed::of_candidate(scene.reader, &lead.candidate) else {
+    let managed = Managed::of_candidate(scene.reader, &lead.candidate);
+    lead.managed = managed.as_ref().map(|it| it.report(scene.reader));
+    if is_only_stuck(path, lead) {
+        return;
+    }
+    let Some(managed) = managed else {
         lead.repair = of_lead(scene, path, lead, may_try, sandboxes);
         return;
     };
-    lead.managed = Some(managed.report(scene.reader));
 
     let remedy = remedy::of(scene, &managed);
     let may_try = may_try && remedy.undo != Undo::Futile;
@@ -68,6 +70,35 @@ pub fn add_to_lead(
     }
 }
 
+/// Whether the change is a deletion whose only fault is that it has not finished. A claim waits because a pod still uses it.
+fn is_only_stuck(path: &[Hop], lead: &Lead) -> bool {
+    let is_terminating = |hop: &Hop| {
+        let object = hop.object.as_ref();
+        hop.key.resource != CLAIMS && object.is_some_and(|it| it.stored.is_terminating())
+    };
+    lead.candidate.change == ChangeType::Deleted && path[..=lead.hop].iter().all(is_terminating)
+}
+
+/// Whether it is ready, and its only symptom is an earlier restart.
+pub fn has_recovered(hop: &Hop) -> bool {
+    let is_reported = hop
+        .fault
+        .as_ref()
+        .is_some_and(|it| it.source == Source::Status);
+    is_reported && is_ready(hop)
+}
+
+/// A crash loop has moments in which all pods are ready, so the state counts too.
+fn is_ready(hop: &Hop) -> bool {
+    let Some(object) = &hop.object else {
+        return false;
+    };
+    hop.state != HealthState::Failed
+        && has_pod_spec(object.resource())
+        && status::symptom(object.resource(), object).is_none()
+        && !pods::is_batch(object)
+}
+
 /// The repair by the undo of the lead's own change. It adds the lead's caveats.
 fn of_lead(
     scene: Scene,
@@ -86,7 +117,9 @@ fn of_lead(
     if lead.is_bystander || !candidate.event.actor.is_user() || victim.onset.has_never_worked() {
         return None;
     }
-    if let Some(restart) = stale_variable(scene, hop, candidate).filter(|_| !lead.is_confirmed()) {
+    if let Some(restart) =
+        restarts::for_variable(scene, hop, candidate).filter(|_| !lead.is_confirmed())
+    {
         lead.caveats.clear();
         return Some(restart);
     }
@@ -126,16 +159,16 @@ fn of_lead(
 pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
     let object = root.object.as_ref()?;
     let fault = root.fault.as_ref()?;
-    if let Some(restart) = stale_pod(scene, root) {
+    if let Some(restart) = restarts::for_stale_pod(scene, root) {
         return Some(restart);
     }
-    let mut defects = all_defects(scene, object);
+    let mut defects = defects::of_all_stages(scene, object);
     defects.retain(|it| !it.is_doubtful);
     if let Some(expired) = defects.iter().find(|it| it.since.is_some()) {
         let reason = format!("a valid certificate: {}", expired.text);
         return Some(repair(RepairKind::Supply, reason, []));
     }
-    if !root.onset.has_never_worked() || root.state == HealthState::InProgress {
+    if !root.onset.has_never_worked() || root.state == HealthState::InProgress || is_ready(root) {
         return None;
     }
     let mut needs = Vec::from_iter(defects.into_iter().map(|it| it.text));
@@ -156,16 +189,10 @@ pub fn of_root(scene: Scene, root: &Hop) -> Option<Repair> {
 pub fn has_expired(scene: Scene, hop: &Hop) -> bool {
     let object = hop.object.as_ref().filter(|_| hop.fault.is_some());
     object.is_some_and(|it| {
-        all_defects(scene, it)
+        defects::of_all_stages(scene, it)
             .iter()
             .any(|defect| defect.since.is_some())
     })
-}
-
-/// Also of the stages at which the object does not fail. What the caller may not see of those is no gap in the answer.
-fn all_defects(scene: Scene, object: &Decoded) -> Vec<Defect> {
-    let reader = Reader::new(scene.reader.records);
-    defects::of(scene.read_by(&reader), object, Stage::ALL)
 }
 
 fn undo_command(scene: Scene, candidate: &Candidate) -> String {
@@ -262,70 +289,4 @@ fn replace_pods(scene: Scene, hop: &Hop) -> Option<String> {
     );
     let namespace = &workload.key().namespace;
     (!names.is_empty()).then(|| format!("kubectl delete pod -n {namespace} {}", names.join(" ")))
-}
-
-/// A change cannot have reached a container that got its variables earlier. What has changed is the other side, such as a password.
-fn stale_variable(scene: Scene, hop: &Hop, candidate: &Candidate) -> Option<Repair> {
-    let fault = hop.fault.as_ref().filter(|it| it.stage == Stage::Runtime)?;
-    let pod = fault.pod.as_ref()?;
-    let key = candidate.key();
-    let mut sources = references::sources(pod, &pod.key().name);
-    sources.retain(|it| pod.sibling(it.reference.resource, &it.reference.name) == *key);
-    let is_variable = !sources.is_empty()
-        && sources
-            .iter()
-            .all(|it| matches!(it.place, Place::Environment { .. }));
-    let is_older = pods::started(pod).is_some_and(|start| start.s() < candidate.event.time.s());
-    if candidate.change != ChangeType::Updated || !is_variable || !is_older {
-        return None;
-    }
-    let reason = format!(
-        "{} started before {key} changed, and still has the old value in a variable",
-        pod.key()
-    );
-    Some(repair(
-        RepairKind::Restart,
-        reason,
-        restart(&scene.top(pod)),
-    ))
-}
-
-fn restart(workload: &Decoded) -> Option<String> {
-    let Key {
-        resource,
-        namespace,
-        name,
-    } = workload.key();
-    let kind = resource.trim_start_matches("apps/").trim_end_matches('s');
-    let rolls = [DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS].contains(&&**resource);
-    rolls.then(|| format!("kubectl rollout restart {kind}/{name} -n {namespace}"))
-}
-
-/// A failing pod or Job that outlasts the rollback of its template. Only the present has a use for the command.
-fn stale_pod(scene: Scene, hop: &Hop) -> Option<Repair> {
-    let fault = hop.fault.as_ref().filter(|_| hop.state.is_unwell())?;
-    let workload = scene.top(hop.object.as_ref()?);
-    let records = scene.reader.records;
-
-    // What this search cuts only withholds advice, so it is no gap in the answer.
-    let found = past::stale::after_rollback(
-        &scene.reader.past.renewed(),
-        records.catalog(),
-        scene.view?,
-        &workload.stored,
-        fault.pod.as_ref().map(|it| &it.stored),
-        &|key| records.sees(key),
-    );
-    let stale = scene.reader.retained(workload.key(), found)??;
-
-    let reason = format!(
-        "{} has a template that was taken back, and its {} does not replace it",
-        stale.pod.key,
-        text(&workload["kind"])
-    );
-    Some(repair(
-        RepairKind::Restart,
-        reason,
-        [stale.command.to_string()],
-    ))
 }

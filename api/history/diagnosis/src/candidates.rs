@@ -9,7 +9,6 @@ use past::{Version, diff};
 use protocol::{ChangeType, FieldChange, UnseenReason};
 use serde_json::Value;
 
-use crate::fields;
 use crate::graph::{self, Edge, Relation, facts};
 use crate::health::defects;
 use crate::onset::RECENT_MS;
@@ -17,6 +16,7 @@ use crate::resources::{CONFIG_MAPS, NAMESPACES, NODES, PODS, SECRETS, SERVICE_AC
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages, overlap};
 use crate::walk::{Hop, MAX_OBJECTS};
+use crate::{fields, outsiders};
 
 /// Of one object, before the onset and again after it.
 const MAX_EDITS: usize = 32;
@@ -57,6 +57,8 @@ pub struct Dependency {
     /// It belongs to another program, which this one calls.
     pub is_remote: bool,
     pub is_refuser: bool,
+    /// It is cluster-scoped, and so may be a rule of the webhook or the policy that refuses. Only its name in the refusal shows that.
+    pub may_be_rule: bool,
     /// The account that it is, or gives rights to.
     pub account: Option<Key>,
     stages: Stages,
@@ -69,6 +71,7 @@ impl Dependency {
             relation: None,
             is_remote: false,
             is_refuser: false,
+            may_be_rule: false,
             account: None,
             stages,
             keys: Vec::new(),
@@ -145,7 +148,11 @@ pub fn of(scene: Scene, hop: &Hop) -> Vec<Candidate> {
         if window.start + 1 < scene.reader.past.horizon(&key.resource) {
             scene.reader.miss_pruned(&key);
         }
-        found.extend(of_object(scene, &key, &dependency, window));
+        let mut changes = of_object(scene, &key, &dependency, window);
+        if dependency.may_be_rule {
+            changes.retain(|it| it.event.actor.is_user() && !it.version.is_by_service_account());
+        }
+        found.extend(changes);
     }
     found
 }
@@ -191,7 +198,9 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
     };
     let stages = match hop.stages() {
         _ if hop.fault.is_none() => Stage::ALL,
-        [Stage::Runtime] if is_cut_off() => &[Stage::Runtime, Stage::Connection],
+        [Stage::Runtime] if is_cut_off() || !hop.cut_bare_names(scene).is_empty() => {
+            &[Stage::Runtime, Stage::Connection]
+        }
         stages => stages,
     };
     let own = Dependency::own(stages);
@@ -263,6 +272,7 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
                 is_remote: from.is_remote || relation == Relation::Calls,
                 is_refuser: Some(&to) == refuser
                     || (from.is_refuser && relation == Relation::GovernedBy),
+                may_be_rule: false,
                 account: if to.resource == SERVICE_ACCOUNTS {
                     Some(to.clone())
                 } else {
@@ -279,6 +289,20 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
                 queue.push_back((to, next));
             }
         }
+    }
+
+    let outside = Dependency {
+        relation: Some(Relation::GovernedBy),
+        ..Dependency::own(stages)
+    };
+    for key in outsiders::targeting(scene, hop) {
+        found.entry(key).or_insert_with(|| outside.clone());
+    }
+    for key in outsiders::possible_rules(scene, hop, window.start) {
+        found.entry(key).or_insert_with(|| Dependency {
+            may_be_rule: true,
+            ..outside.clone()
+        });
     }
     found
 }

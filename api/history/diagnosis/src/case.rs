@@ -121,11 +121,12 @@ impl Case {
             case.diagnosis.causes.extend(node_loss(scene, &case.path));
         }
         case.advise(scene, sandboxes);
-        if context.is_as_asked {
+        if context.is_as_asked || advice::has_recovered(&case.path[case.path.len() - 1]) {
             case.diagnosis.repair = None;
             for lead in &mut case.leads {
                 lead.repair = None;
                 lead.git = None;
+                lead.caveats.clear();
             }
         }
         let start = &case.path[0];
@@ -139,6 +140,7 @@ impl Case {
             }
         }
         case.look_around(scene, context, &branches);
+        case.diagnosis.changes_since = Some(case.changes_since(scene));
         case.diagnosis.unseen = scene.reader.take_unseen()?;
         Ok(case)
     }
@@ -188,7 +190,11 @@ impl Case {
             && let Some((culprit, dry_run)) = before_recording::last_rollout(scene, root)
         {
             self.diagnosis.causes.push(culprit);
-            self.diagnosis.repair = Some(Repair {
+            let is_refused = root
+                .fault
+                .as_ref()
+                .is_some_and(|it| it.stage == Stage::Admission);
+            self.diagnosis.repair = (!is_refused).then(|| Repair {
                 kind: RepairKind::DryRun,
                 commands: vec![dry_run],
                 ..Repair::default()
@@ -246,6 +252,22 @@ impl Case {
             .unwrap_or(0)
     }
 
+    /// Where a search of history that has all candidates begins.
+    fn changes_since(&self, scene: Scene) -> u64 {
+        let failing = self.path.iter().filter(|it| it.fault.is_some());
+        let starts = failing.map(|hop| {
+            let earlier = surroundings::start(scene, hop);
+            hop.onset.tested.map_or(earlier, |it| it.min(earlier)) + 1
+        });
+        let leads = self.leads.iter().map(|it| it.candidate.event.first);
+        let recent = self.diagnosis.recent.iter().map(|it| it.event.revision);
+
+        let first = starts.chain(leads).chain(recent).min();
+        first
+            .unwrap_or(scene.at)
+            .max(scene.reader.past.horizon(PODS))
+    }
+
     pub fn add_unseen(&mut self, unseen: Vec<Unseen>) {
         self.diagnosis.unseen.extend(unseen);
     }
@@ -283,6 +305,7 @@ impl Case {
         )
         .join("\n");
         rank::sort(&mut self.leads, &self.path, &log);
+        self.withdraw_guess(&log);
         let mut causes = self.causes(records, &log);
         let reporter = self.reporter();
         let first = causes.first().and(self.leads.first());
@@ -339,6 +362,22 @@ impl Case {
         };
         managed_objects::put_in_front(&self.managers, &self.path[0], &mut diagnosis);
         diagnosis
+    }
+
+    /// Takes the advice from a first lead that is only likely, and with it the caveats of that advice.
+    fn withdraw_guess(&mut self, log: &str) {
+        let Some(first) = self.leads.first_mut() else {
+            return;
+        };
+        if first.has_evidence(&self.path, log) {
+            return;
+        }
+
+        first.git = None;
+        let dry_run = first.repair.take_if(|it| it.kind == RepairKind::DryRun);
+        if dry_run.is_some() {
+            first.caveats.clear();
+        }
     }
 
     fn causes(&self, records: &dyn Records, log: &str) -> Vec<Culprit> {

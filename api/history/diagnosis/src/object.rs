@@ -11,6 +11,8 @@ use types::json::items;
 #[derive(Clone)]
 pub struct Decoded {
     pub stored: Arc<Object>,
+    /// See [`crate::resources::has_spec_generation`].
+    has_spec_generation: bool,
     value: Arc<OnceLock<Value>>,
 }
 
@@ -21,15 +23,19 @@ impl Deref for Decoded {
         self.value.get_or_init(|| {
             let mut value = self.stored.to_value();
             value["metadata"]["managedFields"].take();
+            if !self.has_spec_generation {
+                value["metadata"]["generation"].take();
+            }
             value
         })
     }
 }
 
 impl Decoded {
-    pub fn new(stored: Arc<Object>) -> Self {
+    pub fn new(stored: Arc<Object>, has_spec_generation: bool) -> Self {
         Self {
             stored,
+            has_spec_generation,
             value: Arc::default(),
         }
     }

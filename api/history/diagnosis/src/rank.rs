@@ -211,6 +211,28 @@ impl Lead {
             .sum()
     }
 
+    /// Whether more than its timing links it to the fault. Only such a change is worth an untested undo.
+    pub fn has_evidence(&self, path: &[Hop], log: &str) -> bool {
+        let candidate = &self.candidate;
+        let is_pointed_to = self.named(path, log).is_some()
+            || self.fits(path)
+            || candidate.denial.is_some()
+            || candidate.dependency.is_refuser;
+        if self.is_confirmed() || is_pointed_to {
+            return true;
+        }
+
+        // A refusal meets any new pod, so it says nothing of the release that made one.
+        let hop = &path[self.hop];
+        let is_refused = hop
+            .fault
+            .as_ref()
+            .is_some_and(|it| it.stage == Stage::Admission);
+        let is_own_edit = self.is_passed_on
+            || (candidate.sets_own_spec() && !candidate.is_restart() && !candidate.is_unlikely);
+        is_own_edit && hop.state.is_unwell() && !is_refused && candidate.timing == Timing::Untested
+    }
+
     /// A name or a value of the change that the report or the log has.
     pub fn named(&self, path: &[Hop], log: &str) -> Option<&str> {
         let reason = path[self.hop]
@@ -224,7 +246,14 @@ impl Lead {
             .iter()
             .flat_map(|it| [fields::name(it), it.to.as_str(), it.from.as_str()])
             .flatten();
-        words
+        let candidate = &self.candidate;
+        let own_name = candidate
+            .dependency
+            .may_be_rule
+            .then_some(&*candidate.key().name);
+        own_name
+            .into_iter()
+            .chain(words)
             .filter(|it| it.len() >= MIN_WORD_BYTES)
             .find(|it| has_word(reason, it) || has_word(log, it))
     }

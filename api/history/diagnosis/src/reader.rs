@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
             return known.clone();
         }
         cache.charge(stored.bytes.len());
-        let decoded = Decoded::new(stored);
+        let decoded = self.decode_anew(stored);
         cache
             .objects
             .insert(decoded.stored.revision(), decoded.clone());
@@ -209,6 +209,13 @@ impl<'a> Reader<'a> {
     /// The object as a change left it.
     pub(crate) fn after(&self, version: &Version) -> Option<Decoded> {
         let change = self.retained(&version.record.key, self.past.change(&version.record))?;
-        change.after.map(Decoded::new)
+        change.after.map(|it| self.decode_anew(it))
+    }
+
+    fn decode_anew(&self, stored: Arc<Object>) -> Decoded {
+        let catalog = self.records.catalog();
+        let has_spec_generation =
+            crate::resources::has_spec_generation(catalog, &stored.key.resource);
+        Decoded::new(stored, has_spec_generation)
     }
 }

@@ -1,5 +1,8 @@
 //! The names of the resources that the rules know.
 
+use kinds::catalog::Catalog;
+use kinds::kind::Subresource;
+
 pub use types::pod::references::{CLAIMS, CONFIG_MAPS, SECRETS, SERVICE_ACCOUNTS};
 pub use types::references::{PODS, SERVICES, STORAGE_CLASSES, VOLUMES};
 
@@ -41,4 +44,11 @@ pub fn has_pod_spec(resource: &str) -> bool {
 
 pub fn cluster_dns() -> eventstore::Key {
     eventstore::Key::new(SERVICES, "kube-system", "kube-dns")
+}
+
+/// Whether an object's generation counts only changes of its spec. Without a status subresource each report raises it too, so
+/// `observedGeneration` can never catch up.
+pub fn has_spec_generation(catalog: &Catalog, resource: &str) -> bool {
+    let kind = catalog.by_resource(resource);
+    kind.is_none_or(|it| !it.is_custom() || it.has(Subresource::Status))
 }

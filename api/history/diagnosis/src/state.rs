@@ -12,7 +12,7 @@ use crate::health::pods::{self, RECOVERY_MS};
 use crate::health::{self, Fault, Source, defects};
 use crate::object::Decoded;
 use crate::onset::Onset;
-use crate::resources::{NODES, PODS, SERVICES, has_pod_spec};
+use crate::resources::{ENDPOINTS, NODES, PODS, SERVICES, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::Stage;
 use crate::status::{self, container_statuses, number};
@@ -22,6 +22,8 @@ use crate::walk::Hop;
 const DEADLINE_S: i64 = 600;
 /// A restarted container has recovered once it has run twice as long as before, plus this.
 const RECOVERED_MS: i64 = 10_000;
+/// A pod that has become ready is an endpoint within this time.
+const ENDPOINT_DELAY_MS: i64 = 5_000;
 
 pub fn without_fault(scene: Scene, object: &Decoded) -> HealthState {
     match graph::is_custom(scene, object.resource()) && object["status"].is_null() {
@@ -31,6 +33,19 @@ pub fn without_fault(scene: Scene, object: &Decoded) -> HealthState {
 }
 
 pub fn with_fault(scene: Scene, object: &Decoded, fault: &Fault, onset: &Onset) -> HealthState {
+    let state = by_source(scene, object, fault, onset);
+    if state == Failed && has_ready_endpoint(scene, object) {
+        return AtRisk;
+    }
+    state
+}
+
+fn has_ready_endpoint(scene: Scene, object: &Decoded) -> bool {
+    object.resource() == SERVICES
+        && health::reporter(scene, object).is_some_and(|it| status::ready_pods(ENDPOINTS, &it) > 0)
+}
+
+fn by_source(scene: Scene, object: &Decoded, fault: &Fault, onset: &Onset) -> HealthState {
     let resource = object.resource();
     let own = status::state(resource, object);
     match &fault.source {
@@ -72,7 +87,7 @@ fn has_defect(scene: Scene, object: &Decoded, fault: &Fault) -> bool {
         .any(|it| it.stage == fault.stage && !it.is_doubtful)
 }
 
-/// A Service that lacks endpoints is as well off as its workloads.
+/// A Service that lacks endpoints is as well off as its workloads, unless their ready pods give it none.
 fn of_service(scene: Scene, service: &Decoded, onset: &Onset) -> HealthState {
     if service["spec"]["selector"].is_null() {
         return Failed;
@@ -88,12 +103,32 @@ fn of_service(scene: Scene, service: &Decoded, onset: &Onset) -> HealthState {
     if workloads.iter().all(|it| status::is_at_rest(it)) {
         return AsAsked;
     }
+
     let has_failed = |it: &Decoded| Hop::of(scene, it.key()).state == Failed;
-    if workloads.iter().any(has_failed) {
+    if is_dead(scene, service, &workloads) || workloads.iter().any(has_failed) {
         Failed
     } else {
         InProgress
     }
+}
+
+/// Whether ready pods match the Service and give it no endpoint, as when none has its target port.
+fn is_dead(scene: Scene, service: &Decoded, workloads: &[Decoded]) -> bool {
+    if has_ready_endpoint(scene, service) {
+        return false;
+    }
+
+    let should_serve = |pod: Decoded| {
+        let ready = status::holds(&pod["status"], "Ready");
+        let since = ready.map(|it| {
+            Time::parse(text(&it["lastTransitionTime"])).unwrap_or(pod.stored.stamps.created)
+        });
+        since.is_some_and(|it| scene.time.since_ms(it) >= ENDPOINT_DELAY_MS)
+            && !pod.stored.is_terminating()
+            && selectors::has_labels(&service["spec"]["selector"], &pod)
+    };
+    let mut pods = workloads.iter().flat_map(|it| scene.pods(it));
+    pods.any(should_serve)
 }
 
 fn of_pods(scene: Scene, workload: &Decoded, fault: &Fault, onset: &Onset) -> HealthState {

@@ -65,14 +65,17 @@ pub fn faults(scene: Scene, namespace: &str, is_shown: &dyn Fn(&Key) -> bool) ->
     hops.iter().take(MAX_FAULTS).map(case::step).collect()
 }
 
+/// The revision after which a change counts as near to a hop's onset.
+pub fn start(scene: Scene, hop: &Hop) -> u64 {
+    let time = hop.onset.time(scene).plus_ms(-BEFORE_MS);
+    scene.reader.records.revision_at(time)
+}
+
 /// Users' last changes up to a hop's onset, newest first. `is_shown` tells the events that the answer has already.
 pub fn changes(scene: Scene, hop: &Hop, is_shown: &dyn Fn(u64) -> bool) -> Vec<Candidate> {
     let reader = scene.reader;
     let namespace = &hop.key.namespace;
-    let start = reader
-        .records
-        .revision_at(hop.onset.time(scene).plus_ms(-BEFORE_MS));
-    let from = (start + 1).max(reader.past.horizon(PODS));
+    let from = (start(scene, hop) + 1).max(reader.past.horizon(PODS));
     let mut to = hop.onset.revision(scene);
     let mut found = Vec::new();
     let mut count = 0;

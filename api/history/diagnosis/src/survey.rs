@@ -174,7 +174,8 @@ fn watch(impact: &Impact, hop: &Hop, faults: &mut Faults) -> bool {
             .get_or_insert_default()
             .push(impact.watched(hop));
     }
-    effect == Effect::NewFault
+    // The Service of a workload that was scaled to zero has a symptom, and no fault to explain.
+    effect == Effect::NewFault && hop.state != HealthState::AsAsked
 }
 
 /// All that lacks the same object has one root, even if that object has never existed.

@@ -32,6 +32,8 @@ struct Trials<'a> {
     sandboxes: Sandboxes<'a>,
     /// By hop: what a sandbox shows without any inversion.
     baselines: BTreeMap<usize, Option<Vec<Defect>>>,
+    /// By workload: the connections by bare names that count for it.
+    bare_names: BTreeMap<Key, Vec<Defect>>,
 }
 
 /// `leads` has the likeliest first. Later changes are tried only if no earlier one can be responsible, as when two outages overlap.
@@ -41,6 +43,7 @@ pub fn test(scene: Scene, path: &[Hop], leads: &mut [Lead], sandboxes: Sandboxes
         path,
         sandboxes,
         baselines: BTreeMap::new(),
+        bare_names: BTreeMap::new(),
     };
     for timing in [Timing::Untested, Timing::Tested, Timing::Later] {
         let open = Vec::from_iter((0..leads.len()).filter(|at| {
@@ -132,7 +135,11 @@ impl Trials<'_> {
                 fault.stage,
                 Stage::Admission | Stage::Scheduling | Stage::Status
             );
+            let bare = self.path[at].cut_bare_names(scene);
+            let has_bare = !bare.is_empty();
+            self.bare_names.insert(subject.key().clone(), bare);
             let can_show = needs_controllers
+                || has_bare
                 || defects::of(scene, &subject, fault.stage.alone())
                     .iter()
                     .any(|it| is_about(fault, it));
@@ -192,7 +199,16 @@ impl Trials<'_> {
                 .reader
                 .miss(&UnseenReason::Limit, "a trial in a sandbox");
         }
-        trial::defects(self.scene, &*finished?, subject)
+        let sandbox = finished?;
+        let mut found = trial::defects(self.scene, &*sandbox, subject)?;
+
+        if let Some(counted) = self.bare_names.get(subject).filter(|it| !it.is_empty()) {
+            let view = sandbox.state();
+            let scene = self.scene.with(&view);
+            let cut = defects::of_bare_names(scene, &scene.get(subject)?).into_iter();
+            found.extend(cut.filter(|it| counted.iter().any(|known| known.is_like(it))));
+        }
+        Some(found)
     }
 }
 

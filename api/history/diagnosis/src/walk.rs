@@ -84,6 +84,26 @@ impl Hop {
         }
     }
 
+    /// The Services that its failing program names by a bare word, and has lost the way to since it last worked.
+    pub fn cut_bare_names(&self, scene: Scene) -> Vec<Defect> {
+        let is_running = self
+            .fault
+            .as_ref()
+            .is_some_and(|it| it.stage == Stage::Runtime);
+        let (Some(object), true) = (&self.object, is_running) else {
+            return Vec::new();
+        };
+        let mut cut = defects::of_bare_names(scene, object);
+        if cut.is_empty() {
+            return cut;
+        }
+
+        let then = scene.earlier(self.onset.tested.or(self.onset.good).unwrap_or(scene.at));
+        let known = defects::of_bare_names(then, &then.get(&self.key).unwrap_or(object.clone()));
+        cut.retain(|it| !known.iter().any(|old| old.is_like(it)));
+        cut
+    }
+
     pub fn is_down(&self) -> bool {
         self.fault
             .as_ref()

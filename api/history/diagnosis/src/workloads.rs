@@ -74,20 +74,29 @@ impl Scene<'_> {
         test: &dyn Fn(&Decoded) -> bool,
     ) -> Vec<Decoded> {
         let list = |resource| self.starting_with(&Key::new(resource, namespace, ""), text);
-        let mut found = Vec::from_iter(
+        let found = Vec::from_iter(
             WORKLOADS
                 .into_iter()
                 .flat_map(list)
                 .filter(|it| !self.is_part(it) && test(it)),
         );
         if found.is_empty() {
-            found.extend(
-                list(PODS)
-                    .filter(|it| !it.stored.is_terminating() && test(it))
-                    .map(|it| self.top(&it)),
-            );
-            found.dedup_by(|one, other| one.key() == other.key());
+            return self.owners_of_pods(namespace, text, test);
         }
+        found
+    }
+
+    /// The outermost workloads of the pods whose JSON has a text and that pass a test.
+    pub(crate) fn owners_of_pods(
+        self,
+        namespace: &str,
+        text: &str,
+        test: &dyn Fn(&Decoded) -> bool,
+    ) -> Vec<Decoded> {
+        let pods = self.starting_with(&Key::new(PODS, namespace, ""), text);
+        let pods = pods.filter(|it| !it.stored.is_terminating() && test(it));
+        let mut found = Vec::from_iter(pods.map(|it| self.top(&it)));
+        found.dedup_by(|one, other| one.key() == other.key());
         found
     }
 

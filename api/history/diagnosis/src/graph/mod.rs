@@ -4,7 +4,7 @@ mod addresses;
 mod devices;
 mod edge;
 pub mod facts;
-mod governors;
+pub mod governors;
 mod references;
 pub mod selectors;
 
@@ -81,7 +81,6 @@ const INFLUENCES: &[Row] = &[
         selectors::autoscalers,
     ),
     (Pods, &[Runtime], addresses::name_server),
-    (Pods, &[Status], selectors::selectors),
     (Pods, &[Node], facts::node),
     (Pods, &[Scheduling], selectors::nodes),
     (Of(&[DEVICE_CLASSES]), &[Scheduling], devices::slices),
@@ -102,8 +101,11 @@ const INFLUENCES: &[Row] = &[
     (Custom, &[Status], facts::operator),
 ];
 
+/// The edges to what selects a workload. The workload does not depend on these.
+const SELECTORS: &[Row] = &[(Pods, &[Status], selectors::selectors)];
+
 pub fn edges(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Edge> {
-    [NEEDS, CALLS, INFLUENCES]
+    [NEEDS, CALLS, INFLUENCES, SELECTORS]
         .iter()
         .flat_map(|rows| of_rows(rows, scene, object, stages))
         .collect()
@@ -121,7 +123,6 @@ pub fn targets(scene: Scene, object: &Decoded) -> BTreeSet<Key> {
     let rows = NEEDS.iter().chain(INFLUENCES);
     let rows = rows.filter(|(holder, _, _)| holder.includes(scene, object.resource()));
     let edges = rows.flat_map(|(_, _, find)| find(scene, object));
-    let edges = edges.filter(|it| it.relation != Relation::SelectedBy);
 
     let mut targets = BTreeSet::from_iter(edges.map(|it| it.to));
     if has_pod_spec(object.resource()) {

@@ -11,7 +11,7 @@ use super::edge::{Edge, Need, Relation};
 use crate::object::Decoded;
 use crate::resources::{AUTOSCALERS, BUDGETS, NODES, SERVICES};
 use crate::scene::Scene;
-use crate::selections::Selection;
+use crate::selections;
 use crate::stage::Stage;
 
 /// The nodes whose changes are searched for a pod that has none.
@@ -28,20 +28,8 @@ pub fn has_labels(wanted: &Value, object: &Value) -> bool {
     entries(wanted).all(|(label, value)| object["metadata"]["labels"][label] == *value)
 }
 
-/// The workloads of a Service or a disruption budget. Each of a Service's callers asks, so a scene searches for them once.
+/// The workloads of a Service or a disruption budget.
 pub fn workloads(scene: Scene, object: &Decoded) -> Vec<Decoded> {
-    let spec = &object["spec"];
-    let question = Selection {
-        at: scene.at,
-        digest: scene.view.map(|it| it.digest),
-        place: object.sibling(object.resource(), ""),
-        selector: format!("{} {}", spec["type"], spec["selector"]),
-    };
-    let selections = &scene.reader.selections;
-    selections.get_or_search(question, || search_workloads(scene, object))
-}
-
-fn search_workloads(scene: Scene, object: &Decoded) -> Vec<Decoded> {
     let (selector, is_service) = (&object["spec"]["selector"], object.resource() == SERVICES);
     if selector.is_null() || object["spec"]["type"] == "ExternalName" {
         return Vec::new();
@@ -51,14 +39,16 @@ fn search_workloads(scene: Scene, object: &Decoded) -> Vec<Decoded> {
     } else {
         &selector["matchLabels"]
     };
-    let one_label = entries(labels)
-        .last()
-        .map(|(label, value)| format!("\"{label}\":{value}"))
-        .unwrap_or_default();
     let test = if is_service { has_labels } else { matches };
-    scene.workloads(&object.key().namespace, &one_label, &|it| {
-        test(selector, it.template())
-    })
+    let is_selected = |it: &Decoded| test(selector, it.template());
+
+    let namespace = &object.key().namespace;
+    match entries(labels).last() {
+        Some((name, value)) => {
+            selections::with_label(scene, namespace, (name, text(value)), &is_selected)
+        }
+        None => scene.workloads(namespace, "", &is_selected),
+    }
 }
 
 pub fn selected(scene: Scene, object: &Decoded) -> Vec<Edge> {

@@ -9,6 +9,7 @@ use super::connections;
 use super::fault::Defect;
 use crate::graph::{self, Edge, Need, Relation};
 use crate::object::{Decoded, containers};
+use crate::reader::Reader;
 use crate::resources::{CLAIMS, NODES, PODS, SECRETS, has_pod_spec};
 use crate::scene::Scene;
 use crate::stage::{Stage, Stages};
@@ -35,6 +36,30 @@ pub fn of(scene: Scene, object: &Decoded, stages: Stages) -> Vec<Defect> {
         })
     };
     needs.iter().filter_map(defect).collect()
+}
+
+/// Also of the stages at which the object does not fail. What the caller may not see of those is no gap in the answer.
+pub fn of_all_stages(scene: Scene, object: &Decoded) -> Vec<Defect> {
+    let reader = Reader::new(scene.reader.records);
+    of(scene.read_by(&reader), object, Stage::ALL)
+}
+
+/// The Services that a client names only by a bare word, and cannot reach. Such a word may be no address at all, so these count only
+/// when a failing client is diagnosed.
+pub fn of_bare_names(scene: Scene, client: &Decoded) -> Vec<Defect> {
+    let mut edges = graph::edges(scene, client, &[Stage::Connection]);
+    edges.retain(|it| it.stage == Stage::Connection && it.need == Need::Nothing);
+
+    let defect = |edge: Edge| {
+        let edge = edge.needing(Need::Port(Value::Null), Stage::Connection);
+        let which = unmet(scene, client, &edge)?;
+        Some(Defect {
+            target: Some(edge.to.clone()),
+            is_doubtful: true,
+            ..Defect::new(edge.stage, describe(scene, client, &edge, &which))
+        })
+    };
+    edges.into_iter().filter_map(defect).collect()
 }
 
 /// Those of an object's defects in which it needs an object, a key or a Service's port that does not exist. It may be at rest.

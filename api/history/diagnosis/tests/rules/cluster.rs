@@ -89,6 +89,7 @@ impl Cluster {
             "certificate" => self.memory.certificate_end = Time::parse(rest),
             "hide" => self.memory.hidden.push(rest.to_owned()),
             "tools" => self.install_tools(),
+            "define" => self.define("example.com", second, tail),
             "sync" => self.begin_sync(rest),
             "synced" => self.end_sync(),
             "app" => self.app(second, yaml(tail)),

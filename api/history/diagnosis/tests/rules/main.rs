@@ -7,6 +7,7 @@
 //! | `app NAME [YAML]` | a StatefulSet with this patch of its container, a Service, and a ready pod |
 //! | `pod NAME STATE` | the app's pod becomes `ready`, `unready`, `crashing`, `oom` or `unstartable`; `new` replaces it, and `gone` removes it |
 //! | `tools` | defines the kinds of Argo CD and Flux. A new manager syncs and heals by itself |
+//! | `define KIND PLURAL` | a custom kind without a status subresource |
 //! | `sync PLURAL/NAME REVISION [PLURAL/NAME…]`, `synced` | a manager begins to sync a revision that has these objects, and ends. Its controller, `sa:argo`, `sa:flux` or `sa:helm`, marks what it writes meanwhile |
 //! | `wait SECONDS` | time passes |
 //! | `certificate TIME`, `hide PLURAL` | when TLS Secrets expire, and a resource that the caller may not read |

@@ -99,20 +99,26 @@ pub struct Sync {
 impl Cluster {
     pub fn install_tools(&mut self) {
         for (group, kind, plural) in KINDS {
-            let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
-            let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
-            let names = json!({"kind": kind, "plural": plural});
-            let spec = json!({"group": group, "scope": "Namespaced", "names": names, "versions": [version]});
-            let definition = json!({"spec": spec, "status": {"acceptedNames": names}});
-            self.line(&format!(
-                "controller create customresourcedefinitions/{plural}.{group} {definition}"
-            ));
+            self.define(group, kind, plural);
         }
+        self.line("controller create gitrepositories/shop");
+    }
+
+    /// A namespaced kind without a status subresource.
+    pub fn define(&mut self, group: &str, kind: &str, plural: &str) {
+        let schema = json!({"type": "object", "x-kubernetes-preserve-unknown-fields": true});
+        let version = json!({"name": "v1", "served": true, "storage": true, "schema": {"openAPIV3Schema": schema}});
+        let names = json!({"kind": kind, "plural": plural});
+        let spec =
+            json!({"group": group, "scope": "Namespaced", "names": names, "versions": [version]});
+        let definition = json!({"spec": spec, "status": {"acceptedNames": names}});
+        self.line(&format!(
+            "controller create customresourcedefinitions/{plural}.{group} {definition}"
+        ));
 
         let stored = Vec::from_iter(self.memory.state.view().list(DEFINITIONS, None).cloned());
         let catalog = Catalog::builtin().with_kinds(Definitions::fold(&stored, &[]).all());
         self.memory.catalog = catalog.into();
-        self.line("controller create gitrepositories/shop");
     }
 
     /// `line` is `MANAGER REVISION [OBJECT…]`. A revision of one digit is a commit's hash that repeats it.

@@ -3,14 +3,16 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use eventstore::{Key, Object, View};
+use eventstore::{Key, Object, PODS, View};
 use kinds::catalog::Catalog;
 
+use super::settings::{self, Settings};
 use super::{Pod, Remedy, Search, StalePod, Workload, job, stays, workload};
 use crate::history::Read;
 use crate::reader::Reader;
 
-/// The pod or its Job, if that was made from a template which `workload` has had only in between, and if nothing replaces it.
+/// The pod or its Job, if nothing replaces it, and it was made from a template which `workload` has had only in between, or has a
+/// setting that an undo or a restore has taken back. Secrets are not compared.
 pub fn after_rollback(
     reader: &Reader,
     catalog: &Catalog,
@@ -26,17 +28,64 @@ pub fn after_rollback(
         since: 0,
         changed: &BTreeSet::new(),
         sees,
-        open: &|_| None,
+        open: &|it| (it.key.resource != "secrets").then(|| it.to_value()),
     };
+    match with_earlier_template(search, workload, pod)? {
+        Some(stale) => Ok(Some(stale)),
+        None => with_undone_setting(search, pod),
+    }
+}
 
+fn with_earlier_template(
+    search: Search,
+    workload: &Object,
+    pod: Option<&Arc<Object>>,
+) -> Read<Option<StalePod>> {
     // Since the start of history, every other template is a later one. That spares most workloads the walk.
     if made_from_later_template(search, workload, pod)?.is_none() {
         return Ok(None);
     }
-    let Some(since) = earlier_use_of_template(reader, workload)? else {
+    let Some(since) = earlier_use_of_template(search.reader, workload)? else {
         return Ok(None);
     };
     made_from_later_template(Search { since, ..search }, workload, pod)
+}
+
+fn with_undone_setting(search: Search, pod: Option<&Arc<Object>>) -> Read<Option<StalePod>> {
+    let reader = search.reader;
+    let search = Search {
+        since: reader.horizon(PODS),
+        ..search
+    };
+    let Some(pod) = pod.and_then(|it| Pod::of(search, it)) else {
+        return Ok(None);
+    };
+    let Some(creation) = pod.creation()? else {
+        return Ok(None);
+    };
+
+    let mut undone = BTreeSet::new();
+    for key in settings::sources_of(search, &pod, creation)? {
+        let newest = reader.changes(&key, creation, search.view.revision).next();
+        if (search.sees)(&key) && newest.transpose()?.is_some_and(|it| it.is_restore()) {
+            undone.insert(key);
+        }
+    }
+
+    let mut settings = Settings::new(Search {
+        changed: &undone,
+        ..search
+    });
+    let Some(source) = settings.carried_by(&pod, &mut BTreeSet::new())? else {
+        return Ok(None);
+    };
+    stays(
+        &pod,
+        Workload::of(search, &pod)?.as_ref(),
+        source,
+        false,
+        None,
+    )
 }
 
 fn made_from_later_template(

@@ -21,6 +21,9 @@ pub(super) const SERVICE_ACCOUNTS: &str = "serviceaccounts";
 const PULL_SECRETS: &str = "imagePullSecrets";
 const MOUNTS_TOKEN: &str = "automountServiceAccountToken";
 
+/// Of one namespace.
+const MAX_LIMIT_RANGES: usize = 100;
+
 type Values = Map<String, Value>;
 
 pub(super) struct Settings<'a> {
@@ -230,6 +233,26 @@ impl<'a> Settings<'a> {
         }
         values
     }
+}
+
+/// The ConfigMaps, the ServiceAccount and the LimitRanges from which a pod may have values. `creation` is the pod's.
+pub(super) fn sources_of(search: Search, pod: &Pod, creation: u64) -> Read<BTreeSet<Key>> {
+    let sibling =
+        |resource: &str, name: &str| Key::new(resource, pod.stored.key.namespace.clone(), name);
+    let account = text(&pod.value["spec"]["serviceAccountName"]);
+    let mut keys = BTreeSet::from([sibling(SERVICE_ACCOUNTS, account)]);
+
+    for source in references::sources(&pod.value, &pod.stored.key.name) {
+        if source.reference.resource == "configmaps" {
+            keys.insert(sibling("configmaps", &source.reference.name));
+        }
+    }
+
+    let ranges = sibling(LIMIT_RANGES, "");
+    let then = search.reader.list_at(&ranges, creation, MAX_LIMIT_RANGES)?;
+    keys.extend(then.iter().map(|it| it.key.clone()));
+    keys.retain(Key::well_formed);
+    Ok(keys)
 }
 
 /// The references to `key` without which the container cannot start. A restart needs no volume to be set up again.
