@@ -95,8 +95,8 @@ class Case:
         shop = scene.shop(scene.victim)
         has_wrong_data = shop.is_ready and shop.volume != scene.before[scene.victim].volume
         text = scene.type(f"reckon why {f'pvc/data -n {scene.victim}' if has_wrong_data else self.database}").text
-        # What merely happened nearby is no lead.
-        lead = re.split(r"(?m)^Nearby:", text)[0]
+        # What merely happened near a fault is no lead.
+        lead = text if "Symptom: none" in text else re.split(r"(?m)^REVISION ", text)[0]
         if fault := misleads(scene, self.culprit, lead, advice.git_steps(text)):
             self.verdict.wrong_leads.append(f"why {fault}")
         return text

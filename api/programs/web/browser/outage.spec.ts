@@ -79,6 +79,18 @@ test("the overview opens on the path from a symptom to its change", async ({ pag
   await expect(page.getByRole("row", { name: /deleted/ })).toContainText(/dora via \d+/);
 });
 
+test("a fault without a cause has one table of changes, with its onset", async ({ page, cluster }) => {
+  cluster.apply([namespace("quay")]);
+  cluster.kubectl(`-n quay ${as("carol")} create configmap unrelated`);
+  cluster.kubectl(`-n quay ${as("bob")} create service clusterip lonely --tcp 80`);
+  await page.goto((await cluster.console()).url("overview?ns=quay"));
+  const wrong = page.getByRole("region", { name: "What is wrong now" });
+  await expect(wrong.getByRole("table", { name: "Other changes" })).toContainText(/carol.*unrelated.*created.*← onset/);
+
+  await wrong.getByRole("link", { name: /^All changes since revision/ }).click();
+  await expect(page).toHaveURL(/history\?.*since=\d+/);
+});
+
 withAgent("a deleted pod shows its last exit and its log", async ({ page, cluster }) => {
   cluster.runScript("flaky", "if mkdir /dev/shm/ran; then echo first run; sleep 2; exit 7; fi; sleep 999");
   await expect.poll(() => cluster.kubectl("get pod flaky"), { timeout: 60_000 }).toMatch(/1\/1 +Running +1/);

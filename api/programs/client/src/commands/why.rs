@@ -1,6 +1,8 @@
 //! `reckon why`: prints an object's present state, and the chains of causes from its creation and its deletion back to a request.
 
+mod changes;
 pub(super) mod diagnosis;
+mod lines;
 mod source_logs;
 mod state;
 
@@ -8,12 +10,13 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use kinds::mask;
-use protocol::{ActorKind, Chain, ChangeType, Faults, ObjectState, Received};
+use protocol::{ActorKind, Chain, ChangeType, Diagnosis, Faults, ObjectState, Received};
 
 use super::event_text::{actor, changes, intent, mutations, subject};
 use super::resource::{Target, escape};
 use crate::connection::Connection;
 use crate::{input, output};
+use diagnosis::Frame;
 
 #[derive(clap::Args)]
 #[command(after_help = "\
@@ -26,8 +29,8 @@ Examples:
   reckon why pod/web-1 --revision 1203
   reckon why pod/web-1 -o json
 
-The first lines give the symptom, the path to what failed first, and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. Then it follows the \
-causes from the object's creation, or only those from the change given by --revision, to an event that no other event caused.")]
+The first lines give the symptom, the path to what failed first, and the change behind it. It also shows who deleted the object, what it waits for, and for a pod how the scheduler filtered and scored the nodes. For an object without a symptom, it then follows the \
+causes from its creation to an event that no other event caused. --revision follows only those of that change.")]
 pub struct Args {
     /// The object, named as in kubectl, such as deployment/web [default: all that is unhealthy, grouped by root]
     #[arg(value_name = "KIND/NAME")]
@@ -135,41 +138,56 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 
 /// `contents` are the faults in a namespace.
 fn text(target: &str, answer: &Chain, contents: String) -> String {
-    let mut state = contents + &answer.state.as_deref().map(present).unwrap_or_default();
-    state.insert_str(
-        0,
-        &answer
-            .diagnosis
-            .as_deref()
-            .map(diagnosis::text)
-            .unwrap_or_default(),
-    );
+    let at = answer.at.map(|at| format!(", at revision {at}"));
+    let mut text = format!("{}{}\n", output::escape(target), at.unwrap_or_default());
+    let title_bytes = text.len();
     if let Some(fault) = &answer.controllers {
-        state.insert_str(0, &format!("Warning: {}.\n", output::escape(fault)));
+        text += &format!("Warning: {}.\n", output::escape(fault));
     }
-    let at = answer
-        .at
-        .map(|at| format!(", at revision {at}"))
-        .unwrap_or_default();
-    if !state.is_empty() {
-        state += match answer.chain.first().and_then(|link| link.change.as_ref()) {
+
+    let diagnosis = answer.diagnosis.as_deref();
+    let state = answer.state.as_deref();
+    let mut middle = contents + &state.map(|it| present(it, diagnosis)).unwrap_or_default();
+    // A pod's placement is an answer of its own, with its own bounds.
+    let lines = text.lines().count() + middle.lines().count();
+    middle.extend(
+        state
+            .and_then(|it| it.scheduling.as_ref())
+            .map(state::scheduling),
+    );
+    match diagnosis {
+        Some(diagnosis) => {
+            let middle = &middle;
+            text += &diagnosis::text(diagnosis, &Frame { lines, middle });
+        }
+        None => text += &middle,
+    }
+    if diagnosis.is_some_and(|it| it.symptom.is_some()) {
+        return text;
+    }
+
+    if text.len() > title_bytes {
+        text += match answer.chain.first().and_then(|link| link.change.as_ref()) {
             Some(ChangeType::Created) => "\nCreated:\n",
             Some(_) => "\nIts oldest retained change:\n",
             None => "\nIts history has been pruned.\n",
         };
     }
-    format!("{}{at}\n{state}{}", output::escape(target), causes(answer))
+    text + &causes(answer)
 }
 
-fn present(state: &ObjectState) -> String {
-    let mut text = state::waiting(&state.waiting);
+fn present(state: &ObjectState, diagnosis: Option<&Diagnosis>) -> String {
+    let symptom = diagnosis.and_then(|it| it.symptom.as_ref());
+    let mut waiting = state.waiting.clone();
+    waiting.retain(|it| symptom.is_none_or(|symptom| !symptom.contains(&it.message)));
+
+    let mut text = state::waiting(&waiting);
     text.extend(state.deletion.as_ref().map(|it| deletion(it, state.exists)));
     text += &diagnosis::of_deleted(state);
     if let Some(rescale) = &state.autoscaling {
         text += "\nLast scaled by its autoscaler:\n";
         text += &causes(rescale);
     }
-    text.extend(state.scheduling.as_ref().map(state::scheduling));
     text
 }
 

@@ -1127,6 +1127,10 @@ export interface Diagnosis {
    */
   recent?: Link[];
   /**
+   * The revision from which history has the candidates, and the changes around them. Absent before 0.6.
+   */
+  changesSince?: number | null;
+  /**
    * What the answer could not see. Absent before 0.4.
    */
   unseen?: Unseen[];

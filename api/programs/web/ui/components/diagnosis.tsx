@@ -6,6 +6,7 @@ import { duration, fieldText, visible, when } from "../format";
 import { ActorName, Badge } from "./labels";
 import { Link, ObjectLink } from "./link";
 import { ManagerDetails } from "./managed";
+import { OtherChanges } from "./other-changes";
 import { NotSeen } from "./unseen";
 
 const FIELDS_MAX = 3;
@@ -13,7 +14,8 @@ const FIELDS_MAX = 3;
 export function DiagnosisFacts({ of }: { of: Diagnosis }) {
   const { symptom, noLog, causes, lastOutage, path = [], repair, git } = of;
   // A cause's buttons undo its own change, and the undo of a manager's change may be that of another revision.
-  const hasButtons = causes[0] !== undefined && !causes[0].change.managed;
+  const first = causes[0];
+  const hasButtons = first !== undefined && !first.change.managed;
   return (
     <div className="diagnosis">
       <ol className="path" aria-label="From the symptom to the change">
@@ -40,15 +42,11 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
             <Report {...step} />
           </li>
         ))}
-        {causes.map((cause, index) => (
-          <li key={cause.change.revision} className={cause.certainty === "recorded" ? "act" : "act inferred"}>
-            <Cause
-              {...cause}
-              undo={hasButtons ? cause.undo : null}
-              isUntested={hasButtons && index === 0 && repair?.kind === "dryRun"}
-            />
+        {first && (
+          <li className={first.certainty === "recorded" ? "act" : "act inferred"}>
+            <Cause {...first} undo={hasButtons ? first.undo : null} isUntested={hasButtons && repair?.kind === "dryRun"} />
           </li>
-        ))}
+        )}
       </ol>
       {symptom && causes.length === 0 && (
         <p>No change was found that explains it{of.partial && ", in the part that was seen"}.</p>
@@ -57,11 +55,9 @@ export function DiagnosisFacts({ of }: { of: Diagnosis }) {
       {git && <GitAdvice {...git} />}
       <Faults title="Other failing dependencies" of={of.branches?.flatMap((branch) => branch.slice(-1))} />
       <Changes title="Restarts that brought it to light" of={of.triggers} />
-      <Changes title="Changed after it began" of={of.later} />
-      <Changes title="Recent changes of what it depends on" of={of.recent} />
       <Faults title="Other faults in the namespace" of={of.otherFaults} />
-      <Changes title="Other changes shortly before" of={of.nearby} />
       <NotSeen of={of.unseen} />
+      <OtherChanges of={of} />
     </div>
   );
 }

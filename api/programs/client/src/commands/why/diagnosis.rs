@@ -5,120 +5,61 @@ use protocol::{
     Repair, RepairKind, Unseen,
 };
 
+use super::changes::Table;
+use super::lines::{Lines, Rank, line};
 use crate::commands::event_text::{actor, changes, key, subject};
 use crate::commands::unseen;
 use crate::output::escape;
 
 const MAX_LOG_LINE_BYTES: usize = 300;
 const MAX_AFFECTED: usize = 8;
+/// Of the answer for one root.
+const MAX_LINES: usize = 25;
+/// The rows of the table that go before the less important labelled lines.
+const FIRST_ROWS: usize = 4;
+/// Of a longer path, only this many steps at each end are shown.
+const STEPS_AT_EACH_END: usize = 2;
 
+/// What the command prints around a diagnosis.
 #[derive(Default)]
-struct Lines(String);
+pub struct Frame<'a> {
+    /// The lines that count against the bound, such as a title.
+    pub lines: usize,
+    /// It comes before the table.
+    pub middle: &'a str,
+}
 
-pub fn text(diagnosis: &Diagnosis) -> String {
+pub fn text(diagnosis: &Diagnosis, frame: &Frame) -> String {
     let mut lines = Lines::default();
-    if !diagnosis.state.text().is_empty() {
-        lines.add("Health:", diagnosis.state.text());
-    }
-    let or_earlier = if diagnosis.since_or_earlier && diagnosis.since.is_some() {
-        " or earlier"
-    } else {
-        ""
-    };
-    lines.add(
-        "Symptom:",
-        &format!(
-            "{}{}{or_earlier}",
-            diagnosis.symptom.as_deref().unwrap_or("none"),
-            since(diagnosis.since.as_ref())
-        ),
-    );
-    if let Some(outage) = &diagnosis.last_outage
-        && let Some(to) = &outage.to
-    {
-        lines.add(
-            "Earlier:",
-            &format!(
-                "{}, from {} to {}; explain it with --at",
-                outage.symptom,
-                point(&outage.from),
-                point(to)
-            ),
-        );
-    }
-    lines.report(
-        diagnosis.pod.as_ref(),
-        diagnosis.reason.as_deref(),
-        &diagnosis.log,
-    );
-    diagnosis
-        .no_log
-        .iter()
-        .for_each(|why| lines.add("No log:", why));
+    lines.symptom(diagnosis);
     lines.path(&diagnosis.path);
-    let mut repair = diagnosis.repair.as_ref();
-    let mut git = diagnosis.git.as_ref();
-    for cause in &diagnosis.causes {
-        lines.change(
-            if cause.certainty == Certainty::Recorded {
-                "Cause:"
-            } else {
-                "Suspect:"
-            },
-            &cause.change,
-            &cause.evidence,
-        );
-        match repair.take() {
-            Some(repair) => lines.repair(repair),
-            // From a server before 0.5.
-            None => cause.undo.iter().for_each(|it| lines.add("Undo:", it)),
-        }
-        if let Some(git) = git.take() {
-            lines.git(git);
-        }
-        cause.caveats.iter().for_each(|it| lines.add("But:", it));
+    lines.first_cause(diagnosis);
+    lines.surroundings(diagnosis);
+
+    let table = Table::of(diagnosis);
+    let more = more(diagnosis, &table);
+    let room = MAX_LINES.saturating_sub(frame.lines + more.lines().count());
+    lines.fit(room.saturating_sub(table.lines(FIRST_ROWS)));
+
+    let table = table.text(room.saturating_sub(lines.count()));
+    [&lines.text(), frame.middle, &table, &more].concat()
+}
+
+/// The command for the changes that the answer lacks. Empty for a healthy object without recent changes.
+fn more(diagnosis: &Diagnosis, table: &Table) -> String {
+    if diagnosis.symptom.is_none() && table.first_revision().is_none() {
+        return String::new();
     }
-    if diagnosis.causes.is_empty() && diagnosis.symptom.is_some() {
-        lines.add(
-            "Unknown:",
-            if diagnosis.partial {
-                "no change was found that explains it, in the part that was seen"
-            } else {
-                "no change was found that explains it"
-            },
-        );
-    }
-    repair.iter().for_each(|it| lines.repair(it));
-    diagnosis.triggers.iter().for_each(|it| {
-        lines.change(
-            "Trigger:",
-            it,
-            "it replaced the pods, as any restart would have",
-        )
-    });
-    diagnosis
-        .later
-        .iter()
-        .for_each(|it| lines.change("Later:", it, "it came after the symptom began"));
-    lines.recent(diagnosis.recent.iter().filter(|it| {
-        diagnosis
-            .causes
-            .iter()
-            .all(|cause| cause.change.event.revision != it.event.revision)
-    }));
-    diagnosis.branches.iter().for_each(|it| lines.branch(it));
-    for other in &diagnosis.other_faults {
-        lines.add("Other:", &format!("{}{}", key(&other.key), symptom(other)));
-    }
-    for change in &diagnosis.nearby {
-        lines.change(
-            "Nearby:",
-            change,
-            "it came before the symptom, and no rule links the two",
-        );
-    }
-    lines.unseen(&diagnosis.unseen);
-    lines.0
+
+    // A server before 0.6 does not say where its search began.
+    let onset = diagnosis.since.as_ref().map(|it| it.revision);
+    let shown = table.first_revision().into_iter().chain(onset).min();
+    more_since(diagnosis.changes_since.or(shown))
+}
+
+fn more_since(revision: Option<u64>) -> String {
+    let command = revision.map(|it| format!("reckon history -A --since {}", it.max(1)));
+    command.map(|it| line("More:", &it)).unwrap_or_default()
 }
 
 /// How an object that a manager has deleted comes back.
@@ -127,40 +68,51 @@ pub fn of_deleted(state: &ObjectState) -> String {
         return String::new();
     }
 
-    let mut lines = Lines("\n".to_owned());
+    let mut lines = Lines::default();
     state.repair.iter().for_each(|it| lines.repair(it));
     state.git.iter().for_each(|it| lines.git(it));
-    lines.0
+    format!("\n{}", lines.text())
 }
 
 pub fn faults(faults: &Faults) -> String {
-    let mut lines = Lines(format!(
+    let mut answer = format!(
         "Unhealthy at revision {}: {} of {} objects.\n",
         faults.revision, faults.unhealthy, faults.checked
-    ));
-    lines.recent(faults.recent.iter());
-    lines.unseen(&faults.unseen);
+    );
+    let mut notes = Lines::default();
+    notes.unseen(&faults.unseen);
+    answer += &notes.text();
+
+    let recent = Table::without_onset(&faults.recent);
+    answer += &recent.text(MAX_LINES);
+    answer += &more_since(recent.first_revision());
+
     if faults.groups.len() > 1 {
-        lines.0 += &roots(faults);
+        answer += &roots(faults);
     }
     for group in &faults.groups {
-        lines.0 += &format!("\n{}\n{}", escape(&key(&group.key)), text(&group.diagnosis));
-        let mut names = Vec::from_iter(
-            group
-                .affected
-                .iter()
-                .take(MAX_AFFECTED)
-                .map(|it| key(&it.key)),
-        );
-        names.extend(
-            (group.affected.len() > MAX_AFFECTED)
-                .then(|| format!("and {} more", group.affected.len() - MAX_AFFECTED)),
-        );
-        if !names.is_empty() {
-            lines.add("Also:", &names.join(", "));
-        }
+        let also = affected(&group.affected);
+        let frame = Frame {
+            // The first line of the answer, a blank line and the title.
+            lines: 3 + also.lines().count(),
+            middle: &also,
+        };
+        let title = escape(&key(&group.key));
+        answer += &format!("\n{title}\n{}", text(&group.diagnosis, &frame));
     }
-    lines.0
+    answer
+}
+
+fn affected(steps: &[PathStep]) -> String {
+    if steps.is_empty() {
+        return String::new();
+    }
+
+    let mut names = Vec::from_iter(steps.iter().take(MAX_AFFECTED).map(|it| key(&it.key)));
+    if steps.len() > MAX_AFFECTED {
+        names.push(format!("and {} more", steps.len() - MAX_AFFECTED));
+    }
+    line("Also:", &names.join(", "))
 }
 
 /// A line for every root.
@@ -211,37 +163,109 @@ fn hop(step: &PathStep) -> String {
 }
 
 impl Lines {
-    fn add(&mut self, label: &str, rest: &str) {
-        self.0 += &format!("{label:<8} {}\n", escape(rest));
+    fn symptom(&mut self, diagnosis: &Diagnosis) {
+        if !diagnosis.state.text().is_empty() {
+            self.add("Health:", diagnosis.state.text());
+        }
+
+        let mut symptom = diagnosis.symptom.as_deref().unwrap_or("none").to_owned();
+        symptom += &since(diagnosis.since.as_ref());
+        if diagnosis.since_or_earlier && diagnosis.since.is_some() {
+            symptom += " or earlier";
+        }
+        self.add("Symptom:", &symptom);
+
+        if let Some(outage) = &diagnosis.last_outage
+            && let Some(to) = &outage.to
+        {
+            let period = format!("from {} to {}", point(&outage.from), point(to));
+            let text = format!("{}, {period}; explain it with --at", outage.symptom);
+            self.add("Earlier:", &text);
+        }
+
+        let reason = diagnosis.reason.as_deref();
+        self.report(diagnosis.pod.as_ref(), reason, &diagnosis.log);
+        if let Some(why) = &diagnosis.no_log {
+            self.add_ranked(2, "No log:", why);
+        }
     }
 
     fn report(&mut self, pod: Option<&Key>, reason: Option<&str>, log: &[String]) {
         if let Some(reason) = reason {
-            self.add(
-                "Reason:",
-                &(pod.map(|pod| key(pod) + ": ").unwrap_or_default() + reason),
-            );
+            let pod = pod.map(|pod| key(pod) + ": ").unwrap_or_default();
+            self.add("Reason:", &(pod + reason));
         }
-        log.iter()
-            .for_each(|it| self.add("Log:", &it[..it.floor_char_boundary(MAX_LOG_LINE_BYTES)]));
+
+        // The last lines of a log say the most.
+        for (index, line) in log.iter().enumerate() {
+            let shortened = &line[..line.floor_char_boundary(MAX_LOG_LINE_BYTES)];
+            self.add_ranked(log.len() - index, "Log:", shortened);
+        }
     }
 
     fn path(&mut self, path: &[PathStep]) {
-        for (index, step) in path.iter().enumerate().skip(1) {
-            self.add(if index == 1 { "Path:" } else { "" }, &hop(step));
+        let steps = path.get(1..).unwrap_or_default();
+        let mut hops = Vec::from_iter(steps.iter().map(hop));
+        if hops.len() > 2 * STEPS_AT_EACH_END + 1 {
+            let middle = STEPS_AT_EACH_END..hops.len() - STEPS_AT_EACH_END;
+            let gap = format!("→ {} more steps", middle.len());
+            hops.splice(middle, [gap]);
         }
+        for (index, hop) in hops.iter().enumerate() {
+            self.add(if index == 0 { "Path:" } else { "" }, hop);
+        }
+
         if let Some(last) = path.iter().rfind(|it| it.reason.is_some()) {
             self.report(last.pod.as_ref(), last.reason.as_deref(), &last.log);
         }
     }
 
-    fn branch(&mut self, steps: &[PathStep]) {
-        for (index, step) in steps.iter().enumerate() {
-            match index {
-                0 => self.add("Branch:", &key(&step.key)),
-                _ => self.add("", &hop(step)),
+    fn first_cause(&mut self, diagnosis: &Diagnosis) {
+        let Some(cause) = diagnosis.causes.first() else {
+            if diagnosis.symptom.is_some() {
+                let mut text = "no change was found that explains it".to_owned();
+                if diagnosis.partial {
+                    text += ", in the part that was seen";
+                }
+                self.add("Unknown:", &text);
+            }
+            diagnosis.repair.iter().for_each(|it| self.repair(it));
+            return;
+        };
+
+        let label = match cause.certainty {
+            Certainty::Recorded => "Cause:",
+            _ => "Suspect:",
+        };
+        self.change(0, label, &cause.change, &cause.evidence);
+        match &diagnosis.repair {
+            Some(repair) => self.repair(repair),
+            // From a server before 0.5.
+            None => cause.undo.iter().for_each(|it| self.add("Undo:", it)),
+        }
+        diagnosis.git.iter().for_each(|it| self.git(it));
+        for (index, caveat) in cause.caveats.iter().enumerate() {
+            self.add_ranked(index, "But:", caveat);
+        }
+    }
+
+    fn surroundings(&mut self, diagnosis: &Diagnosis) {
+        for (index, trigger) in diagnosis.triggers.iter().enumerate() {
+            let evidence = "it replaced the pods, as any restart would have";
+            self.change(3 + 3 * index, "Trigger:", trigger, evidence);
+        }
+
+        for (index, branch) in diagnosis.branches.iter().enumerate() {
+            if let [start, steps @ ..] = &branch[..] {
+                self.add_ranked(2 + index, "Branch:", &key(&start.key));
+                steps.iter().for_each(|it| self.go_on(&hop(it)));
             }
         }
+
+        for (index, other) in diagnosis.other_faults.iter().enumerate() {
+            self.add_ranked(3 + index, "Other:", &(key(&other.key) + &symptom(other)));
+        }
+        self.unseen(&diagnosis.unseen);
     }
 
     fn repair(&mut self, repair: &Repair) {
@@ -274,38 +298,21 @@ impl Lines {
         }
     }
 
-    fn change(&mut self, label: &str, link: &Link, evidence: &str) {
+    fn change(&mut self, rank: Rank, label: &str, link: &Link, evidence: &str) {
         let event = &link.event;
-        self.add(
-            label,
-            &format!(
-                "revision {} at {}, {}: {evidence}",
-                event.revision,
-                event.when(),
-                actor(&event.actor)
-            ),
-        );
+        let (revision, time, actor) = (event.revision, event.when(), actor(&event.actor));
+        let text = format!("revision {revision} at {time}, {actor}: {evidence}");
+        self.add_ranked(rank, label, &text);
+
+        let diff = link.diff.as_deref().unwrap_or_default();
         let fields = link
             .change
             .as_ref()
-            .map(|it| format!(" {}", changes(it, link.diff.as_deref().unwrap_or_default())));
-        self.add(
-            "",
-            &(subject(event, link.key.as_ref()) + &fields.unwrap_or_default()),
-        );
+            .map(|it| format!(" {}", changes(it, diff)));
+        self.go_on(&(subject(event, link.key.as_ref()) + &fields.unwrap_or_default()));
         if let Some(managed) = &link.managed {
-            self.add("", &format!("for {}", managed.text));
+            self.go_on(&format!("for {}", managed.text));
         }
-    }
-
-    fn recent<'a>(&mut self, links: impl Iterator<Item = &'a Link>) {
-        links.for_each(|it| {
-            self.change(
-                "Recent:",
-                it,
-                "it may matter if there is a fault that no status shows",
-            )
-        });
     }
 
     fn unseen(&mut self, unseen: &[Unseen]) {
@@ -323,4 +330,76 @@ fn since(start: Option<&Point>) -> String {
 
 fn point(point: &Point) -> String {
     format!("{} (revision {})", point.when(), point.revision)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::{Value, json};
+
+    use super::*;
+    use crate::commands::message;
+
+    fn change(revision: u64) -> Value {
+        let key = json!({"resource": "configmaps", "namespace": "shop", "name": "web"});
+        json!({"revision": revision, "time": "T", "actor": {"kind": "user", "name": "ann"}, "key": key, "change": "created"})
+    }
+
+    fn suspect(revision: u64) -> Value {
+        json!({"certainty": "suspect", "evidence": "it came before", "change": change(revision)})
+    }
+
+    #[test]
+    fn one_table_has_the_other_changes_in_order_with_the_onset() {
+        let mut synced = change(41);
+        synced["managed"] = json!({"text": "Argo CD's Application argocd/shop"});
+        let diagnosis = json!({
+            "state": "failed", "symptom": "down", "since": {"revision": 30, "time": "T"}, "changesSince": 7,
+            "causes": [suspect(20), suspect(12)], "nearby": [change(25), change(20), change(12)], "later": [synced],
+        });
+        let expected = "\
+Health:  failed
+Symptom: down, since T (revision 30)
+Suspect: revision 20 at T, ann: it came before
+         configmaps/shop/web created
+REVISION   TIME   ACTOR     OBJECT                CHANGE
+12         T      ann       configmaps/shop/web   created
+25         T      ann       configmaps/shop/web   created
+30         T      ← onset
+41         T      ann       configmaps/shop/web   created
+    41: Argo CD's Application argocd/shop
+More:    reckon history -A --since 7
+";
+        assert_eq!(text(&message(diagnosis), &Frame::default()), expected);
+    }
+
+    #[test]
+    fn the_longest_answer_fits_and_keeps_its_repair_and_its_notes() {
+        let step = json!({"key": {"resource": "pods", "name": "a"}, "symptom": "down", "reason": "it crashed", "log": vec!["root"; 5]});
+        let changes = |first: u64| Value::from_iter((first..first + 5).map(change));
+        let diagnosis = json!({
+            "state": "failed", "symptom": "down", "since": {"revision": 90, "time": "T"}, "reason": "it is not ready", "log": vec!["own"; 5],
+            "path": vec![&step; 24], "branches": vec![[&step; 3]; 8], "otherFaults": vec![&step; 8],
+            "causes": [suspect(1), suspect(2), suspect(3)], "triggers": changes(10), "nearby": changes(20), "later": changes(100),
+            "repair": {"kind": "dryRun", "commands": ["reckon undo 1 --dry-run"]}, "unseen": [{"reason": "rights", "what": "nodes"}],
+        });
+        let answer = faults(&message(
+            json!({"groups": [{"diagnosis": diagnosis, "affected": [step]}]}),
+        ));
+
+        assert!(answer.lines().count() <= MAX_LINES, "{answer}");
+        for part in [
+            "→ 19 more steps",
+            "\nTry: ",
+            "for lack of rights",
+            "more lines are only in -o json",
+            "\n2 ",
+            "\n3 ",
+        ] {
+            assert!(answer.contains(part), "{part}: {answer}");
+        }
+        assert!(
+            answer.ends_with("More:    reckon history -A --since 2\n"),
+            "{answer}"
+        );
+    }
 }
