@@ -52,6 +52,18 @@ fn advice_and_the_release_gate_do_no_harm() {
 }
 
 #[test]
+#[ignore = "long"]
+fn full_a_plan_and_the_gate_are_timed_beside_unrelated_workloads() {
+    passes("investigation/unrelated-workloads", &[reckon()]);
+}
+
+#[test]
+#[ignore = "system"]
+fn an_untested_repair_needs_evidence() {
+    passes("investigation/suspects", &[reckon()]);
+}
+
+#[test]
 #[ignore = "system"]
 fn plans_cover_volumes_rights_and_past_changes() {
     if prerequisites::program("helm").is_some() {

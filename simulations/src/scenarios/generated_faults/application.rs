@@ -6,7 +6,13 @@ use types::json::{entries, text};
 use crate::fakes::SimRng;
 
 /// The kind, its API version, its plural, and whether it is namespaced.
-const KINDS: [(&str, &str, &str, bool); 19] = [
+const KINDS: [(&str, &str, &str, bool); 20] = [
+    (
+        "HorizontalPodAutoscaler",
+        "autoscaling/v2",
+        "horizontalpodautoscalers",
+        true,
+    ),
     ("Job", "batch/v1", "jobs", true),
     ("Deployment", "apps/v1", "deployments", true),
     ("Service", "v1", "services", true),
@@ -149,6 +155,14 @@ impl Application {
             objects,
             spared: Vec::new(),
         }
+    }
+
+    /// Its bounds have room for every count that a case sets.
+    pub fn add_autoscaler(&mut self) {
+        let target = json!({"apiVersion": "apps/v1", "kind": "Deployment", "name": self.victim()});
+        let spec = json!({"spec": {"scaleTargetRef": target, "maxReplicas": 10}});
+        let autoscaler = object("HorizontalPodAutoscaler", self.victim(), &spec);
+        self.objects.push(autoscaler);
     }
 
     pub fn victim(&self) -> &'static str {

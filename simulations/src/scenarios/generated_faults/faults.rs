@@ -53,11 +53,13 @@ impl Fault {
         !NEED_A_PROGRAM.contains(&self.sort)
     }
 
+    pub fn is_in_the_spec(&self) -> bool {
+        self.object["kind"] == "Deployment" && matches!(self.edit, Edit::Apply(_))
+    }
+
     /// Whether it is a release that fails in the Deployment's own pods.
     pub fn is_in_the_template(&self) -> bool {
-        self.object["kind"] == "Deployment"
-            && matches!(self.edit, Edit::Apply(_))
-            && !["no replicas", "the pods' labels"].contains(&self.sort)
+        self.is_in_the_spec() && !["no replicas", "the pods' labels"].contains(&self.sort)
     }
 }
 

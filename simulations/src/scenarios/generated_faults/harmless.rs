@@ -16,6 +16,7 @@ pub fn of(live: &Value, number: u64) -> Value {
         "Service" => {
             json!({"spec": {"ports": [{"name": name, "port": 9100 + number, "targetPort": live["spec"]["ports"][0]["targetPort"]}]}})
         }
+        "HorizontalPodAutoscaler" => json!({"spec": {"maxReplicas": 10 + number}}),
         "ResourceQuota" => json!({"spec": {"hard": {"configmaps": (100 + number).to_string()}}}),
         _ => json!({"metadata": {"labels": {name: "yes"}}}),
     };

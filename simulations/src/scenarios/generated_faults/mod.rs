@@ -8,6 +8,7 @@ mod neighbours;
 mod node;
 mod outages;
 mod releases;
+mod responder;
 
 use std::time::Duration;
 

@@ -1,24 +1,19 @@
-//! Breaks the application among harmless changes, asks `why`, and runs every undo that it prints.
+//! Breaks the application among harmless changes, asks `why`, and runs all advice that it prints.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
-use http::Method;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 use types::json::{items, text};
 
-use super::Stage;
-use super::application::{Application, in_container, object, path_of};
+use super::application::{Application, in_container, named, object};
 use super::faults::{self, Fault, LATENT};
+use super::{Stage, responder};
 use crate::fakes::SimRng;
 use crate::scenarios::run_scenario;
-use crate::workload::Answer;
 
 const CULPRIT: &str = "culprit";
-/// Longer than a controller's back-off after the few refusals of a case.
-const RECOVERY_S: u64 = 240;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Plot {
@@ -52,6 +47,8 @@ struct Truth {
     revisions: Vec<u64>,
     /// It is one change, and a sandbox can show its fault.
     deserves_undo: bool,
+    /// It is one change of the victim's own spec.
+    is_own_spec: bool,
     /// The kind of the object that was never installed.
     missing: Option<&'static str>,
 }
@@ -62,7 +59,28 @@ struct Score {
     causes: u64,
     deserving: u64,
     undone: u64,
+    /// The cases with a `Try:` or a `Restart:`, and those in which the advice ended the fault.
+    untested: Share,
+    /// The cases of the victim's own spec, and those in which advice ended the fault.
+    own_spec: Share,
     errors: Vec<String>,
+}
+
+#[derive(Default)]
+struct Share {
+    all: u64,
+    ended: u64,
+}
+
+impl Share {
+    fn count(&mut self, has_ended: bool) {
+        self.all += 1;
+        self.ended += u64::from(has_ended);
+    }
+
+    fn is_at_least(&self, percent: u64) -> bool {
+        self.ended * 100 >= self.all * percent
+    }
 }
 
 /// `number` chooses the sort of fault.
@@ -71,6 +89,7 @@ async fn run(seed: u64, plot: Plot, number: usize, score: &mut Score) {
     let mut application = Application::draw(&rng);
     let front = application.tiers[0];
     let victim = application.victim();
+    application.add_autoscaler();
     let mut truth = Truth::default();
     if plot == Plot::NeverWorked {
         let kind = rng.one_of(&[
@@ -105,7 +124,19 @@ async fn run(seed: u64, plot: Plot, number: usize, score: &mut Score) {
     let mut diagnoses = vec![&answer["diagnosis"]];
     diagnoses.extend(items(&survey["groups"]).iter().map(|it| &it["diagnosis"]));
     score.judge(&case, plot, &truth, victim, &diagnoses);
-    let errors = carry_out(&stage, &truth, &diagnoses).await;
+
+    let outcome = responder::follow(&stage, &truth.revisions, &diagnoses).await;
+    if outcome.has_untested {
+        score.untested.count(outcome.has_ended);
+        if !outcome.has_ended {
+            println!("futile {case}: {}", outcome.commands.join("; "));
+        }
+    }
+    if truth.is_own_spec {
+        score.own_spec.count(outcome.has_ended);
+    }
+
+    let errors = outcome.errors;
     let alarms = stage
         .false_alarms
         .iter()
@@ -135,6 +166,13 @@ async fn break_it(stage: &mut Stage, plot: Plot, number: usize, truth: &mut Trut
             .harmless_change((count == own_at).then_some(&fault.object), true)
             .await;
     }
+    for kind in ["ConfigMap", "HorizontalPodAutoscaler"] {
+        if stage.rng.below(2) == 0 {
+            stage
+                .harmless_change(Some(&named(kind, victim)), true)
+                .await;
+        }
+    }
     assert!(
         stage.is_healthy(front).await,
         "the application never worked"
@@ -154,6 +192,7 @@ async fn break_it(stage: &mut Stage, plot: Plot, number: usize, truth: &mut Trut
         inject(stage, second).await;
     }
     truth.deserves_undo = truth.revisions.len() == 1 && fault.shows_in_a_sandbox();
+    truth.is_own_spec = plot == Plot::Single && fault.is_in_the_spec();
     // The node reports only afterwards, so this one lies between the fault and most symptoms.
     stage.harmless_change(None, false).await;
     if plot == Plot::Latent {
@@ -180,85 +219,6 @@ async fn break_it(stage: &mut Stage, plot: Plot, number: usize, truth: &mut Trut
         stage
             .harmless_change((count == 1).then_some(&fault.object), false)
             .await;
-    }
-}
-
-/// Runs every printed undo, and then undoes the other guilty changes. The application must be whole afterwards.
-async fn carry_out(stage: &Stage, truth: &Truth, diagnoses: &[&Value]) -> Vec<String> {
-    let mut errors = Vec::new();
-    let mut undone = BTreeSet::new();
-    for repair in diagnoses
-        .iter()
-        .map(|it| &it["repair"])
-        .filter(|it| it["kind"] == "undo")
-    {
-        let commands = Vec::from_iter(items(&repair["commands"]).iter().map(text));
-        let arguments = commands[0].strip_prefix("reckon undo ").unwrap();
-        let restarts = arguments.ends_with(" --restart");
-        let revision: u64 = arguments.trim_end_matches(" --restart").parse().unwrap();
-        if !truth.revisions.contains(&revision) {
-            errors.push(format!(
-                "the undo of an innocent change is advised: {commands:?}"
-            ));
-        } else if undone.insert(revision) {
-            errors.extend(undo(stage, revision, restarts).await.err());
-            let deletions = commands[1..]
-                .iter()
-                .map(|it| it.strip_prefix("kubectl delete pod -n shop ").unwrap());
-            for pod in deletions.flat_map(str::split_whitespace) {
-                let path = format!("/api/v1/namespaces/shop/pods/{pod}");
-                stage.harness.call(0, Method::DELETE, &path, None).await;
-            }
-        }
-    }
-    if undone.is_empty() {
-        return errors;
-    }
-    for other in truth.revisions.iter().filter(|it| !undone.contains(it)) {
-        if undo(stage, *other, true).await.is_err() {
-            return errors;
-        }
-    }
-    for object in &stage.application.objects {
-        let answer = stage
-            .harness
-            .call(0, Method::GET, &path_of(object), None)
-            .await;
-        if !matches!(answer, Answer::Done(_)) {
-            errors.push(format!("{} is gone after the undo", path_of(object)));
-        }
-    }
-    for _ in 0..RECOVERY_S / 4 {
-        stage.settle().await;
-        let mut is_back = true;
-        for tier in &stage.application.tiers {
-            is_back &= stage.is_healthy(tier).await;
-        }
-        if is_back {
-            return errors;
-        }
-        sleep(Duration::from_secs(3)).await;
-    }
-    errors.push(format!("the undo of {undone:?} has not ended the fault"));
-    errors
-}
-
-async fn undo(stage: &Stage, revision: u64, restart: bool) -> Result<(), String> {
-    let request = json!({"undo": {"revision": revision}, "restart": restart});
-    match stage
-        .harness
-        .call_as(
-            "responder",
-            0,
-            Method::POST,
-            "/reckon/v1/restore",
-            Some(&request),
-        )
-        .await
-    {
-        Answer::Done(result) if result["exitCode"] == 0 => Ok(()),
-        Answer::Done(result) => Err(format!("the undo of {revision} is incomplete: {result}")),
-        refused => Err(format!("the undo of {revision} failed: {refused}")),
     }
 }
 
@@ -298,6 +258,19 @@ impl Score {
         );
         self.deserving += u64::from(truth.deserves_undo);
         self.undone += u64::from(truth.deserves_undo && repair["kind"] == "undo");
+
+        // The answer ends with a search of history from this revision on.
+        let searched = diagnosis["changesSince"].as_u64().unwrap_or(u64::MAX);
+        let is_shown = |revision: u64| causes.iter().any(|it| it["change"]["revision"] == revision);
+        for lost in truth
+            .revisions
+            .iter()
+            .filter(|it| **it < searched && !is_shown(**it))
+        {
+            self.errors
+                .push(format!("{case}: nothing leads to revision {lost}"));
+        }
+
         // The installation is the only change before something that never worked.
         let is_wrong = |it: &Value| {
             it["certainty"] == "recorded" && !is_guilty(it) && plot != Plot::NeverWorked
@@ -346,9 +319,15 @@ fn check(cases: impl Iterator<Item = (u64, Plot, usize)>) {
         "{} of {count} name the right thing first, {} of them as the cause; {} of {} that a sandbox can show get an undo",
         score.first, score.causes, score.undone, score.deserving
     );
+    println!(
+        "untested advice ended {} of {} faults; advice ended {} of {} that the victim's own spec caused",
+        score.untested.ended, score.untested.all, score.own_spec.ended, score.own_spec.all
+    );
     assert!(score.errors.is_empty(), "{}", score.errors.join("\n"));
     assert!(score.first * 10 >= count * 9 && score.causes > 0);
     assert!(score.undone * 10 >= score.deserving * 8);
+    assert!(score.untested.all > 0 && score.untested.is_at_least(90));
+    assert!(score.own_spec.all > 0 && score.own_spec.is_at_least(80));
 }
 
 /// Each plot goes through its sorts of fault in turn.

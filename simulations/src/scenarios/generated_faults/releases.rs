@@ -182,6 +182,8 @@ struct Outcome {
     delay_s: u64,
     /// Another user has broken a tier that the released one needs, so that it cannot become ready.
     is_held_up: bool,
+    /// The release and another user's later change are both suspects for a dependant's fault, and no trial can tell them apart.
+    is_tied: bool,
 }
 
 async fn run(seed: u64, is_good: bool) -> Outcome {
@@ -215,6 +217,7 @@ async fn run(seed: u64, is_good: bool) -> Outcome {
 
     let revision = stage.inject("releaser", &own).await;
     let began = Instant::now();
+    let mut later_fault = None;
     let mut gate = Gate::new(revision, LIMITS, Allowances::default());
     let faults = loop {
         let probes = gate.watch.needs_probes();
@@ -227,7 +230,7 @@ async fn run(seed: u64, is_good: bool) -> Outcome {
         for _ in 0..ASK_EVERY_S {
             let elapsed_s = began.elapsed().as_secs();
             if let Some(other) = other.take_if(|_| elapsed_s >= other_at_s) {
-                stage.inject("other", &other).await;
+                later_fault = Some(stage.inject("other", &other).await);
             }
             if elapsed_s >= ARRIVAL_S && !stage.has_late_image {
                 stage.has_late_image = true;
@@ -251,6 +254,11 @@ async fn run(seed: u64, is_good: bool) -> Outcome {
     let is_ours = |it: &protocol::Culprit| {
         it.certainty == Certainty::Recorded && it.change.event.revision == revision
     };
+    let is_tied = |group: &protocol::FaultGroup| {
+        let suspects = group.diagnosis.causes.iter();
+        let suspects = Vec::from_iter(suspects.map(|it| it.change.event.revision));
+        suspects.contains(&revision) && later_fault.is_some_and(|it| suspects.contains(&it))
+    };
     // A container's first restart may be its last.
     let shows_s = if own.is_in_the_template() {
         node::BACK_OFF_S as u64
@@ -264,6 +272,9 @@ async fn run(seed: u64, is_good: bool) -> Outcome {
         case,
         verdict,
         is_tested_cause: causes.any(is_ours),
+        is_tied: verdict == Verdict::Unexplained
+            && faults.groups.iter().all(is_tied)
+            && !faults.groups.is_empty(),
         delay_s: began.elapsed().as_secs().saturating_sub(quiet_end_s),
         is_held_up: beside.is_some_and(|(_, name)| needed.any(|it| name == *it))
             && !stage.is_healthy(tier).await,
@@ -275,7 +286,8 @@ fn complaint(outcome: &Outcome, is_good: bool) -> Option<String> {
     let Outcome { sort, verdict, .. } = outcome;
     let complaint = match verdict {
         Verdict::Guilty if is_good => "a good release is undone".to_owned(),
-        _ if is_good && !verdict.is_success() && !outcome.is_held_up => {
+        // To pass a release that is the first suspect would be a success without evidence.
+        _ if is_good && !verdict.is_success() && !outcome.is_held_up && !outcome.is_tied => {
             "a good release fails".to_owned()
         }
         _ if verdict.is_success() && outcome.is_tested_cause => {
@@ -324,6 +336,16 @@ fn check(seeds: impl IntoIterator<Item = u64>) {
         bad.len(),
         prompt.count(),
     );
+    let tied = good.iter().filter(|it| it.is_tied).count();
+    let held_up = good
+        .iter()
+        .filter(|it| it.is_held_up && !it.verdict.is_success())
+        .count();
+    println!(
+        "of the good ones that fail, {held_up} need a tier that is broken, and {tied} are tied with another suspect"
+    );
+
+    assert!(tied * 50 <= good.len());
     assert!(complaints.is_empty(), "{}", complaints.join("\n"));
     assert!((undone + cuts) * 100 >= bad.len() * 95);
 }
