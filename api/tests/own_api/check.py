@@ -29,10 +29,12 @@ NEW_FIELDS: dict[str, set[str]] = {
     "0.2": {"version", "commit", "scrub", "recovery", "discards", "history", "retentionFlags", "holds", "access", "supportedLevel", "flags"},
     "0.3": {"proof", "keyedPath", "exitCode", "questions", "cures", "recent", "DynamicResources"},
     "0.4": {"certificates", "resilience", "state", "repair", "run", "nearby", "otherFaults", "watched", "unknown", "stopped", "notBack", "rollout"},
-    "0.5": set(),
+    "0.5": {"changesSince", "detailed", "unjudged", "waits"},
 }
 # Values that describe what the program itself writes. At its start it adds 4 roles with their bindings for Kubernetes 1.37, and extends 5.
-NEW_VALUES = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "15 objects changed"}
+NEW_VALUES: dict[str, Any] = {".GET rights?user=ann&namespace=shop-a.body.items[0].rulesChanged.happened": "15 objects changed"}
+# Releases before 0.6 examined the whole cluster here, and not the one workload that the event can reach.
+NEW_VALUES |= {f".GET faults?at=260&affectedBy=244{more}.body.checked": 1 for more in ("", "&alsoBy=245,246&baseline=240&probes=true")}
 # Releases before 0.5 advised deleting the failing object here. These values must now be null.
 WITHDRAWN_ADVICE = re.compile(r"\.GET (why|faults)\?\S*(at=260|name=pending)\S*\.diagnosis\.causes\[0]\.undo")
 # The answer to a conflict has gained these, which other answers of 0.4 had already.
