@@ -1,11 +1,12 @@
 //! Whether the volume of a past claim still has its data.
 
-use eventstore::Key;
+use eventstore::{Key, Object};
 use serde_json::Value;
 use types::local_volume::{LocalVolume, State};
 
 use crate::inputs::Inputs;
 use crate::reason::{Reason, VolumeFault, VolumeProblem};
+use crate::step::Action;
 use crate::volumes::{CLAIMS, claim_of, volume_of};
 
 /// Why the volume to which the past claim `was` was bound does not have its data.
@@ -23,7 +24,9 @@ pub fn volume_problem(inputs: &Inputs, key: &Key, was: &Value) -> Option<VolumeP
             let state = LocalVolume::read(&value).map(|local| local.state);
             if claim_of(&value).is_some_and(|other| other != *key) {
                 VolumeFault::OfOtherClaim
-            } else if matches!(state, Some(State::Missing | State::Deleted)) {
+            } else if matches!(state, Some(State::Missing | State::Deleted))
+                || was_erased(inputs, live)
+            {
                 VolumeFault::DirectoryLost
             } else if live.is_terminating() && value["status"]["phase"] != "Bound" {
                 VolumeFault::BeingDeleted
@@ -36,6 +39,22 @@ pub fn volume_problem(inputs: &Inputs, key: &Key, was: &Value) -> Option<VolumeP
         volume: volume.name,
         fault,
     })
+}
+
+/// Whether this run has brought back the object of a built-in volume whose directory its node had deleted. The object has its earlier
+/// state until that node reports the loss.
+fn was_erased(inputs: &Inputs, volume: &Object) -> bool {
+    if inputs.restored.get(&volume.key) != Some(&Action::Create) {
+        return false;
+    }
+
+    let changes = inputs.reader.changes(&volume.key, 0, volume.revision());
+    let removal = changes
+        .map_while(Result::ok)
+        .find(|it| it.record.hash.is_none());
+    let last = removal.and_then(|it| inputs.reader.object(&volume.key, it.record.before).ok()?);
+    let local = last.and_then(|it| LocalVolume::read(&it.to_value()));
+    local.is_some_and(|it| it.state == State::Deleted)
 }
 
 /// Why a live claim lacks the data that it had as `was`.
