@@ -139,8 +139,12 @@ fn check_effects_and_deletion(cluster: &Cluster) {
         "create deployment web --image=web --replicas=2 -o jsonpath={.metadata.resourceVersion}";
     let created = kubectl(cluster, create);
     kubectl(cluster, "create configmap unrelated");
-    let waits = "Waiting (Pods, reconciler deployment-controller): 0 of 2 pods are available";
-    shows(cluster, "why deployment/web", &[waits]);
+    let symptom = "0 of 2 pods are available";
+    let text = shows(cluster, "why deployment/web", &[symptom]);
+    assert!(!text.contains("Waiting (Pods"), "{text}");
+    let answer = cluster.reckon_json(&["why", "deployment/web"]);
+    assert_eq!(answer["state"]["waiting"][0]["message"], symptom);
+
     let rows = [
         "admin by kubectl: Create (created apps/deployments/default/web)",
         "─ |deployment-controller|created apps/replicasets/default/web-",

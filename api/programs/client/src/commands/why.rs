@@ -10,7 +10,9 @@ use std::process::ExitCode;
 
 use anyhow::{Context, Result, bail};
 use kinds::mask;
-use protocol::{ActorKind, Chain, ChangeType, Diagnosis, Faults, ObjectState, Received};
+use protocol::{
+    ActorKind, Chain, ChangeType, Diagnosis, Faults, HealthState, ObjectState, Received,
+};
 
 use super::event_text::{actor, changes, intent, mutations, subject};
 use super::resource::{Target, escape};
@@ -155,25 +157,37 @@ fn text(target: &str, answer: &Chain, contents: String) -> String {
             .and_then(|it| it.scheduling.as_ref())
             .map(state::scheduling),
     );
-    match diagnosis {
-        Some(diagnosis) => {
-            let middle = &middle;
-            text += &diagnosis::text(diagnosis, &Frame { lines, middle });
-        }
-        None => text += &middle,
-    }
-    if diagnosis.is_some_and(|it| it.symptom.is_some()) {
-        return text;
+
+    let Some(diagnosis) = diagnosis else {
+        text += &middle;
+        let has_state = text.len() > title_bytes;
+        return text + &creation(answer, has_state);
+    };
+    if diagnosis.symptom.is_none() {
+        let middle = &middle;
+        return text
+            + &diagnosis::text(diagnosis, &Frame { lines, middle })
+            + &creation(answer, true);
     }
 
-    if text.len() > title_bytes {
-        text += match answer.chain.first().and_then(|link| link.change.as_ref()) {
-            Some(ChangeType::Created) => "\nCreated:\n",
-            Some(_) => "\nIts oldest retained change:\n",
-            None => "\nIts history has been pruned.\n",
-        };
+    // Whoever asks about a pod that is starting may want to know why it exists.
+    let is_pod = state.is_some_and(|it| it.scheduling.is_some());
+    if is_pod && diagnosis.state == HealthState::InProgress {
+        middle += &(creation(answer, true) + "\n");
     }
-    text + &causes(answer)
+    let middle = &middle;
+    text + &diagnosis::text(diagnosis, &Frame { lines, middle })
+}
+
+/// The chain of causes. It needs a heading if the object's state comes before it.
+fn creation(answer: &Chain, has_heading: bool) -> String {
+    let heading = match answer.chain.first().and_then(|link| link.change.as_ref()) {
+        _ if !has_heading => "",
+        Some(ChangeType::Created) => "\nCreated:\n",
+        Some(_) => "\nIts oldest retained change:\n",
+        None => "\nIts history has been pruned.\n",
+    };
+    heading.to_owned() + &causes(answer)
 }
 
 fn present(state: &ObjectState, diagnosis: Option<&Diagnosis>) -> String {
