@@ -291,20 +291,26 @@ fn dependencies(scene: Scene, hop: &Hop, window: Window) -> BTreeMap<Key, Depend
         }
     }
 
-    let outside = Dependency {
-        relation: Some(Relation::GovernedBy),
-        ..Dependency::own(stages)
-    };
-    for key in outsiders::targeting(scene, hop) {
-        found.entry(key).or_insert_with(|| outside.clone());
-    }
-    for key in outsiders::possible_rules(scene, hop, window.start) {
-        found.entry(key).or_insert_with(|| Dependency {
-            may_be_rule: true,
-            ..outside.clone()
-        });
+    for (key, dependency) in without_edges(scene, hop, stages, window.start) {
+        found.entry(key).or_insert(dependency);
     }
     found
+}
+
+/// The dependencies that `outsiders` finds. A rule counts only if it was written after the revision `start`.
+fn without_edges(scene: Scene, hop: &Hop, stages: Stages, start: u64) -> Vec<(Key, Dependency)> {
+    let governor = |may_be_rule| Dependency {
+        relation: Some(Relation::GovernedBy),
+        may_be_rule,
+        ..Dependency::own(stages)
+    };
+
+    let targeting = outsiders::targeting(scene, hop).into_iter();
+    let rules = outsiders::possible_rules(scene, hop, start).into_iter();
+    targeting
+        .map(|key| (key, governor(false)))
+        .chain(rules.map(|key| (key, governor(true))))
+        .collect()
 }
 
 fn of_object(scene: Scene, key: &Key, dependency: &Dependency, window: Window) -> Vec<Candidate> {

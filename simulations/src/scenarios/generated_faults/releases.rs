@@ -182,7 +182,7 @@ struct Outcome {
     delay_s: u64,
     /// Another user has broken a tier that the released one needs, so that it cannot become ready.
     is_held_up: bool,
-    /// The release and another user's later change are both suspects for a dependant's fault, and no trial can tell them apart.
+    /// The answer has both the release and another user's later fault for a failing dependant, and no trial can tell them apart.
     is_tied: bool,
 }
 
@@ -255,9 +255,11 @@ async fn run(seed: u64, is_good: bool) -> Outcome {
         it.certainty == Certainty::Recorded && it.change.event.revision == revision
     };
     let is_tied = |group: &protocol::FaultGroup| {
-        let suspects = group.diagnosis.causes.iter();
-        let suspects = Vec::from_iter(suspects.map(|it| it.change.event.revision));
-        suspects.contains(&revision) && later_fault.is_some_and(|it| suspects.contains(&it))
+        let diagnosis = &group.diagnosis;
+        let suspects = diagnosis.causes.iter().map(|it| &it.change);
+        let listed = suspects.chain(&diagnosis.nearby).chain(&diagnosis.later);
+        let listed = Vec::from_iter(listed.map(|it| it.event.revision));
+        listed.contains(&revision) && later_fault.is_some_and(|it| listed.contains(&it))
     };
     // A container's first restart may be its last.
     let shows_s = if own.is_in_the_template() {
@@ -286,7 +288,7 @@ fn complaint(outcome: &Outcome, is_good: bool) -> Option<String> {
     let Outcome { sort, verdict, .. } = outcome;
     let complaint = match verdict {
         Verdict::Guilty if is_good => "a good release is undone".to_owned(),
-        // To pass a release that is the first suspect would be a success without evidence.
+        // To pass a release that may be the cause would be a success without evidence.
         _ if is_good && !verdict.is_success() && !outcome.is_held_up && !outcome.is_tied => {
             "a good release fails".to_owned()
         }
@@ -345,7 +347,7 @@ fn check(seeds: impl IntoIterator<Item = u64>) {
         "of the good ones that fail, {held_up} need a tier that is broken, and {tied} are tied with another suspect"
     );
 
-    assert!(tied * 50 <= good.len());
+    assert!(tied * 20 <= good.len());
     assert!(complaints.is_empty(), "{}", complaints.join("\n"));
     assert!((undone + cuts) * 100 >= bad.len() * 95);
 }

@@ -83,9 +83,7 @@ fn has(group: &FaultGroup, key: &Key) -> bool {
 
 /// None also if the release is only suspected, and since then a dependency of the failing object has failed, or another change may explain the fault.
 fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
-    let Some(first) = group.diagnosis.causes.first() else {
-        return later_change_of_root(group, revision);
-    };
+    let first = group.diagnosis.causes.first()?;
     let mut roots = group.diagnosis.branches.iter().filter_map(|it| it.last());
     let has_later_fault = roots.any(|root| {
         let is_later = root.since.as_ref().is_some_and(|it| it.revision > revision);
@@ -97,23 +95,10 @@ fn first_candidate(group: &FaultGroup, revision: u64) -> Option<u64> {
     (candidate != revision || is_tested || !is_doubted).then_some(candidate)
 }
 
-/// A dependant may fail while it waits for a release, and then be broken by somebody else. That change is later than its symptom.
-fn later_change_of_root(group: &FaultGroup, revision: u64) -> Option<u64> {
-    let root = root_of(group);
-    let mut later = group.diagnosis.later.iter();
-    let own = later.find(|it| it.key.as_ref() == Some(root) && it.event.revision > revision)?;
-    Some(own.event.revision)
-}
-
-fn root_of(group: &FaultGroup) -> &Key {
-    let last = group.diagnosis.path.last();
-    last.map_or(&group.key, |step| &step.key)
-}
-
 /// Whether the release has not changed the root itself, and a later change may explain its fault as well.
 fn has_later_rival(group: &FaultGroup, revision: u64) -> bool {
     let diagnosis = &group.diagnosis;
-    let root = root_of(group);
+    let root = diagnosis.path.last().map_or(&group.key, |step| &step.key);
     let mut changes = diagnosis.causes.iter().map(|it| &it.change);
     let has_changed_root = changes
         .clone()
@@ -141,17 +126,10 @@ mod tests {
     }
 
     #[test]
-    fn without_a_candidate_a_later_change_of_the_root_is_to_blame() {
-        for (name, changed, expected) in [
-            ("", false, PassedBesideOtherFault),
-            ("", true, OtherCause),
-            ("another", false, Unexplained),
-        ] {
-            let later = json!([{"revision": OURS + 1, "key": {"name": name}}]);
-            let watched = json!([{"state": "failed", "changed": changed}]);
-            let groups = json!([{"diagnosis": {"later": later}}]);
-            check(json!({"watched": watched, "groups": groups}), expected);
-        }
+    fn a_change_after_the_symptom_does_not_clear_the_release() {
+        let groups = json!([{"diagnosis": {"later": [{"revision": OURS + 1, "key": {}}]}}]);
+        let watched = json!([{"state": "failed", "changed": false}]);
+        check(json!({"watched": watched, "groups": groups}), Unexplained);
     }
 
     #[test]
