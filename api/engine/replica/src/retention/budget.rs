@@ -6,7 +6,7 @@
 mod cost;
 
 use crate::{Draft, Replica};
-use eventstore::{Actor, Event, Text, View};
+use eventstore::{Actor, Event, EventKind, Text, View};
 use std::time::Duration;
 use tokio::time::sleep;
 
@@ -62,32 +62,52 @@ pub fn check(
 
 /// Charges new events while there is a budget. Never returns.
 pub async fn run(replica: Replica) {
-    let budgets = &replica.retention().budgets;
+    let mut without_budget_at = None;
     loop {
         let view = replica.view();
-        if bytes_per_hour(&view).is_none() {
-            budgets.clear();
-        } else if let Ok(mut events) = replica.store().all_events(view.revision) {
-            drop(view);
-            while let Ok(batch) = events.next_batch(BATCH_EVENTS).await {
-                let view = replica.view();
-                let lag = view.revision.saturating_sub(events.cursor());
-                let Some(per_hour) = bytes_per_hour(&view).filter(|_| lag <= LAG_REVISIONS_MAX)
-                else {
-                    break;
-                };
-                for event in &batch {
-                    charge_event(&replica, &view, event, per_hour);
-                }
-                let is_full = batch.len() == BATCH_EVENTS;
-                drop((view, batch));
-                match is_full {
-                    true => tokio::task::yield_now().await,
-                    false => sleep(BATCH_PAUSE).await,
-                }
-            }
+        let (revision, has_budget) = (view.revision, bytes_per_hour(&view).is_some());
+        drop(view);
+
+        if has_budget {
+            // A new budget was set during the pause, and the writes since then count.
+            let earlier = without_budget_at.take();
+            charge_events(&replica, earlier.unwrap_or(revision), earlier.is_none()).await;
+        } else {
+            replica.retention().budgets.clear();
+            without_budget_at = Some(revision);
         }
         replica.tick(IDLE_PAUSE).await;
+    }
+}
+
+/// Follows the events after a revision, until the budget ends or this server lags. `is_in_force` tells whether that revision had a budget.
+async fn charge_events(replica: &Replica, after: u64, mut is_in_force: bool) {
+    let Ok(mut events) = replica.store().all_events(after) else {
+        return;
+    };
+    while let Ok(batch) = events.next_batch(BATCH_EVENTS).await {
+        let view = replica.view();
+        let lag = view.revision.saturating_sub(events.cursor());
+        let Some(per_hour) = bytes_per_hour(&view).filter(|_| lag <= LAG_REVISIONS_MAX) else {
+            return;
+        };
+
+        for event in &batch {
+            if let EventKind::RetentionSet(policy) = &event.envelope.happened {
+                is_in_force = policy.namespace_bytes_per_hour.is_some();
+            }
+            if is_in_force {
+                charge_event(replica, &view, event, per_hour);
+            }
+        }
+
+        let is_full = batch.len() == BATCH_EVENTS;
+        drop((view, batch));
+        if is_full {
+            tokio::task::yield_now().await;
+        } else {
+            sleep(BATCH_PAUSE).await;
+        }
     }
 }
 

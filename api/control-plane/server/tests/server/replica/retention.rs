@@ -414,7 +414,12 @@ async fn a_flood_is_throttled_on_every_server_and_essential_writes_go_on() {
             .exchange("POST", MAPS, "application/json", small())
             .await
     };
-    sleep(Duration::from_millis(500)).await;
+    until("the other server to charge the flood", async || {
+        seed += 1;
+        let patch = json!({"data": {"a": seed.to_string()}});
+        second.json("PATCH", &large, patch).await.0 == 429
+    })
+    .await;
     let (code, headers, refusal) = probe().await;
     assert_eq!(
         (code, headers["retry-after"].to_str().unwrap()),
